@@ -112,7 +112,6 @@ internal sealed class ApiPipeline(
     private async Task ServeAsync(HttpContext context, RequestInfo info, ISubresourceEndpoint? endpoint, bool longRunning, long began,
         CancellationToken cancellation)
     {
-        Catalogue catalogue = source.Current;
         UserInfo user = await AuthenticateAsync(context, cancellation);
         CallerCredentials.Remove(context.Request, options);
         context.Features.Set(user);
@@ -162,10 +161,10 @@ internal sealed class ApiPipeline(
         }
         else if (info.IsResourceRequest)
         {
-            await ServeResourceAsync(context, info, catalogue, cancellation);
+            await ServeResourceAsync(context, info, source.Current, cancellation);
         }
         else if (await health.TryHandleAsync(context, info, cancellation)
-            || await catalogue.Discovery.TryHandleAsync(context, info, cancellation))
+            || await source.Current.Discovery.TryHandleAsync(context, info, cancellation))
         {
             return;
         }
@@ -197,19 +196,15 @@ internal sealed class ApiPipeline(
         return mayGoOn;
     }
 
-    private async Task ServeResourceAsync(HttpContext context, RequestInfo info, Catalogue catalogue, CancellationToken cancellation)
+    // Not async: a state machine would hold the catalogue, with all its documents, for as long as a watch lasts.
+    private Task ServeResourceAsync(HttpContext context, RequestInfo info, Catalogue catalogue, CancellationToken cancellation)
     {
         bool found = catalogue.Resources.TryGet(new GroupVersionResource(info.Group, info.Version, info.Resource),
             out ResourceDefinition? definition);
         if (!found || info.Parts.Count > 3)
         {
-            if (!catalogue.Knows(info.Group, info.Version))
-            {
-                await Responses.NotFoundPageAsync(context, cancellation);
-                return;
-            }
-
-            throw new StatusException(NoSuchResource);
+            return catalogue.Knows(info.Group, info.Version) ? throw new StatusException(NoSuchResource)
+                : Responses.NotFoundPageAsync(context, cancellation);
         }
 
         // A namespace's own URL has its name as namespace too.
@@ -234,8 +229,8 @@ internal sealed class ApiPipeline(
             throw new StatusException(NotAllowed);
         }
 
-        await (context.Features.Get<PastMoment>() is { } moment ? past.HandleAsync(context, info, definition, moment, cancellation)
-            : handler.HandleAsync(context, info, definition, sub, cancellation));
+        return context.Features.Get<PastMoment>() is { } moment ? past.HandleAsync(context, info, definition, moment, cancellation)
+            : handler.HandleAsync(context, info, definition, sub, cancellation);
     }
 
     private async Task<UserInfo> AuthenticateAsync(HttpContext context, CancellationToken cancellation)

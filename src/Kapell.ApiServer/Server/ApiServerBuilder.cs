@@ -110,7 +110,8 @@ internal static class ApiServerBuilder
         ResourceHandler handler = new(
             new GenericRegistry(admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), Below),
             new Deletion(admission, storage), storage,
-            mirror, lists, new WatchStream(storage, mirror, lists, time), decoder, new PatchEngine(decoder), options, time, Share);
+            mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
+            options, time, Share);
         HealthCheck ping = new("ping", _ => Task.FromResult<string?>(null));
         HealthCheck store = new("etcd", readiness.StoreHealthAsync);
         HealthCheck sync = new("informer-sync", _ => Task.FromResult(mirror.IsReady ? null : "the caches are not filled yet"));

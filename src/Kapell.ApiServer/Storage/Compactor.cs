@@ -34,33 +34,19 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
     }
 
     /// <summary>
-    /// Notes the current revision, and compacts to the one of an interval ago. A server that finds the key changed by another one begins
-    /// its notes anew.
+    /// Notes the current revision, and compacts to the one of an interval ago. A server that finds the key changed by another one leaves
+    /// this turn to it, and keeps its notes: servers that win in turn would otherwise never have an interval's worth.
     /// </summary>
     internal async Task MarkAsync(CancellationToken cancellation)
     {
-        long outdated = _marks.Count == MarksPerInterval ? _marks.Peek() : 0;
+        long outdated = _marks.Count == MarksPerInterval ? _marks.Dequeue() : 0;
         byte[] value = Encoding.ASCII.GetBytes(outdated.ToString(CultureInfo.InvariantCulture));
         EtcdTxnResult result = await etcd.TxnAsync(
             new EtcdTxn([new EtcdCompare(EtcdCompareTarget.Version, Key, _version)], [new EtcdPut(Key, value)],
                 [new EtcdGet(new EtcdRange(Key))]), cancellation);
-        if (result.Succeeded)
-        {
-            _version++;
-            if (outdated > 0)
-            {
-                _marks.Dequeue();
-            }
-        }
-        else
-        {
-            _version = result.Reads[0].Entries.Count == 0 ? 0 : result.Reads[0].Entries[0].Version;
-            _marks.Clear();
-            outdated = 0;
-        }
-
+        _version = result.Succeeded ? _version + 1 : result.Reads[0].Entries.Count == 0 ? 0 : result.Reads[0].Entries[0].Version;
         _marks.Enqueue(result.Revision);
-        if (outdated > 0)
+        if (result.Succeeded && outdated > 0)
         {
             await etcd.CompactAsync(outdated, cancellation);
         }

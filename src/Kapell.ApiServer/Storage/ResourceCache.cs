@@ -263,7 +263,8 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private void ForgetOld()
     {
         ForgetPages();
-        while (_next - _first >= CapacityMin && time.GetElapsedTime(At(_first).Timestamp) > Keep)
+        // A resource without objects keeps no old changes at all: its definition may be gone.
+        while (_next - _first >= (_items.IsEmpty ? 1 : CapacityMin) && time.GetElapsedTime(At(_first).Timestamp) > Keep)
         {
             Forget();
         }

@@ -10,7 +10,11 @@ namespace Kapell.ApiServer.Verbs;
 /// <summary>
 /// Serves one watch: what there is (when asked), then every change, bookmarks in between (upstream: cacher/cache_watcher.go).
 /// </summary>
-internal sealed class WatchStream(EtcdStorage storage, StoreMirror mirror, ListReader lists, TimeProvider time)
+/// <param name="retirementOf">
+/// Cancelled when a resource is no longer served as it was. Its watches then send what is left and end, as upstream's do.
+/// </param>
+internal sealed class WatchStream(
+    EtcdStorage storage, StoreMirror mirror, ListReader lists, Func<ResourceDefinition, CancellationToken> retirementOf, TimeProvider time)
 {
     private const int EventsMax = 256;
     private static readonly TimeSpan BookmarkEvery = TimeSpan.FromSeconds(60);
@@ -84,9 +88,12 @@ internal sealed class WatchStream(EtcdStorage storage, StoreMirror mirror, ListR
         long started = time.GetTimestamp();
         long lastBookmark = started;
         List<CacheEvent> batch = [];
+        CancellationToken retirement = retirementOf(selection.Definition);
         while (true)
         {
             batch.Clear();
+            // Read before the events are: the deletions of a retired resource's objects are then in the ring.
+            bool isRetired = retirement.IsCancellationRequested;
             // Read before the events are: all of them up to here are then in the ring.
             long progress = mirror.Revision;
             if (!cache.TryRead(ref cursor, batch, EventsMax, out Task changed))
@@ -115,7 +122,7 @@ internal sealed class WatchStream(EtcdStorage storage, StoreMirror mirror, ListR
             revision = Math.Max(revision, progress);
             TimeSpan left = lifetime - time.GetElapsedTime(started);
             TimeSpan toBookmark = options.AllowWatchBookmarks ? BookmarkEvery - time.GetElapsedTime(lastBookmark) : left;
-            bool ending = left <= TimeSpan.Zero;
+            bool ending = left <= TimeSpan.Zero || isRetired;
             if (options.AllowWatchBookmarks && (toBookmark <= TimeSpan.Zero || ending))
             {
                 SendRaw(output, "BOOKMARK", writer.Bookmark(revision, initialEventsEnd: false));
@@ -129,7 +136,7 @@ internal sealed class WatchStream(EtcdStorage storage, StoreMirror mirror, ListR
                 return;
             }
 
-            await WaitAsync(changed, toBookmark < left ? toBookmark : left, cancellation);
+            await WaitAsync(changed, toBookmark < left ? toBookmark : left, retirement, cancellation);
         }
     }
 
@@ -220,9 +227,9 @@ internal sealed class WatchStream(EtcdStorage storage, StoreMirror mirror, ListR
         body.Write("\",\"object\":"u8);
     }
 
-    private async Task WaitAsync(Task changed, TimeSpan atMost, CancellationToken cancellation)
+    private async Task WaitAsync(Task changed, TimeSpan atMost, CancellationToken retirement, CancellationToken cancellation)
     {
-        using CancellationTokenSource done = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        using CancellationTokenSource done = CancellationTokenSource.CreateLinkedTokenSource(cancellation, retirement);
         Task timer = Client.Waits.DelayAsync(time, atMost, done.Token);
         await Task.WhenAny(changed, timer);
         await done.CancelAsync();

@@ -44,6 +44,21 @@ public sealed class CompactorTests
         Assert.True(store.Compacted > before);
     }
 
+    [Fact]
+    public async Task Servers_that_win_in_turn_compact_too()
+    {
+        await using MemoryEtcd store = new();
+        Compactor first = New(store), second = New(store);
+        for (int quarter = 0; quarter < 8; quarter++)
+        {
+            await first.MarkAsync(Cancellation);
+            await second.MarkAsync(Cancellation);
+            (first, second) = (second, first);
+        }
+
+        Assert.True(store.Compacted > 0);
+    }
+
     private static Compactor New(MemoryEtcd store) => new(store, TimeSpan.FromMinutes(1), TimeProvider.System, NullLogger.Instance);
 
     private static async Task<long> PutAsync(MemoryEtcd store) =>

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -40,6 +41,34 @@ public sealed class IdleServerTests
 
         await server.Until(() => server.Get("/apis/example.com"), static a => Task.FromResult(a.Code == 404));
         Assert.InRange(await MinuteAsync(server), 0, before + 10);
+    }
+
+    [Theory]
+    [InlineData("DELETE", "", "ADDED DELETED")]
+    [InlineData("PATCH", """{"spec":{"names":{"shortNames":["th"]}}}""", "ADDED")]
+    public async Task A_watch_ends_when_its_definition_is_deleted_or_changed(string method, string body, string events)
+    {
+        const string Things = "/apis/example.com/v1/namespaces/default/things";
+        await using TestServer server = await TestServer.StartAsync();
+        (await server.Post(Definitions, """
+            {"metadata":{"name":"things.example.com"},"spec":{"group":"example.com","scope":"Namespaced",
+             "names":{"plural":"things","kind":"Thing"},
+             "versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"}}}]}}
+            """)).Is(201);
+        await server.Until(() => server.Post(Things, """{"apiVersion":"example.com/v1","kind":"Thing","metadata":{"name":"a"}}"""),
+            static a => Task.FromResult(a.Code == 201));
+        await server.Until(() => server.Get(Things + "?resourceVersion=0"), static a => Task.FromResult(a.Text.Contains("\"a\"")));
+
+        // Served from the cache without a wait, so both are open when the calls return.
+        Task<TestAnswer> watch = server.Get(Things + "?watch=true&resourceVersion=0");
+        Task<TestAnswer> other = server.Get("/api/v1/configmaps?watch=true&resourceVersion=0");
+        (await server.Send(method, Definitions + "/things.example.com", body,
+            ("Content-Type", body.Length > 0 ? "application/merge-patch+json" : "application/json"))).Is(200);
+        await server.Until(() => server.Get("/livez"), _ => Task.FromResult(watch.IsCompleted));
+
+        string[] lines = (await watch).Is(200).Text.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        Assert.Equal(events, string.Join(' ', lines.Select(static l => (string?)JsonNode.Parse(l)!["type"])));
+        Assert.False(other.IsCompleted);
     }
 
     /// <summary>How often the store is asked in a minute of the server's clock.</summary>
