@@ -16,8 +16,9 @@ public sealed class EtcdClient : IEtcdClient
     {
         _options = options;
         _time = time;
-        _connections = new EtcdConnections(options);
-        _follower = options.FollowMembers ? new MemberFollower(_connections, options, time) : null;
+        ClusterPin? pin = options.FollowMembers ? new ClusterPin() : null;
+        _connections = new EtcdConnections(options, pin);
+        _follower = pin is null ? null : new MemberFollower(_connections, pin, options, time);
     }
 
     public async Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)

@@ -6,13 +6,13 @@ public sealed record EtcdClientOptions
     /// <summary><c>http://</c> or <c>https://</c> URLs, in order of preference.</summary>
     public required IReadOnlyList<string> Endpoints { get; init; }
 
-    /// <summary>Empty: the system's trusted authorities.</summary>
     /// <summary>
     /// Learns of the store's other voting members by itself, uses them when none of <see cref="Endpoints"/> serves, and comes back to the
-    /// first endpoint as soon as it serves again.
+    /// first endpoint as soon as it serves again. Members of another Kapell cluster than the first endpoint's refuse this client.
     /// </summary>
     public bool FollowMembers { get; init; }
 
+    /// <summary>Empty: the system's trusted authorities.</summary>
     public string CaFile { get; init; } = "";
 
     public string CertFile { get; init; } = "";

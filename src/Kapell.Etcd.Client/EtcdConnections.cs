@@ -11,17 +11,20 @@ internal sealed class EtcdConnections : IDisposable
 {
     private const int EndpointsMax = 32;
     private readonly Lock _lock = new(); // Guards the writing of the two fields.
+    private readonly ClusterPin? _pin;
     private volatile Connection[] _all;
     private volatile Connection _current;
 
-    public EtcdConnections(EtcdClientOptions options)
+    /// <param name="pin">For all endpoints but the first.</param>
+    public EtcdConnections(EtcdClientOptions options, ClusterPin? pin = null)
     {
         if (options.Endpoints.Count == 0)
         {
             throw new ArgumentException("no etcd endpoint is given");
         }
 
-        _all = [.. options.Endpoints.Select(e => Connection.Open(e, options))];
+        _pin = pin;
+        _all = [.. options.Endpoints.Select((e, i) => Connection.Open(e, options, i == 0 ? null : pin))];
         _current = _all[0];
     }
 
@@ -60,7 +63,7 @@ internal sealed class EtcdConnections : IDisposable
         lock (_lock)
         {
             string[] fresh = [.. endpoints.Except(_all.Select(static c => c.Endpoint)).Take(EndpointsMax - _all.Length)];
-            _all = fresh.Length == 0 ? _all : [.. _all, .. fresh.Select(e => Connection.Open(e, options))];
+            _all = fresh.Length == 0 ? _all : [.. _all, .. fresh.Select(e => Connection.Open(e, options, _pin))];
         }
     }
 
@@ -75,7 +78,7 @@ internal sealed class EtcdConnections : IDisposable
     internal sealed record Connection(string Endpoint, GrpcChannel Channel, KV.KVClient Kv, Watch.WatchClient Watch,
         Lease.LeaseClient Lease)
     {
-        public static Connection Open(string endpoint, EtcdClientOptions options)
+        public static Connection Open(string endpoint, EtcdClientOptions options, ClusterPin? pin = null)
         {
             SocketsHttpHandler handler = new()
             {
@@ -92,7 +95,7 @@ internal sealed class EtcdConnections : IDisposable
                 endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : "http://" + endpoint,
                 new GrpcChannelOptions
                 {
-                    HttpHandler = handler,
+                    HttpHandler = pin?.Around(handler) ?? handler,
                     DisposeHttpClient = true,
                     // A list of everything may be large; what bounds it is the caller's limit.
                     MaxReceiveMessageSize = null,

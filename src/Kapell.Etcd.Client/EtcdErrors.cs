@@ -8,9 +8,10 @@ internal static class EtcdErrors
     public static EtcdException From(RpcException e)
     {
         string text = e.Status.Detail;
-        if (text.Contains("not supported for learner", StringComparison.Ordinal))
+        if (text.Contains("not supported for learner", StringComparison.Ordinal)
+            || text.Contains("cluster ID mismatch", StringComparison.Ordinal))
         {
-            // A member that voted until now. Each voter takes the same call.
+            // A member that voted until now, or one of another cluster. Each voter of this cluster takes the same call.
             return new EtcdException(EtcdErrorKind.Unavailable, text, e) { NothingSent = true };
         }
 

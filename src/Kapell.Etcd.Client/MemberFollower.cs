@@ -12,14 +12,15 @@ internal sealed class MemberFollower : IAsyncDisposable
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
     private readonly EtcdConnections _connections;
+    private readonly ClusterPin _pin;
     private readonly EtcdClientOptions _options;
     private readonly TimeProvider _time;
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
 
-    public MemberFollower(EtcdConnections connections, EtcdClientOptions options, TimeProvider time)
+    public MemberFollower(EtcdConnections connections, ClusterPin pin, EtcdClientOptions options, TimeProvider time)
     {
-        (_connections, _options, _time) = (connections, options, time);
+        (_connections, _pin, _options, _time) = (connections, pin, options, time);
         _running = RunAsync(_ending.Token);
     }
 
@@ -41,18 +42,23 @@ internal sealed class MemberFollower : IAsyncDisposable
 
     private async Task LookAsync(CancellationToken ending)
     {
+        if (!_pin.IsKnown || _connections.Current != _connections.Preferred)
+        {
+            StatusResponse? preferred = await StatusAsync(_connections.Preferred, ending);
+            _pin.Set(preferred?.Header.ClusterId ?? 0);
+            if (preferred is { IsLearner: false, Leader: not 0 })
+            {
+                _connections.Return();
+            }
+        }
+
         EtcdConnections.Connection current = _connections.Current;
         try
         {
-            if (current != _connections.Preferred && await ServesAsync(_connections.Preferred, ending))
-            {
-                _connections.Return();
-                current = _connections.Preferred;
-            }
-
             MemberListResponse members =
                 await new Cluster.ClusterClient(current.Channel).MemberListAsync(new MemberListRequest { Linearizable = false },
                     Call(ending));
+            _pin.Set(members.Header.ClusterId);
             _connections.Learn(members.Members.Where(static m => !m.IsLearner).SelectMany(static m => m.ClientURLs), _options);
         }
         catch (RpcException) when (!ending.IsCancellationRequested)
@@ -62,17 +68,15 @@ internal sealed class MemberFollower : IAsyncDisposable
         }
     }
 
-    private async Task<bool> ServesAsync(EtcdConnections.Connection connection, CancellationToken ending)
+    private async Task<StatusResponse?> StatusAsync(EtcdConnections.Connection connection, CancellationToken ending)
     {
         try
         {
-            StatusResponse status = await new Maintenance.MaintenanceClient(connection.Channel).StatusAsync(new StatusRequest(),
-                Call(ending));
-            return !status.IsLearner && status.Leader != 0;
+            return await new Maintenance.MaintenanceClient(connection.Channel).StatusAsync(new StatusRequest(), Call(ending));
         }
         catch (RpcException) when (!ending.IsCancellationRequested)
         {
-            return false;
+            return null;
         }
     }
 

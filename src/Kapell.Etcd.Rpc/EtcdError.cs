@@ -23,6 +23,7 @@ public sealed class EtcdError(StatusCode code, string text)
     public static readonly EtcdError LeaseExists = new(StatusCode.FailedPrecondition, "etcdserver: lease already exists");
     public static readonly EtcdError LeaseTtlTooLarge = new(StatusCode.OutOfRange, "etcdserver: too large lease TTL");
     public static readonly EtcdError WatchCanceled = new(StatusCode.Cancelled, "etcdserver: watch canceled");
+    internal static readonly EtcdError ClusterIdMismatch = new(StatusCode.FailedPrecondition, "etcdserver: cluster ID mismatch");
     public static readonly EtcdError MemberNotFound = new(StatusCode.NotFound, "etcdserver: member not found");
     public static readonly EtcdError MemberExists = new(StatusCode.FailedPrecondition, "etcdserver: member ID already exist");
     public static readonly EtcdError PeerUrlExists = new(StatusCode.FailedPrecondition, "etcdserver: Peer URLs already exists");

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using System.Text;
 using Grpc.Core;
 using Kapell.Etcd.Replica.Host;
@@ -10,7 +11,8 @@ namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
 /// Judges calls before they reach their service. A learner serves next to nothing. A call with <c>hasleader: true</c> is refused after an
-/// election timeout without a leader, and such streams end after three. etcd: api/v3rpc/interceptor.go
+/// election timeout without a leader, and such streams end after three. A call with <c>kapell-cluster-id</c> is refused by other
+/// clusters. etcd: api/v3rpc/interceptor.go
 /// </summary>
 internal sealed class CallGate(SharedStore shared, TimeSpan electionTimeout) : ICallGate, IAsyncDisposable
 {
@@ -36,7 +38,8 @@ internal sealed class CallGate(SharedStore shared, TimeSpan electionTimeout) : I
 
     /// <summary>Why the call is refused, or null.</summary>
     public Status? Judge(GrpcMethod method, Http2Stream stream) =>
-        shared.Replica.IsLearner && !ServedByLearner.Contains(method.FullName)
+        IsForAnotherCluster(stream) ? StatusOf(EtcdError.ClusterIdMismatch)
+        : shared.Replica.IsLearner && !ServedByLearner.Contains(method.FullName)
             ? StatusOf(EtcdError.NotSupportedForLearner(stream.Find(ClientVersionName)?.ValueText))
         : _withoutLeader >= LooksThatRefuseCalls && shared.Replica.Raft.Leader.IsNone && WantsLeader(stream) ? StatusOf(EtcdError.NoLeader)
         : null;
@@ -59,6 +62,10 @@ internal sealed class CallGate(SharedStore shared, TimeSpan electionTimeout) : I
     }
 
     private static bool WantsLeader(Http2Stream stream) => stream.Find("hasleader"u8)?.ValueText == "true";
+
+    private bool IsForAnotherCluster(Http2Stream stream) => stream.Find("kapell-cluster-id"u8) is { } named
+        && !(ulong.TryParse(named.ValueText, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong id)
+            && id == shared.Replica.ClusterId);
 
     private static Status StatusOf(EtcdError error) => new(error.Code, error.Text);
 

@@ -1,0 +1,75 @@
+using Kapell.Etcd.Client;
+using Kapell.Testing;
+using Microsoft.Extensions.Logging.Abstractions;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>An API server's client of the store, when one of its fallback endpoints belongs to another epoch's store.</summary>
+public sealed class ClusterPinTests : IDisposable
+{
+    private static readonly EtcdRange Key = new("k"u8.ToArray());
+    private static readonly EtcdTxn Write = new([], [new EtcdPut("k"u8.ToArray(), "v"u8.ToArray())], []);
+    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-pin-");
+
+    private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
+
+    public void Dispose() => _folder.Delete(recursive: true);
+
+    [Fact]
+    public async Task A_client_that_follows_members_never_writes_to_another_cluster()
+    {
+        using Ports ports = new(4);
+        string own = $"http://127.0.0.1:{ports.Numbers[0]}", foreign = $"http://127.0.0.1:{ports.Numbers[2]}";
+        using CancellationTokenSource ownEnd = new(), foreignEnd = new();
+        Task ownMember = await StartAsync(own, ports.Numbers[1], ownEnd.Token);
+        Task foreignMember = await StartAsync(foreign, ports.Numbers[3], foreignEnd.Token);
+
+        // The second endpoint is the first one's member under another name: a fallback of the same cluster is served.
+        string alias = own.Replace("127.0.0.1", "localhost", StringComparison.Ordinal);
+        await using (EtcdClient same = Following("http://127.0.0.1:1", alias))
+        {
+            Assert.True((await same.TxnAsync(Write, Cancellation)).Succeeded);
+        }
+
+        await using (EtcdClient client = Following(own, foreign))
+        {
+            Assert.Equal(1, (await client.RangeAsync(Key, Cancellation)).Count);
+            await ownEnd.CancelAsync();
+            await ownMember;
+            for (int attempt = 0; attempt < 2; attempt++)
+            {
+                await Assert.ThrowsAsync<EtcdException>(() => client.TxnAsync(Write, Cancellation));
+            }
+        }
+
+        await using (EtcdClient plain = new(new EtcdClientOptions { Endpoints = [foreign] }, TimeProvider.System))
+        {
+            Assert.Equal(0, (await plain.RangeAsync(Key, Cancellation)).Count);
+        }
+
+        await foreignEnd.CancelAsync();
+        await foreignMember;
+    }
+
+    private static EtcdClient Following(params string[] endpoints) =>
+        new(new EtcdClientOptions { Endpoints = endpoints, FollowMembers = true }, TimeProvider.System);
+
+    private async Task<Task> StartAsync(string url, int peerPort, CancellationToken stopping)
+    {
+        string peer = $"http://127.0.0.1:{peerPort}";
+        Task member = Task.Run(() => Components.Etcd(
+        [
+            "--name=m", $"--data-dir={_folder.FullName}/{peerPort}", $"--listen-client-urls={url}", $"--advertise-client-urls={url}",
+            $"--listen-peer-urls={peer}", $"--initial-advertise-peer-urls={peer}", $"--initial-cluster=m={peer}", "--unsafe-no-fsync",
+        ], TimeProvider.System, (ulong)peerPort, NullLoggerFactory.Instance, TextWriter.Null, stopping), Cancellation);
+        EtcdClientOptions options = new() { Endpoints = [url] };
+        while (await EtcdStatus.ReadAsync(options, TimeProvider.System, Cancellation) is not { Leader: not 0 })
+        {
+            Assert.False(member.IsCompleted);
+            await Task.Delay(20, Cancellation);
+        }
+
+        return member;
+    }
+}
