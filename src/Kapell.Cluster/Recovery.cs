@@ -1,8 +1,10 @@
 using System.Security.Cryptography;
+using System.Text.Json;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Machinery;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Cluster;
@@ -40,13 +42,17 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         return [.. all.Where(m => m.Status is null && m.Url != own).Select(static m => m.Name.Length > 0 ? m.Name : m.Url)];
     }
 
+    /// <summary>A sentence that says which writes a recovery on this server would lose.</summary>
+    public async Task<string> MissingAsync(CancellationToken stopping) =>
+        Missing(await LastWriteAsync($"https://127.0.0.1:{options.EtcdPort}", stopping));
+
     /// <summary>Kapell must not run on this folder.</summary>
     /// <returns>What there is to say about the content.</returns>
     /// <exception cref="UpException">Another server that answers has newer content.</exception>
     public async Task<string> RunAsync(CancellationToken stopping)
     {
         string snapshot = layout.Etcd + ".recovery", fresh = layout.Etcd + ".new";
-        EtcdStatus own = await SaveAsync(snapshot, stopping);
+        (EtcdStatus own, DateTimeOffset? lastWrite) = await SaveAsync(snapshot, stopping);
         string ownUrl = OwnUrl;
         foreach ((string url, string name, EtcdStatus? other) in await _members.AskAllAsync(stopping))
         {
@@ -61,20 +67,42 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         DeleteFolder(fresh);
         await StoreRestore.RunAsync(snapshot, fresh, options.NodeName, peerUrl);
         string former = $"{layout.Etcd}.epoch-{new EpochFile(layout).Read().Number}";
-        DeleteFolder(former);
+        // A recovery that was cut off has used the name. Nothing old is deleted.
+        former += Directory.Exists(former) ? $".{time.GetUtcNow().UtcDateTime:yyyyMMdd'T'HHmmss}" : "";
         Directory.Move(layout.Etcd, former);
         Directory.Move(fresh, layout.Etcd);
         ClusterEpoch next = StoreRestore.BeginEpoch(layout);
         new MemberFiles(layout).ForgetOthers();
         File.Delete(snapshot);
-        return $"epoch {next} begins at revision {own.Revision}. Writes that only the lost servers had are missing. The former store is in "
-            + $"{former}";
+        return $"epoch {next} begins at revision {own.Revision}. {Missing(lastWrite)}. The former store is in {former}";
     }
 
     private string OwnUrl => $"https://{new Uri(peerUrl).Host}:{options.EtcdPort}";
 
+    private string Missing(DateTimeOffset? lastWrite) => lastWrite is not { } at ? "Writes that only the lost servers had are missing"
+        : $"This server's store ends at {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {(time.GetUtcNow() - at).TotalSeconds:0} s ago: whatever the "
+            + "lost servers accepted after that is missing";
+
+    /// <summary>The time of a member's last write, to two seconds: the scheduler and the controllers renew their leases so often.</summary>
+    /// <returns>Null when the member does not answer, or has no such lease.</returns>
+    private async Task<DateTimeOffset?> LastWriteAsync(string url, CancellationToken stopping)
+    {
+        await using EtcdClient store = new(_members.Options([url]), time);
+        try
+        {
+            EtcdRange leases = EtcdRange.Prefix("/registry/leases/kube-system/"u8.ToArray()) with { Serializable = true };
+            return (await store.RangeAsync(leases, stopping)).Entries.Max(static e =>
+                JsonElement.Parse(e.Value.Span).Get("spec").Get("renewTime") is { ValueKind: JsonValueKind.String } at
+                    ? at.GetDateTimeOffset() : (DateTimeOffset?)null);
+        }
+        catch (Exception e) when (e is EtcdException or JsonException or FormatException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Runs this server's member alone, on ports that nobody knows, for as long as it takes to read it.</summary>
-    private async Task<EtcdStatus> SaveAsync(string snapshot, CancellationToken stopping)
+    private async Task<(EtcdStatus Status, DateTimeOffset? LastWrite)> SaveAsync(string snapshot, CancellationToken stopping)
     {
         int client = MachineCheck.FreePort(0), peer = MachineCheck.FreePort(0);
         string url = $"https://127.0.0.1:{client}", peers = $"http://127.0.0.1:{peer}";
@@ -105,7 +133,7 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
                 if (await EtcdStatus.ReadAsync(_members.Options([url]), time, stopping) is { } status)
                 {
                     await Etcd.Client.Members.StoreSnapshot.SaveAsync(_members.Options([url]), snapshot, stopping);
-                    return status;
+                    return (status, await LastWriteAsync(url, stopping));
                 }
 
                 await time.DelayAsync(LookEvery, stopping);

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
@@ -21,9 +23,11 @@ internal sealed class ServerDuties : IAsyncDisposable
 
     public ServerDuties(ClusterLayout layout, ClusterOptions options, Func<string> peerUrl, Func<string, Task> say, TimeProvider time)
     {
+        // Broadcasts reach only a socket on all addresses. A server that is bound to one address must keep it anyway.
+        bool answersBroadcasts = options.Durable && options.BindAddress == IPAddress.Any.ToString();
         _running = Task.WhenAll(
             AnnounceAsync(layout, options, peerUrl, say, time, _ending.Token),
-            options.Durable ? new ServerAnswers(layout, options.SecurePort, () => new ServerNotice(options.NodeName,
+            answersBroadcasts ? new ServerAnswers(layout, options.SecurePort, () => new ServerNotice(options.NodeName,
                 $"{new Uri(peerUrl()).Host}:{options.SecurePort}", peerUrl()), time).RunAsync(say, _ending.Token) : Task.CompletedTask,
             new ServerDoor(layout, () => Connect(layout, options.SecurePort, time), time, say).RunAsync(_ending.Token),
             options.Durable ? new BackupKeeper(layout, options.NodeName, options.EtcdPort, say, time).RunAsync(_ending.Token)
@@ -69,9 +73,9 @@ internal sealed class ServerDuties : IAsyncDisposable
                     await FindPeersAsync(search, layout, peerUrl(), stopping);
                 }
             }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException or SocketException)
             {
-                await say($"the addresses of the other servers cannot be written down, and it is tried again: {e.Message}");
+                await say($"the addresses of the other servers cannot be found or written down, and it is tried again: {e.Message}");
                 isKnown = true; // at the slower pace
             }
 

@@ -4,6 +4,7 @@ using System.Text;
 using Grpc.Core;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 
@@ -58,9 +59,9 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
                     + "--data-dir");
         }
 
-        if (await _members.NewerEpochAsync(plan.ClientUrl, stopping) is { } newer)
+        if (await _members.NewerEpochAsync(plan.ClientUrl, stopping) is (ClusterEpoch newer, string[] recovered))
         {
-            string aside = await JoinAgainAsync(plan.PeerUrl, stopping);
+            string aside = await JoinAgainAsync(plan.PeerUrl, recovered, stopping);
             new EpochFile(layout).Write(newer);
             return $"the cluster was recovered without this server (epoch {newer}): it joins again. Its former store is in {aside}";
         }
@@ -68,7 +69,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         string? stored = await _members.ReadFromOthersAsync(StartKey, plan.ClientUrl, stopping);
         return !StartMarks.IsOlderCopy(stored, Starts()) ? null
             : $"the disk is an older copy: this server was started since ({stored}). It joins again. Its former store is in "
-                + $"{await JoinAgainAsync(plan.PeerUrl, stopping)}";
+                + $"{await JoinAgainAsync(plan.PeerUrl, _files.Known, stopping)}";
     }
 
     /// <summary>
@@ -80,7 +81,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     /// <summary>Lets this server join the others anew, while its store stands still.</summary>
     public async Task<string> ReplaceOlderCopyAsync(ComponentPlan plan, CancellationToken stopping) =>
         $"the disk is an older copy, which lacks acknowledged writes: this server joins again. Its former store is in "
-            + $"{await JoinAgainAsync(plan.PeerUrl, stopping)}";
+            + $"{await JoinAgainAsync(plan.PeerUrl, _files.Known, stopping)}";
 
     /// <summary>Once the store answers: from now on other copies of this disk are older ones.</summary>
     /// <exception cref="EtcdException">The store has no majority.</exception>
@@ -95,12 +96,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             Encoding.UTF8.GetBytes(string.Concat(StartMarks.With(now, Starts()).Select(static m => m + "\n"))));
         await _members.WriteAsync(StartKey, now, stopping);
         _claimedTerm = term;
-        if (_files.Known.Count > 1 && Environment.IsPrivilegedProcess && Base.Platform.IsLinux)
-        {
-            Directory.CreateDirectory(Path.GetDirectoryName(MachineFile)!);
-            PrivateFile.WritePublic(MachineFile,
-                Encoding.UTF8.GetBytes($"{options.NodeName} of {string.Join(", ", _files.KnownServers.Select(static s => s.Name))}\n"));
-        }
+        MarkMachine();
     }
 
     /// <summary>While the server runs.</summary>
@@ -114,6 +110,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             return false;
         }
 
+        MarkMachine(); // the first server gets others while it runs
         if (await _members.ReadFromOthersAsync(StartKey, plan.ClientUrl, stopping) is { } stored
             && StartMarks.IsOlderCopy(stored, Starts()))
         {
@@ -141,17 +138,34 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         return false;
     }
 
+    /// <summary>Writes <see cref="MachineFile"/> from the second server on. The hash of the authority is the cluster's id.</summary>
+    private void MarkMachine()
+    {
+        if (_files.Known.Count < 2 || !Environment.IsPrivilegedProcess || !Base.Platform.IsLinux)
+        {
+            return;
+        }
+
+        string text = $"{options.NodeName} of {string.Join(", ", _files.KnownServers.Select(static s => s.Name))}; "
+            + $"{AuthorityHash.Of(JoinedFile.Authorities(File.ReadAllText(layout.PkiFile("ca.crt")))[0])}\n";
+        if (!File.Exists(MachineFile) || File.ReadAllText(MachineFile) != text)
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(MachineFile)!);
+            PrivateFile.WritePublic(MachineFile, Encoding.UTF8.GetBytes(text));
+        }
+    }
+
     private string[] Starts() => File.Exists(StartsFile) ? [.. File.ReadAllLines(StartsFile).Where(static l => l.Length > 0)] : [];
 
     /// <summary>Takes a new place in the store, and sets the old one aside.</summary>
     /// <returns>Where it is.</returns>
-    private async Task<string> JoinAgainAsync(string peerUrl, CancellationToken stopping)
+    private async Task<string> JoinAgainAsync(string peerUrl, IReadOnlyList<string> through, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)
         {
             try
             {
-                await _members.JoinAsync(peerUrl, stopping);
+                await _members.JoinAsync(options.NodeName, peerUrl, through, stopping);
                 break;
             }
             catch (RpcException e) when (time.GetElapsedTime(began) > options.ReadyTimeout)

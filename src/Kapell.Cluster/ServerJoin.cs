@@ -168,7 +168,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         {
             try
             {
-                await members.JoinAsync($"https://{own}:{peer}", stopping);
+                await members.JoinAsync(nodeName, $"https://{own}:{peer}", members.Known, stopping);
                 return;
             }
             catch (RpcException e) when (time.GetElapsedTime(began) > PatienceMax)

@@ -72,6 +72,7 @@ internal sealed class ServerSearch(int port, Func<IReadOnlyList<IPAddress>> netw
             try
             {
                 await socket.ConnectAsync(url.DnsSafeHost, url.Port, either.Token);
+                await either.CancelAsync(); // no need to wait for dead servers
                 return true;
             }
             catch (Exception e) when (e is SocketException || (e is OperationCanceledException && !stopping.IsCancellationRequested))

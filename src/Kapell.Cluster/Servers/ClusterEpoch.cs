@@ -1,6 +1,4 @@
 using System.Globalization;
-using System.Text;
-using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Servers;
 
@@ -25,15 +23,17 @@ internal sealed record ClusterEpoch(int Number, string Id)
             : throw new FormatException($"\"{text}\" is no epoch of a cluster");
     }
 
+    /// <summary>
+    /// The newest epoch after this one, with the servers that are in it: a server gives way by joining through those, and no others. Servers
+    /// of the old epoch may still be a majority, and would take it back.
+    /// </summary>
+    /// <param name="others">What the other servers answered; null for those that did not.</param>
+    public (ClusterEpoch Epoch, T[] Servers)? Successor<T>(IReadOnlyList<(T Server, ClusterEpoch? Epoch)> others) =>
+        others.Select(static o => o.Epoch).OfType<ClusterEpoch>().Where(e => e.Number > Number).MaxBy(static e => e.Number) is { } newest
+            ? (newest, [.. others.Where(o => o.Epoch == newest).Select(static o => o.Server)]) : null;
+
+    /// <summary>True if a former server in that epoch was recovered apart from this one, and will not give way by itself.</summary>
+    public bool IsApartFrom(ClusterEpoch other) => other.Number >= Number && other.Id != Id;
+
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Number} {Id}").Trim();
-}
-
-/// <summary>The epoch that this server is in; the first without a file.</summary>
-internal sealed class EpochFile(ClusterLayout layout)
-{
-    private string Path => layout.ConfFile("epoch");
-
-    public ClusterEpoch Read() => File.Exists(Path) ? ClusterEpoch.Parse(File.ReadAllText(Path)) : ClusterEpoch.First;
-
-    public void Write(ClusterEpoch epoch) => PrivateFile.WritePublic(Path, Encoding.ASCII.GetBytes(epoch + "\n"));
 }

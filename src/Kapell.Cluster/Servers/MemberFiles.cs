@@ -1,3 +1,4 @@
+using System.Text;
 using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Servers;
@@ -28,7 +29,7 @@ internal sealed class MemberFiles(ClusterLayout layout)
             .Select(static l => l.Split(' ')).Select(static w => (w[0], w.ElementAtOrDefault(1) ?? "")),
     ];
 
-    /// <summary>The members before the last recovery: others of them may have been recovered too.</summary>
+    /// <summary>The members before all recoveries: others of them may have been recovered too.</summary>
     public IReadOnlyList<(string Url, string Name)> FormerServers => Read(FormerName);
 
     /// <summary>A new member begins here, alone: a cluster that was recovered has no others yet.</summary>
@@ -37,7 +38,9 @@ internal sealed class MemberFiles(ClusterLayout layout)
         File.Delete(layout.ConfFile(SeedName));
         if (File.Exists(layout.ConfFile(FileName)))
         {
-            File.Move(layout.ConfFile(FileName), layout.ConfFile(FormerName), overwrite: true);
+            IEnumerable<string> all = KnownServers.UnionBy(FormerServers, static s => s.Url).Select(static s => $"{s.Url} {s.Name}\n");
+            PrivateFile.WritePublic(layout.ConfFile(FormerName), Encoding.ASCII.GetBytes(string.Concat(all)));
+            File.Delete(layout.ConfFile(FileName));
         }
     }
 

@@ -62,18 +62,18 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
             // The others first: while they do not know the new address, this member hears nothing of them.
             using ClusterAccess store = new(Options([.. Known, _local]), time);
             IReadOnlyList<Member> members = await store.MembersAsync(stopping);
-            if (members.FirstOrDefault(m => m.ID == own.Member) is { } self && !(self.PeerURLs.Count == 1 && self.PeerURLs[0] == peerUrl))
+            Member? self = members.FirstOrDefault(m => m.ID == own.Member);
+            if (self is null)
+            {
+                return false; // the answer is that of another epoch's store
+            }
+
+            if (!(self.PeerURLs.Count == 1 && self.PeerURLs[0] == peerUrl))
             {
                 await store.UpdateAsync(own.Member, [peerUrl], stopping);
             }
 
-            string text = string.Concat(
-                members.SelectMany(static m => m.ClientURLs.Select(u => $"{u} {m.Name}\n")).Order(StringComparer.Ordinal));
-            if (text.Length > 0 && text != _files.Text)
-            {
-                PrivateFile.WritePublic(layout.ConfFile(MemberFiles.FileName), Encoding.ASCII.GetBytes(text));
-            }
-
+            Remember(members);
             return true;
         }
         catch (RpcException) when (!stopping.IsCancellationRequested)
@@ -133,34 +133,51 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     }
 
     /// <summary>
-    /// Makes this machine a member that learns. Where a member with its address is left from an earlier life, the new one takes its place.
+    /// Makes this machine a learner. A member that is left from the machine's earlier life is removed: one with its address, or a silent
+    /// one with its name.
     /// </summary>
+    /// <param name="through">Client addresses of members of the store to join.</param>
     /// <exception cref="RpcException">The store refuses, or no majority of it answers.</exception>
-    public async Task JoinAsync(string peerUrl, CancellationToken stopping)
+    public async Task JoinAsync(string name, string peerUrl, IReadOnlyList<string> through, CancellationToken stopping)
     {
-        using ClusterAccess store = new(Options(Known), time);
+        using ClusterAccess store = new(Options(through), time);
         IReadOnlyList<Member> members = await store.MembersAsync(stopping);
-        Member? former = members.FirstOrDefault(m => m.PeerURLs.Contains(peerUrl));
-        if (former is not { Name: "" })
+        Member? atAddress = members.FirstOrDefault(m => m.PeerURLs.Contains(peerUrl));
+        bool isAdded = atAddress is { Name: "" }; // by an earlier try
+        IReadOnlySet<ulong> alive = await store.AliveAsync([.. members.Where(m => m != atAddress)], stopping);
+        Member[] former = [.. members.Where(m => m == atAddress ? !isAdded : m.Name == name && !alive.Contains(m.ID))];
+        if (!isAdded)
         {
-            IReadOnlySet<ulong> alive = await store.AliveAsync([.. members.Where(m => m != former)], stopping);
-            ulong dead = former?.ID ?? members.FirstOrDefault(m => !m.IsLearner && !alive.Contains(m.ID))?.ID ?? 0;
-            if (former is not null)
+            if (atAddress is not null)
             {
                 // An address can be one member's only. The former member goes last, so that there are never fewer of them.
-                await store.UpdateAsync(former.ID, [$"https://{former.ID:x}.invalid:2380"], stopping);
+                await store.UpdateAsync(atAddress.ID, [$"https://{atAddress.ID:x}.invalid:2380"], stopping);
             }
 
+            ulong dead = former.Concat(members.Where(m => !m.IsLearner && !alive.Contains(m.ID))).FirstOrDefault()?.ID ?? 0;
             await store.AddLearnerAsync([peerUrl], dead, stopping);
-            if (former is not null)
-            {
-                await store.RemoveAsync(former.ID, stopping);
-            }
         }
 
-        IEnumerable<string> others = members.Where(m => m != former && m.Name.Length > 0)
-            .SelectMany(static m => m.PeerURLs.Select(u => $"{m.ID:x}={u}"));
-        PrivateFile.WritePublic(layout.ConfFile(MemberFiles.SeedName), Encoding.ASCII.GetBytes(string.Join(',', others) + "\n"));
+        foreach (Member gone in former)
+        {
+            await store.RemoveAsync(gone.ID, stopping);
+        }
+
+        Member[] others = [.. members.Except(former).Where(static m => m.Name.Length > 0)];
+        IEnumerable<string> seed = others.SelectMany(static m => m.PeerURLs.Select(u => $"{m.ID:x}={u}"));
+        PrivateFile.WritePublic(layout.ConfFile(MemberFiles.SeedName), Encoding.ASCII.GetBytes(string.Join(',', seed) + "\n"));
+        // The API server beside a learner uses these, and the servers known so far may be of an older epoch.
+        Remember([.. others, new Member { Name = name, ClientURLs = { $"https://{new Uri(peerUrl).Host}:{port}" } }]);
+    }
+
+    private void Remember(IEnumerable<Member> members)
+    {
+        string text = string.Concat(
+            members.SelectMany(static m => m.ClientURLs.Select(u => $"{u} {m.Name}\n")).Order(StringComparer.Ordinal));
+        if (text.Length > 0 && text != _files.Text)
+        {
+            PrivateFile.WritePublic(layout.ConfFile(MemberFiles.FileName), Encoding.ASCII.GetBytes(text));
+        }
     }
 
     private async Task<EtcdEntry?> FindAsync(ReadOnlyMemory<byte> key, string url, CancellationToken stopping)
@@ -192,11 +209,14 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         }
     }
 
-    /// <summary>Writes the epoch of a cluster that was recovered into its store, from where every member gets it.</summary>
+    /// <summary>
+    /// Writes the epoch of a cluster that was recovered into its store, from where every member gets it. Only the server that began the
+    /// epoch does: one that joined could write an outdated one.
+    /// </summary>
     public async Task MarkEpochAsync(CancellationToken stopping)
     {
         ClusterEpoch epoch = new EpochFile(layout).Read();
-        if (epoch != ClusterEpoch.First && await EpochAsync(_local, stopping) != epoch)
+        if (epoch != ClusterEpoch.First && _files.Seed is null && await EpochAsync(_local, stopping) != epoch)
         {
             await WriteAsync(ClusterEpoch.Key, epoch.ToString(), stopping);
         }
@@ -231,15 +251,10 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
             .Select(static e => Encoding.UTF8.GetString(e.Value.Span)).FirstOrDefault();
     }
 
-    /// <summary>
-    /// Another server, and its epoch, if that is newer than ours: the cluster was recovered there while this server was thought to be lost.
-    /// </summary>
-    public async Task<ClusterEpoch?> NewerEpochAsync(string ownUrl, CancellationToken stopping)
-    {
-        ClusterEpoch own = new EpochFile(layout).Read();
-        ClusterEpoch?[] others = await Task.WhenAll(Known.Where(u => u != ownUrl).Select(u => EpochAsync(u, stopping)));
-        return others.OfType<ClusterEpoch>().Where(e => e.Number > own.Number).MaxBy(static e => e.Number);
-    }
+    /// <summary>The epoch in which the cluster was recovered without this server, and the client addresses of its members.</summary>
+    public async Task<(ClusterEpoch Epoch, string[] Servers)?> NewerEpochAsync(string ownUrl, CancellationToken stopping) =>
+        new EpochFile(layout).Read().Successor(
+            await Task.WhenAll(Known.Where(u => u != ownUrl).Select(async u => (u, await EpochAsync(u, stopping)))));
 
     /// <summary>
     /// Servers that were recovered apart from this one, with their epochs: two clusters go on, and only a person can say which one stays.
@@ -249,7 +264,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         ClusterEpoch own = new EpochFile(layout).Read();
         (string Name, ClusterEpoch? Epoch)[] former = await Task.WhenAll(_files.FormerServers.ExceptBy(Known, static f => f.Url)
             .Select(async f => (f.Name, await EpochAsync(f.Url, stopping))));
-        return [.. former.Where(f => f.Epoch is { } e && e.Number >= own.Number && e.Id != own.Id).Select(static f => (f.Name, f.Epoch!))];
+        return [.. former.Where(f => f.Epoch is { } e && own.IsApartFrom(e)).Select(static f => (f.Name, f.Epoch!))];
     }
 
     public EtcdClientOptions Options(IReadOnlyList<string> endpoints) => new()

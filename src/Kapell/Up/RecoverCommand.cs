@@ -40,7 +40,7 @@ internal static class RecoverCommand
             string names = string.Join(',', silent);
             string state = silent.Length == 0 ? "no other server is known" : $"{names} do not answer, and this server has no majority";
             throw new UpException(
-                lost.Value.Count == 0 ? $"{state}. What only they had would be missing afterwards"
+                lost.Value.Count == 0 ? $"{state}. {await recovery.MissingAsync(CancellationToken.None)} after a recovery"
                     : $"the servers that do not answer are {names}, not {string.Join(',', lost.Value)}",
                 $"start them if you can: then nothing is missing. If they are lost for good: kapell recover --data-dir {layout.DataDir} "
                     + $"--lost={names}");
