@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Reflection;
+using Kapell.Sim.Recoveries;
 using Kapell.Sim.World;
 
 namespace Kapell.Sim;
@@ -8,6 +9,9 @@ namespace Kapell.Sim;
 /// S</c> it simulates (<c>--trace S</c>: and says what happens).</summary>
 internal static class Program
 {
+    /// <summary>One seed of so many also tells a story of lost majorities (<see cref="RecoveryRun"/>).</summary>
+    private const ulong RecoveriesEvery = 2;
+
     public static int Main(string[] args) => args switch
     {
         ["--hours", string hours] => RunHours(double.Parse(hours, CultureInfo.InvariantCulture)),
@@ -50,9 +54,10 @@ internal static class Program
         try
         {
             RunReport report = RandomRun.Of(seed, trace: trace);
+            int? recoveries = seed % RecoveriesEvery == 0 ? RecoveryRun.Of(seed, trace: trace) : null;
             if (verbose)
             {
-                Console.WriteLine(report);
+                Console.WriteLine(recoveries is null ? report : $"{report} recoveries={recoveries}");
             }
 
             return true;

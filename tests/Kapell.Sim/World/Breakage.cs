@@ -64,6 +64,12 @@ internal sealed record Breakage
     /// <summary>Nobody asks where the others are.</summary>
     public bool NeverAsksForAddresses { get; init; }
 
+    /// <summary>A server that gives way to a newer epoch joins through any server that it knows.</summary>
+    public bool JoinsAnyEpoch { get; init; }
+
+    /// <summary>A recovery begins on a survivor whose log is not the newest.</summary>
+    public bool RecoversOnAnySurvivor { get; init; }
+
     /// <summary>Two checkpoints that arrive in a short time are both handed over, whatever Raft said.</summary>
     public bool InstallsTwice { get; init; }
 }
