@@ -6,7 +6,7 @@ namespace Kapell.Sim.Recoveries;
 /// <summary>A server's machine, with the files of its data folder that decide which store it belongs to.</summary>
 internal sealed class SimServer(int number, EpochStore store)
 {
-    public int Number => number;
+    public int Number { get; } = number;
 
     public bool IsOn { get; set; } = true;
 
