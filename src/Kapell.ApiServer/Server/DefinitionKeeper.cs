@@ -17,7 +17,7 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
 {
     private static readonly ResourceDefinition Definitions = CustomResourceDefinitionResource.Definition;
     private readonly SortedDictionary<string, JsonObject> _known = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (string Version, IReadOnlyList<ResourceDefinition> Served)> _served = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Served> _served = new(StringComparer.Ordinal);
     private readonly DefinitionCleaner _cleaner = new(store, delete, time, log);
     private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -71,19 +71,30 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
     private void Serve()
     {
         bool changed = false;
+        List<CancellationTokenSource> retired = [];
         foreach (string gone in _served.Keys.Where(k => !_known.ContainsKey(k)).ToArray())
         {
+            retired.Add(_served[gone].Retirement);
             changed |= _served.Remove(gone);
         }
 
         foreach ((string name, JsonObject crd) in _known)
         {
+            JsonObject? metadata = crd.Object("metadata");
+            bool isTerminating = metadata.Has("deletionTimestamp");
             string names = crd.Object("status").Object("acceptedNames")?.ToJsonString() ?? "";
-            string version = $"{crd.Object("metadata").Text("uid")} {crd.Object("metadata").LongOrNull("generation")} {names} "
+            // The deletion raises the generation, and is no change of the spec.
+            string version = $"{metadata.Text("uid")} {metadata.LongOrNull("generation") - (isTerminating ? 1 : 0)} {names} "
                 + $"{CustomDefinitions.IsEstablished(crd)}";
-            if (_served.TryGetValue(name, out (string Version, IReadOnlyList<ResourceDefinition> Served) known) && known.Version == version)
+            Served? known = _served.GetValueOrDefault(name);
+            if (known?.Version == version && known.IsTerminating == isTerminating)
             {
                 continue;
+            }
+
+            if (known is not null && known.Version != version)
+            {
+                retired.Add(known.Retirement);
             }
 
             IReadOnlyList<ResourceDefinition> served = [];
@@ -96,14 +107,16 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
                 HttpLog.DefinitionFailed(log, name, e);
             }
 
-            _served[name] = (version, served);
+            _served[name] = new Served(version, isTerminating, served, known?.Version == version ? known.Retirement : new());
             changed = true;
         }
 
         if (changed)
         {
-            catalogue.Serve([.. _served.Values.SelectMany(s => s.Served)]);
+            catalogue.Serve([.. _served.Values.SelectMany(static s => s.Resources.Select(r => (r, s.Retirement.Token)))]);
         }
+
+        retired.ForEach(static r => r.Cancel()); // after the catalogue: a client that watches again gets the new definition
     }
 
     private async Task SettleAsync(string name, CancellationToken stopping)
@@ -149,4 +162,8 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
             Serve();
         }
     }
+
+    /// <param name="Retirement">Ends the watches. They go on while the definition terminates, and see its objects being deleted.</param>
+    private sealed record Served(
+        string Version, bool IsTerminating, IReadOnlyList<ResourceDefinition> Resources, CancellationTokenSource Retirement);
 }
