@@ -74,6 +74,9 @@ internal sealed record ClusterOptions
     /// <summary>Containers that name no seccomp profile get containerd's.</summary>
     public bool SeccompDefault { get; init; }
 
+    /// <summary>The periodic backups also hold the folders of this machine's local claims.</summary>
+    public bool BackupVolumes { get; init; }
+
     /// <summary>Where API server and kubelet listen. Tests stay on the loopback.</summary>
     public string BindAddress { get; init; } = "0.0.0.0";
 

@@ -30,8 +30,8 @@ internal sealed class ServerDuties : IAsyncDisposable
             answersBroadcasts ? new ServerAnswers(layout, options.SecurePort, () => new ServerNotice(options.NodeName,
                 $"{new Uri(peerUrl()).Host}:{options.SecurePort}", peerUrl()), time).RunAsync(say, _ending.Token) : Task.CompletedTask,
             new ServerDoor(layout, () => Connect(layout, options.SecurePort, time), time, say).RunAsync(_ending.Token),
-            options.Durable ? new BackupKeeper(layout, options.NodeName, options.EtcdPort, say, time).RunAsync(_ending.Token)
-                : Task.CompletedTask);
+            options.Durable ? new BackupKeeper(layout, options.NodeName, options.EtcdPort, say, time)
+                { WithVolumes = options.BackupVolumes }.RunAsync(_ending.Token) : Task.CompletedTask);
     }
 
     /// <summary>This server's own API server, with all rights.</summary>

@@ -11,6 +11,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private static readonly TimeSpan Kept = TimeSpan.FromDays(7);
     private static readonly TimeSpan LookEvery = TimeSpan.FromMinutes(10);
 
+    /// <summary>Each backup also holds the folders of this machine's local claims.</summary>
+    public bool WithVolumes { get; init; }
+
     /// <summary>The newest first.</summary>
     public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => !Directory.Exists(layout.Backups) ? []
         : [.. new DirectoryInfo(layout.Backups).GetFiles("*" + ClusterBackup.Ending).OrderByDescending(static f => f.Name,
@@ -41,8 +44,13 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             {
                 Directory.CreateDirectory(layout.Backups);
                 PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-                await new ClusterBackup(layout, time).SaveAsync(Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())),
-                    etcdPort, withVolumes: false, stopping);
+                BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(
+                    Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())), etcdPort, WithVolumes, stopping);
+                if (saved.LeftOut.Length > 0)
+                {
+                    await say(saved.LeftOut);
+                }
+
                 foreach (FileInfo old in List(layout).Skip(KeptMin).Where(f => time.GetUtcNow() - f.LastWriteTimeUtc > Kept))
                 {
                     old.Delete();

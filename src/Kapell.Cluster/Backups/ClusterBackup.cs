@@ -4,6 +4,7 @@ using System.IO.Compression;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
@@ -13,7 +14,11 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>What a backup says of itself.</summary>
-internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string ClusterCidr, bool HasVolumes);
+internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string ClusterCidr, bool HasVolumes)
+{
+    /// <summary>A line about the files of volumes that a backup just made does not hold; empty when it holds all.</summary>
+    public string LeftOut { get; init; } = "";
+}
 
 /// <summary>
 /// Writes all that makes a cluster into one encrypted file, and makes a server's data folder out of it. Format 1: a <see
@@ -24,7 +29,7 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 /// </summary>
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
-    private const string About = "about.json", State = "state.json", Store = "store.db", Volumes = "volumes/";
+    private const string About = "about.json", State = "state.json", Store = "store.db";
 
     /// <summary>The end of the names of backups.</summary>
     public const string Ending = ".backup";
@@ -46,9 +51,13 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             BackupFacts facts = new(time.GetUtcNow(), status.Revision,
                 File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "",
                 withVolumes);
-            await Task.Run(() => Write(partial, snapshot, facts), stopping);
+            IReadOnlyList<string> leftOut = await Task.Run(() => Write(partial, snapshot, facts), stopping);
             File.Move(partial, file, overwrite: true);
-            return facts;
+            return leftOut.Count == 0 ? facts : facts with
+            {
+                LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes, too deep or not named in UTF-8, such as "
+                    + $"\"{JsonEncodedText.Encode(leftOut[0])}\"",
+            };
         }
         finally
         {
@@ -69,6 +78,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         await using Stream plain = SealedFile.Read(source, phrase);
         await using GZipStream unpacked = new(plain, CompressionMode.Decompress);
         await using TarReader tar = new(unpacked);
+        VolumeArchive? volumes = Platform.IsLinux ? new VolumeArchive(layout.Volumes) : null;
         while (await tar.GetNextEntryAsync() is { } entry)
         {
             switch (entry.Name)
@@ -82,8 +92,8 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
                 case Store:
                     await entry.ExtractToFileAsync(snapshot, overwrite: true);
                     break;
-                default:
-                    await ExtractVolumeAsync(entry);
+                case not null when Platform.IsLinux:
+                    await volumes!.ExtractAsync(entry);
                     break;
             }
         }
@@ -93,15 +103,22 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             throw new InvalidDataException("the backup is not whole");
         }
 
+        if (Platform.IsLinux)
+        {
+            volumes!.Complete();
+        }
+
         await restoreStore(snapshot);
         File.Delete(snapshot);
         return facts;
     }
 
-    private void Write(string partial, string snapshot, BackupFacts facts)
+    /// <returns>See <see cref="VolumeArchive.Write"/>.</returns>
+    private IReadOnlyList<string> Write(string partial, string snapshot, BackupFacts facts)
     {
+        IReadOnlyList<string> leftOut = [];
         using FileStream target = new(partial,
-            Base.OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }));
+            OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }));
         using (Stream closed = SealedFile.Write(target, BackupPhrase.Ensure(layout)))
         using (GZipStream packed = new(closed, CompressionLevel.Fastest))
         using (TarWriter tar = new(packed, TarEntryFormat.Pax))
@@ -113,59 +130,18 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             }.ToJsonString()));
             Add(tar, State, ClusterState.Read(layout).ToJson());
             tar.WriteEntry(snapshot, Store);
-            if (facts.HasVolumes && Directory.Exists(layout.Volumes))
+            if (facts.HasVolumes && Platform.IsLinux)
             {
-                AddFolder(tar, layout.Volumes, Volumes);
+                leftOut = new VolumeArchive(layout.Volumes).Write(tar);
             }
         }
 
         target.Flush(flushToDisk: true);
+        return leftOut;
     }
 
     private static void Add(TarWriter tar, string name, byte[] content) =>
         tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name) { DataStream = new MemoryStream(content) });
-
-    /// <summary>Links are stored as links. What vanishes meanwhile is left out, as are sockets.</summary>
-    private static void AddFolder(TarWriter tar, string folder, string name)
-    {
-        foreach (FileSystemInfo item in new DirectoryInfo(folder).EnumerateFileSystemInfos())
-        {
-            try
-            {
-                tar.WriteEntry(item.FullName, name + item.Name);
-                if (item is DirectoryInfo { LinkTarget: null })
-                {
-                    AddFolder(tar, item.FullName, name + item.Name + "/");
-                }
-            }
-            catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException
-                || (e is IOException && item.Attributes.HasFlag(FileAttributes.Device)))
-            {
-                // Deleted since the folder was read.
-            }
-        }
-    }
-
-    private async Task ExtractVolumeAsync(TarEntry entry)
-    {
-        string path = Path.GetFullPath(Path.Combine(layout.DataDir, entry.Name));
-        if (!entry.Name.StartsWith(Volumes, StringComparison.Ordinal)
-            || !path.StartsWith(layout.Volumes + Path.DirectorySeparatorChar, StringComparison.Ordinal))
-        {
-            return; // a name that leads elsewhere
-        }
-
-        if (entry.EntryType == TarEntryType.Directory)
-        {
-            Directory.CreateDirectory(path);
-            PrivateFile.SetMode(path, entry.Mode);
-        }
-        else
-        {
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            await entry.ExtractToFileAsync(path, overwrite: true);
-        }
-    }
 
     private static async Task<string> TextOf(TarEntry entry)
     {

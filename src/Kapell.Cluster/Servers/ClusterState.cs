@@ -26,7 +26,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     /// <summary>Flags that must be the same on all servers. The others are about the machine.</summary>
     private static readonly string[] SharedFlags =
         ["disable", "enable-admission-plugins", "runtime-config", "seccomp-default", "secure-port", "etcd-port", "etcd-peer-port",
-            "voters", "virtual-ip"];
+            "voters", "virtual-ip", "backup-volumes"];
 
     public static ClusterState Read(ClusterLayout layout)
     {

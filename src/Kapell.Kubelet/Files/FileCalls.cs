@@ -76,6 +76,13 @@ internal static partial class FileCalls
             : (0, 0, 0);
     }
 
+    /// <summary>The id of the user who owns the file.</summary>
+    public static int UserOf(SafeFileHandle file)
+    {
+        byte[] buffer = new byte[256]; // struct statx: the user at 20
+        return Statx(file, [0], EmptyPath, 0x8, buffer) == 0 ? BitConverter.ToInt32(buffer, 20) : throw Error("reading a file's owner");
+    }
+
     /// <summary>The names in a folder, without <c>.</c> and <c>..</c>, each ending in zero.</summary>
     public static List<byte[]> List(SafeFileHandle folder)
     {

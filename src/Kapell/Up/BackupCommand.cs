@@ -39,6 +39,7 @@ internal static class BackupCommand
                 BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(file, (int)facts["etcdPort"]!, volumes.Value, stopping);
                 output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} "
                     + $"KiB{(volumes.Value ? ", with volumes" : "")}");
+                output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
                 if (flags.Arguments.Count == 1)
                 {
                     await CopyAsync(layout, facts["nodeName"]!.ToString(), time, output, stopping);

@@ -46,7 +46,7 @@ internal static class KubeconfigCommand
         await output.FlushAsync(stopping);
         if (servers.Count > 1)
         {
-            remarks.WriteLine($"When {servers[0].Name} is down: kubectl --context {servers[1].Name}");
+            remarks.WriteLine($"When {servers[0].Url} does not answer: kubectl --context {servers[1].Name}");
         }
 
         if (member.Length == 0)

@@ -44,6 +44,8 @@ internal sealed record UpOptions
         FlagValue<string> virtualIp = flags.String("virtual-ip", "",
             "With several servers: an IPv4 address in their network that nobody has. One server that is well holds it, for kubectl on "
                 + "other machines. Each server needs the flag.");
+        FlagValue<bool> backupVolumes = flags.Bool("backup-volumes", false,
+            "The backups of every six hours also hold the folders of this machine's local claims. Each of the week's 28 is a full copy.");
         FlagValue<string> simulated = flags.String("simulated-nodes", "0",
             "Nodes without machines to add. The pods of namespace \"simulated\" go there, and only seem to run. MIN:MAX has an autoscaler "
                 + "that makes them as many as the pods need.");
@@ -56,8 +58,8 @@ internal sealed record UpOptions
                 + "off by default.");
         FlagValue<bool> seccomp = flags.Bool("seccomp-default", false, "Containers that name no seccomp profile get containerd's.");
         flags.Group("Ports");
-        FlagValue<int> etcd = flags.Int("etcd-port", 2379, "The store's client port (loopback).");
-        FlagValue<int> peer = flags.Int("etcd-peer-port", 2380, "The store's peer port (loopback).");
+        FlagValue<int> etcd = flags.Int("etcd-port", 2379, "The store's client port.");
+        FlagValue<int> peer = flags.Int("etcd-peer-port", 2380, "The store's peer port.");
         FlagValue<int> secure = flags.Int("secure-port", 6443, "The API server's port.");
         common.AddPorts(flags);
         common.AddLogs(flags);
@@ -110,7 +112,7 @@ internal sealed record UpOptions
             Detach = common.Detach.Value, Install = common.Install.Value, TakenOver = takenOver,
             Cluster = node with
             {
-                KeptFlags = keep, VirtualIp = virtualIp.Value,
+                KeptFlags = keep, VirtualIp = virtualIp.Value, BackupVolumes = backupVolumes.Value,
                 Voters = voters.Value, EtcdPort = etcd.Value, EtcdPeerPort = peer.Value, SecurePort = secure.Value,
                 ClusterCidr = cluster.Value, ServiceCidr = service.Value,
                 Disabled = disabled, AdmissionPlugins = plugins.Value, RuntimeConfig = runtime.Value, SeccompDefault = seccomp.Value,

@@ -1,0 +1,127 @@
+using System.Formats.Tar;
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using System.Text;
+using System.Text.Unicode;
+using Kapell.Kubelet.Files;
+using Microsoft.Win32.SafeHandles;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>
+/// The folders of local claims in a backup's tar archive, with owners, modes and symbolic links. Pods change them while they are read, so
+/// no link is followed and no size is trusted twice. Sockets, pipes and devices are left out.
+/// </summary>
+/// <param name="root">The folder of all volumes.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class VolumeArchive(string root)
+{
+    private const string Prefix = "volumes/";
+    private const int DepthMax = 256; // each level holds a file descriptor
+    private const int TypeBits = 0xF000, Folder = 0x4000, Regular = 0x8000, Link = 0xA000; // S_IFMT and its values
+    private readonly List<(string Path, TarEntry Entry)> _links = [];
+
+    /// <returns>The paths that tar cannot hold: too deep, or with a name that is not UTF-8.</returns>
+    public IReadOnlyList<string> Write(TarWriter tar)
+    {
+        List<string> leftOut = [];
+        using SafeFileHandle top = FileCalls.OpenFolder(root);
+        if (!top.IsInvalid)
+        {
+            WriteFolder(tar, top, Prefix, 1, leftOut);
+        }
+
+        return leftOut;
+    }
+
+    /// <summary>Ignores entries outside of the volumes. <see cref="Complete"/> must follow the last one.</summary>
+    public async Task ExtractAsync(TarEntry entry)
+    {
+        string path = entry.Name.StartsWith(Prefix, StringComparison.Ordinal) ? Path.GetFullPath(entry.Name[Prefix.Length..], root) : "";
+        if (!path.StartsWith(root + Path.DirectorySeparatorChar, StringComparison.Ordinal))
+        {
+            return;
+        }
+
+        path = Path.TrimEndingDirectorySeparator(path);
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!); // it lies below the root
+        switch (entry.EntryType)
+        {
+            case TarEntryType.SymbolicLink:
+                _links.Add((path, entry));
+                return;
+            case TarEntryType.Directory:
+                Directory.CreateDirectory(path);
+                break;
+            default:
+                await entry.ExtractToFileAsync(path, overwrite: true);
+                break;
+        }
+
+        SetOwner(path, entry);
+        File.SetUnixFileMode(path, entry.Mode); // after the owner, whose change clears the setuid and setgid bits
+    }
+
+    /// <summary>Makes the symbolic links, last, so that no file is written through one.</summary>
+    public void Complete()
+    {
+        foreach ((string path, TarEntry entry) in _links)
+        {
+            File.CreateSymbolicLink(path, entry.LinkName);
+            SetOwner(path, entry);
+        }
+    }
+
+    private static void SetOwner(string path, TarEntry entry)
+    {
+        using SafeFileHandle parent = FileCalls.OpenFolder(Path.GetDirectoryName(path)!); // it lies below the root
+        using SafeFileHandle file = FileCalls.OpenName(parent, FileCalls.Name(Path.GetFileName(path)));
+        FileCalls.ChangeOwner(file, entry.Uid, entry.Gid);
+    }
+
+    private static void WriteFolder(TarWriter tar, SafeFileHandle folder, string prefix, int depth, List<string> leftOut)
+    {
+        foreach (byte[] name in FileCalls.List(folder))
+        {
+            string path = prefix + Encoding.UTF8.GetString(name.AsSpan(..^1));
+            if (depth > DepthMax || !Utf8.IsValid(name))
+            {
+                leftOut.Add(path);
+                continue;
+            }
+
+            using SafeFileHandle found = FileCalls.OpenName(folder, name);
+            if (found.IsInvalid && Marshal.GetLastPInvokeError() == FileCalls.NotThere)
+            {
+                continue; // deleted since the folder was read
+            }
+
+            (int mode, _, int group) = found.IsInvalid ? throw FileCalls.Error(path) : FileCalls.Look(found);
+            PaxTarEntry Entry(TarEntryType type) =>
+                new(type, path) { Mode = (UnixFileMode)(mode & ~TypeBits), Uid = FileCalls.UserOf(found), Gid = group };
+            if ((mode & TypeBits) == Link && FileCalls.ReadLink(folder, name) is { } target)
+            {
+                PaxTarEntry link = Entry(TarEntryType.SymbolicLink);
+                link.LinkName = target;
+                tar.WriteEntry(link);
+            }
+            else if ((mode & TypeBits) is Folder or Regular)
+            {
+                using SafeFileHandle open = FileCalls.OpenAgain(found);
+                bool isFolder = open.IsInvalid ? throw FileCalls.Error(path) : (mode & TypeBits) == Folder;
+                PaxTarEntry entry = Entry(isFolder ? TarEntryType.Directory : TarEntryType.RegularFile);
+                entry.ModificationTime = File.GetLastWriteTimeUtc(open);
+                if (isFolder)
+                {
+                    tar.WriteEntry(entry);
+                    WriteFolder(tar, open, path + "/", depth + 1, leftOut);
+                }
+                else
+                {
+                    entry.DataStream = new FixedLengthStream(open, RandomAccess.GetLength(open));
+                    tar.WriteEntry(entry);
+                }
+            }
+        }
+    }
+}
