@@ -23,12 +23,14 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
 
     // These are read whole, because their fields count; of all others the number is enough.
     private static readonly GroupVersionResource[] Whole = [Resources.Pods, Resources.Services, Resources.PersistentVolumeClaims];
+    private static readonly InformerOptions MetadataOnly = InformerOptions.Everything with { MetadataOnly = true };
     private readonly KubeClient _client;
     private readonly InformerFactory _informers;
     private readonly Informer _quotas;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly TimeProvider _time;
     private readonly Dictionary<GroupResource, Informer> _counted = []; // used by the one worker only
+    private readonly List<GroupVersionResource> _onDemand = []; // the same: those that are counted because a quota names them
 
     private ResourceQuotaController(ControllerContext context)
     {
@@ -49,7 +51,11 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
                     _queue.Add(now.Key);
                 }
             },
-            OnDeleted = Recount,
+            OnDeleted = q =>
+            {
+                _queue.Add(q.Key); // its resources may need no informer now
+                Recount(q);
+            },
         });
         _counted[Quotas.GroupResource] = _quotas; // a quota counts itself
         foreach (GroupVersionResource resource in Whole)
@@ -68,6 +74,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
+        ForgetUnnamed();
         if (_quotas.Get(key) is not { } quota || quota.IsDeleting)
         {
             return ReconcileResult.Done;
@@ -118,10 +125,23 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             return null;
         }
 
-        Informer informer = _informers.For(found.Resource, InformerOptions.Everything with { MetadataOnly = true });
+        Informer informer = _informers.For(found.Resource, MetadataOnly);
+        _onDemand.Add(found.Resource);
         Follow(resource, informer);
         await informer.WaitForSyncAsync(cancellation);
         return informer;
+    }
+
+    /// <summary>Stops informers that no quota needs. One of a deleted custom resource would list it again for ever.</summary>
+    private void ForgetUnnamed()
+    {
+        foreach (GroupVersionResource resource in _onDemand.Where(r => !_quotas.List()
+            .Any(q => q.Spec.TextMap("hard").Keys.Any(line => QuotaUsage.ResourceOf(line) == r.GroupResource))).ToArray())
+        {
+            _onDemand.Remove(resource);
+            _counted.Remove(resource.GroupResource);
+            _informers.Forget(resource, MetadataOnly);
+        }
     }
 
     private void Follow(GroupResource resource, Informer informer)
