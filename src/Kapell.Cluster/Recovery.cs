@@ -80,8 +80,8 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
     private string OwnUrl => $"https://{new Uri(peerUrl).Host}:{options.EtcdPort}";
 
     private string Missing(DateTimeOffset? lastWrite) => lastWrite is not { } at ? "Writes that only the lost servers had are missing"
-        : $"This server's store ends at {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {(time.GetUtcNow() - at).TotalSeconds:0} s ago: whatever the "
-            + "lost servers accepted after that is missing";
+        : $"This server's store ends at {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, {(time.GetUtcNow() - at).TotalSeconds:0} s ago: "
+            + "whatever the lost servers accepted after that is missing";
 
     /// <summary>The time of a member's last write, to two seconds: the scheduler and the controllers renew their leases so often.</summary>
     /// <returns>Null when the member does not answer, or has no such lease.</returns>

@@ -24,8 +24,8 @@ internal sealed record ClusterEpoch(int Number, string Id)
     }
 
     /// <summary>
-    /// The newest epoch after this one, with the servers that are in it: a server gives way by joining through those, and no others. Servers
-    /// of the old epoch may still be a majority, and would take it back.
+    /// The newest epoch after this one, with the servers that are in it: a server gives way by joining through those, and no others.
+    /// Servers of the old epoch may still be a majority, and would take it back.
     /// </summary>
     /// <param name="others">What the other servers answered; null for those that did not.</param>
     public (ClusterEpoch Epoch, T[] Servers)? Successor<T>(IReadOnlyList<(T Server, ClusterEpoch? Epoch)> others) =>

@@ -154,7 +154,8 @@ internal sealed class RecoveryRun : IDisposable
 
         server.Store.Raft.Wipe(server.Member);
         ClusterEpoch next = new(server.Epoch.Number + 1, $"r{_stores.Count}");
-        EpochStore store = new(next, new Simulation(_prng.NextUInt64(), _options with { Members = 1 }), keys) { Machines = { [1] = server } };
+        EpochStore store = new(next, new Simulation(_prng.NextUInt64(), _options with { Members = 1 }), keys);
+        store.Machines[1] = server;
         _stores.Add(store);
         server.Former.UnionWith(server.Known);
         (server.Epoch, server.Store, server.Member, server.Known) = (next, store, 1, [server]);
