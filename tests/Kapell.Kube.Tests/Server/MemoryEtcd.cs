@@ -42,8 +42,12 @@ internal sealed class MemoryEtcd : IEtcdClient
     /// <summary>How long a watcher waits for each change.</summary>
     public TimeSpan WatchLag { get; init; }
 
+    /// <summary>Called with <c>read:KEY</c> or <c>write:KEY</c> before each call. It may throw, or write to the store itself.</summary>
+    public Action<string>? Before { get; set; }
+
     public Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)
     {
+        Before?.Invoke("read:" + Text(range.Key));
         Interlocked.Increment(ref _requests);
         lock (_lock)
         {
@@ -53,6 +57,7 @@ internal sealed class MemoryEtcd : IEtcdClient
 
     public Task<EtcdTxnResult> TxnAsync(EtcdTxn txn, CancellationToken cancel)
     {
+        Before?.Invoke("write:" + (txn.Compare.Count > 0 ? Text(txn.Compare[0].Key) : ""));
         Interlocked.Increment(ref _requests);
         TaskCompletionSource? changed = null;
         EtcdTxnResult result;

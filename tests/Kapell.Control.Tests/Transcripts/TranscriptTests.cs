@@ -1,0 +1,24 @@
+using Kapell.Control.Tests.Bench;
+
+namespace Kapell.Control.Tests.Transcripts;
+
+/// <summary>
+/// Replays the files of <c>Approved/Api</c>: each line at the margin is a step, and the indented lines below it are all that the API
+/// server did in reply. docs/testing.md lists the steps.
+/// </summary>
+public sealed class TranscriptTests
+{
+    public static TheoryData<string> Names =>
+        [.. Directory.GetFiles(Folder(), "*.txt").Select(static f => Path.GetFileNameWithoutExtension(f)).Order(StringComparer.Ordinal)];
+
+    [Theory]
+    [MemberData(nameof(Names))]
+    public void The_server_answers_as_approved(string name)
+    {
+        using Transcript transcript = new();
+        Approved.Check("Api/" + name, transcript.Replay(Approved.Read("Api/" + name)));
+    }
+
+    private static string Folder([System.Runtime.CompilerServices.CallerFilePath] string here = "") =>
+        Path.Combine(Path.GetDirectoryName(here)!, "..", "Approved", "Api");
+}
