@@ -54,12 +54,9 @@ internal sealed class TokenAuthenticator(BearerTokens tokens) : IAuthenticator
         return null;
     }
 
-    private static string? Decode(string text)
-    {
-        byte[] bytes = new byte[text.Length];
-        return System.Buffers.Text.Base64Url.TryDecodeFromChars(text, bytes, out int length)
-            ? System.Text.Encoding.UTF8.GetString(bytes, 0, length) : null;
-    }
+    /// <summary>A text that is not base64url stays as it is: it is then an unknown token, and the answer is 401.</summary>
+    private static string Decode(string text) => System.Buffers.Text.Base64Url.IsValid(text)
+        ? System.Text.Encoding.UTF8.GetString(System.Buffers.Text.Base64Url.DecodeFromChars(text)) : text;
 }
 
 /// <summary>

@@ -242,6 +242,7 @@ internal sealed class ApiPipeline(
             if (result.User is { } user)
             {
                 return user.Name == UserInfo.Anonymous || user.Groups.Contains(UserInfo.AllAuthenticated)
+                    || user.Groups.Contains(UserInfo.AllUnauthenticated)
                     ? user : user with { Groups = [.. user.Groups, UserInfo.AllAuthenticated] };
             }
 
