@@ -80,5 +80,6 @@ internal sealed class IssuerKey
         _ => null,
     };
 
-    private static byte[] Bytes(JsonObject jwk, string name) => Base64Url.DecodeFromChars(jwk.Text(name));
+    private static byte[] Bytes(JsonObject jwk, string name) =>
+        Base64Url.DecodeFromChars(jwk.Text(name)) is { Length: > 0 } bytes ? bytes : throw new FormatException($"the key has no {name}");
 }
