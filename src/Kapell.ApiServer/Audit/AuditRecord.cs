@@ -42,15 +42,21 @@ internal sealed class AuditRecord
 
     public JsonObject At(string stage, DateTimeOffset now)
     {
+        UserInfo? caller = _context.Features.Get<Impersonator>()?.User;
         JsonObject record = new()
         {
             ["kind"] = "Event", ["apiVersion"] = "audit.k8s.io/v1", ["level"] = _decision.Level.ToString(),
             ["auditID"] = _context.Response.Headers["Audit-Id"].ToString(),
             ["stage"] = stage, ["requestURI"] = _context.Request.Path.ToUriComponent() + _context.Request.QueryString.ToUriComponent(),
             ["verb"] = _info.Verb,
-            ["user"] = UserJson.Of(_user), ["sourceIPs"] = new JsonArray(_context.Connection.RemoteIpAddress?.ToString() ?? ""),
+            ["user"] = UserJson.Of(caller ?? _user), ["sourceIPs"] = new JsonArray(_context.Connection.RemoteIpAddress?.ToString() ?? ""),
             ["userAgent"] = _context.Request.Headers.UserAgent.ToString(),
         };
+        if (caller is not null)
+        {
+            record["impersonatedUser"] = UserJson.Of(_user);
+        }
+
         if (_info.IsResourceRequest)
         {
             record["objectRef"] = Reference();

@@ -82,6 +82,7 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
         }
 
         RemoveHeaders(headers);
+        context.Features.Set(new Impersonator(asking));
         return new UserInfo { Name = name, Uid = uid, Groups = GroupsOf(name, account, groups), Extra = extra };
     }
 

@@ -115,7 +115,7 @@ internal sealed class ApiPipeline(
         UserInfo user = await AuthenticateAsync(context, cancellation);
         CallerCredentials.Remove(context.Request, options);
         context.Features.Set(user);
-        if (parts.Audit?.Policy.Of(info, user) is { Level: > AuditLevel.None } audit)
+        if (parts.Audit?.Policy.Of(info, context.Features.Get<Impersonator>()?.User ?? user) is { Level: > AuditLevel.None } audit)
         {
             AuditRecord record = new(context, info, user, audit, time.GetUtcNow());
             await record.PrepareAsync(longRunning, cancellation);
