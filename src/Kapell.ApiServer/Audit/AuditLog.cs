@@ -18,7 +18,7 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
     private const int WaitingMax = 10_000;
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private readonly Channel<JsonObject> _records = Channel.CreateBounded<JsonObject>(
-        new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true });
+        new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.Wait, SingleReader = true });
 
     /// <summary>A record is lost when ten thousand wait for the disk; the lost ones are counted.</summary>
     public ValueTask<bool> WriteAsync(JsonObject record, CancellationToken cancellation)
