@@ -76,7 +76,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
                 await body.CopyToAsync(whole, cancellation);
             }
 
-            return head.Code == 200 ? JsonBytes.ParseObject(whole.ToArray())
+            return head.Code == 200 ? Bodies.ParseForeign(whole.ToArray())
                 : throw new StatusException(Status.ServiceUnavailable($"bad status from https://{target.Authority}{path}: {head.Code}"));
         }
         catch (Exception e) when (IsUnreachable(e) || e is JsonException)

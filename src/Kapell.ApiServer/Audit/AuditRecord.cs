@@ -109,9 +109,10 @@ internal sealed class AuditRecord
     {
         try
         {
-            if (body.Length > 0 && JsonNode.Parse(
-                Bodies.ToJson(body, field == "requestObject" ? Bodies.MediaType(_context.Request) : "application/json")) is JsonObject json)
+            if (body.Length > 0)
             {
+                JsonObject json = Bodies.ParseForeign(
+                    Bodies.ToJson(body, field == "requestObject" ? Bodies.MediaType(_context.Request) : "application/json"));
                 if (_decision.OmitManagedFields)
                 {
                     (json["metadata"] as JsonObject)?.Remove("managedFields");

@@ -99,7 +99,7 @@ internal static class Bodies
     {
         try
         {
-            return JsonBytes.ParseObject(json);
+            return ParseForeign(json);
         }
         catch (JsonException e)
         {
@@ -108,6 +108,12 @@ internal static class Bodies
                     + $"error: {e.Message}"));
         }
     }
+
+    /// <summary>Parses what another program has written. Of names that stand twice in one object the last counts, as in Go.</summary>
+    /// <exception cref="JsonException">Not a JSON object, or nested too deep.</exception>
+    public static JsonObject ParseForeign(ReadOnlySpan<byte> json) =>
+        NodeOf(JsonElement.Parse(json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner })) as JsonObject
+            ?? throw new JsonException("a JSON object is expected");
 
     /// <summary>JSON that comes as YAML needs no conversion; a flow mapping that only begins like it does.</summary>
     public static byte[] YamlToJson(byte[] body, out List<string> repeated)
@@ -120,6 +126,23 @@ internal static class Bodies
         }
 
         return Kapell.Machinery.Yaml.YamlToJson.ToUtf8(body, out repeated);
+    }
+
+    private static JsonNode? NodeOf(JsonElement element)
+    {
+        if (element.ValueKind != JsonValueKind.Object)
+        {
+            return element.ValueKind == JsonValueKind.Array ? new JsonArray([.. element.EnumerateArray().Select(NodeOf)])
+                : JsonValue.Create(element);
+        }
+
+        JsonObject fields = [];
+        foreach (JsonProperty field in element.EnumerateObject())
+        {
+            fields[field.Name] = NodeOf(field.Value);
+        }
+
+        return fields;
     }
 
     private static bool IsJson(byte[] body)

@@ -70,7 +70,7 @@ internal sealed class RemoteServer
 
     /// <exception cref="RemoteFailedException">There is no answer.</exception>
     public Task<JsonObject> GetAsync(Uri url, TimeSpan patience, CancellationToken cancellation) =>
-        SendAsync(HttpMethod.Get, url, null, JsonBytes.ParseObject, "", patience, cancellation);
+        SendAsync(HttpMethod.Get, url, null, Bodies.ParseForeign, "", patience, cancellation);
 
     /// <param name="url">Where.</param>
     /// <param name="token">Shown instead of the server's usual credentials, unless it is empty.</param>
@@ -95,7 +95,7 @@ internal sealed class RemoteServer
         {
             try
             {
-                return await SendAsync(HttpMethod.Post, _config.Server, body, JsonBytes.ParseObject, "", patience, cancellation);
+                return await SendAsync(HttpMethod.Post, _config.Server, body, Bodies.ParseForeign, "", patience, cancellation);
             }
             catch (RemoteFailedException e) when ((e.MayPass || firstPause is not null) && tries < TriesMax)
             {
