@@ -39,10 +39,10 @@ internal static class CustomColumns
         {
             "integer" => value.ValueKind == JsonValueKind.Number ? (value.TryGetInt64(out long number) ? number : (long)value.GetDouble())
                 : null,
-            "number" => value.ValueKind == JsonValueKind.Number ? value.ToString() : null,
+            "number" => value.ValueKind == JsonValueKind.Number ? JsonValue.Create(value.Clone()) : null,
             "boolean" => value.ValueKind is JsonValueKind.True or JsonValueKind.False ? value.GetBoolean() : null,
             "date" => value.ValueKind == JsonValueKind.String ? HumanDuration.Since(value.GetString()!, now) : null,
-            _ => found.Count == 1 ? value.ToString() : string.Join(',', found.Select(f => f.ToString())),
+            _ => string.Join(',', found.Select(static f => f.ValueKind == JsonValueKind.String ? f.GetString() : f.GetRawText())),
         };
     }
 
