@@ -66,6 +66,7 @@ internal static class CustomDefinitions
             Group = group, Version = name, Kind = kind.Kind, Plural = names.Text("plural"), Singular = names.Text("singular"),
             ShortNames = [.. names.Texts("shortNames")], Categories = [.. names.Texts("categories")],
             Namespaced = spec.Text("scope") == "Namespaced",
+            UnconditionalUpdate = false,
             Verbs = verbs, SchemaName = schemaName, StorageKey = group + "/" + spec.Object("names").Text("plural"), Custom = type,
             Default = type.Default,
             PrepareForCreate = (o, _) => PrepareForCreate(o, hasStatus),

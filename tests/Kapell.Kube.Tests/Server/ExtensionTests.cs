@@ -152,10 +152,8 @@ public sealed class ExtensionTests
             {"metadata":{"name":"things.example.com"},"spec":{"group":"example.com","scope":"Namespaced","names":{"plural":"things","kind":"Thing"},"versions":[{{{Version("v1", true)}}},{{{Version("v2", false)}}}]} }
             """)).Is(201);
         await server.Until(() => server.Get(Things), a => Task.FromResult(a.Code == 200));
-        TestAnswer made = (await server.Post(Things, """{"apiVersion":"example.com/v1","kind":"Thing","metadata":{"name":"a"}}""")).Is(201);
-        Task<TestAnswer> Write() =>
-            server.Send("PUT", Things + "/a",
-                made.Text.Replace($"\"resourceVersion\":\"{made.Json["metadata"]!["resourceVersion"]}\",", "", StringComparison.Ordinal));
+        (await server.Post(Things, """{"apiVersion":"example.com/v1","kind":"Thing","metadata":{"name":"a"}}""")).Is(201);
+        async Task<TestAnswer> Write() => await server.Send("PUT", Things + "/a", (await server.Get(Things + "/a")).Is(200).Text);
         static string Revision(TestAnswer answer) => answer.Is(200).Json["metadata"]!["resourceVersion"]!.GetValue<string>();
         string before = Revision(await Write());
         Assert.Equal(before, Revision(await Write()));
