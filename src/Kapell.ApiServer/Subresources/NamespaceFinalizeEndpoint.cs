@@ -43,6 +43,12 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
                 AuditAnnotations = context.AuditAnnotations(),
             };
             await admission.MutateAsync(request, cancellation);
+            if (namespaces.Subresources.First(s => s.Name == Subresource).ValidateUpdate!(request.Object, request.OldObject)
+                is { Count: > 0 } errors)
+            {
+                throw new StatusException(Status.Invalid(namespaces.GroupVersionKind.GroupKind, info.Name, errors));
+            }
+
             await admission.ValidateAsync(request, cancellation);
             try
             {
