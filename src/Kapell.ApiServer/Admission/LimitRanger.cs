@@ -14,7 +14,7 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
     private const string Note = "kubernetes.io/limit-ranger";
 
     public bool Handles(AdmissionRequest request) =>
-        request.Subresource.Length == 0 && request.Object is not null
+        request.Subresource is "" or "resize" && request.Object is not null
             && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
         && request.Resource.Group.Length == 0 && request.Resource.Resource is "pods" or "persistentvolumeclaims";
 
@@ -56,10 +56,10 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
             foreach (JsonObject limit in Limits(request, "PersistentVolumeClaim"))
             {
                 Dictionary<string, Quantity> asked = PodAmounts.Read(wanted.Spec.Get("resources", "requests"));
-                Check(faults, limit, "PersistentVolumeClaim", asked, asked);
+                Check(faults, limit, "PersistentVolumeClaim", asked, null);
             }
         }
-        else if (request.Operation == AdmissionOperation.Create)
+        else if (request.Operation == AdmissionOperation.Create || request.Subresource == "resize")
         {
             foreach (JsonObject limit in Limits(request, "Container"))
             {
@@ -104,9 +104,10 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
     private static string[] Say(List<string> names, string what, string kind, JsonObject container) =>
         names.Count == 0 ? [] : [$"{string.Join(", ", names.Order(StringComparer.Ordinal))} {what} for {kind} {container.Text("name")}"];
 
+    /// <param name="limits">Null for a claim, which has only requests.</param>
     private static void Check(
         List<string> faults, JsonObject limit, string kind, IReadOnlyDictionary<string, Quantity> requests,
-        IReadOnlyDictionary<string, Quantity> limits)
+        IReadOnlyDictionary<string, Quantity>? limits)
     {
         foreach ((string name, string bound) in limit.TextMap("min"))
         {
@@ -119,25 +120,36 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
             {
                 faults.Add($"minimum {name} usage per {kind} is {bound}, but request is {asked.ToCanonicalString()}");
             }
+            else if (limits is not null && limits.TryGetValue(name, out Quantity top) && top < min)
+            {
+                faults.Add($"minimum {name} usage per {kind} is {bound}, but limit is {top.ToCanonicalString()}");
+            }
         }
 
         foreach ((string name, string bound) in limit.TextMap("max"))
         {
             _ = Quantity.TryParse(bound, out Quantity max);
-            if (!limits.TryGetValue(name, out Quantity top))
+            string bounded = limits is null ? "request" : "limit";
+            if (!(limits ?? requests).TryGetValue(name, out Quantity top))
             {
-                faults.Add($"maximum {name} usage per {kind} is {bound}.  No limit is specified");
+                faults.Add($"maximum {name} usage per {kind} is {bound}.  No {bounded} is specified");
             }
             else if (top > max)
             {
-                faults.Add($"maximum {name} usage per {kind} is {bound}, but limit is {top.ToCanonicalString()}");
+                faults.Add($"maximum {name} usage per {kind} is {bound}, but {bounded} is {top.ToCanonicalString()}");
+            }
+            else if (requests.TryGetValue(name, out Quantity asked) && asked > max)
+            {
+                // A pod's requests exceed its limits when only some of its containers have limits.
+                faults.Add($"maximum {name} usage per {kind} is {bound}, but request is {asked.ToCanonicalString()}");
             }
         }
 
         foreach ((string name, string bound) in limit.TextMap("maxLimitRequestRatio"))
         {
             _ = Quantity.TryParse(bound, out Quantity ratio);
-            if (!requests.TryGetValue(name, out Quantity asked) || asked.Sign <= 0 || !limits.TryGetValue(name, out Quantity top))
+            if (!requests.TryGetValue(name, out Quantity asked) || asked.Sign <= 0
+                || !(limits ?? requests).TryGetValue(name, out Quantity top))
             {
                 faults.Add($"{name} max limit to request ratio per {kind} is {bound}, but no request is specified or request is 0");
             }

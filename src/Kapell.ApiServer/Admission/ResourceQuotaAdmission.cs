@@ -18,7 +18,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
     private static readonly string[] MustBeSaid = ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"];
 
     public bool Handles(AdmissionRequest request) =>
-        request.Namespace.Length > 0 && request.Subresource.Length == 0
+        request.Namespace.Length > 0 && request.Subresource is "" or "resize"
             && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && request.Object is not null;
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
