@@ -56,7 +56,7 @@ internal static class PodResource
                 Kind = new("", "v1", "Pod"),
                 Verbs = ["get", "patch", "update"],
                 PrepareForUpdate = UpdateResources,
-                ValidateUpdate = static (updated, _) => PodValidation.Pod(updated),
+                ValidateUpdate = ValidateResize,
             },
             Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate),
         ],
@@ -151,6 +151,19 @@ internal static class PodResource
         }
 
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
+    }
+
+    /// <summary>The class decides in which control group a pod runs, so it cannot change.</summary>
+    private static List<FieldError> ValidateResize(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = PodValidation.Pod(updated);
+        if (errors.Count == 0 && QosClasses.Of(KubeObject.From(updated).Spec) != QosClasses.Of(KubeObject.From(old).Spec))
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("spec"), old.Object("status").Text("qosClass"),
+                "Pod QOS Class may not change as a result of resizing"));
+        }
+
+        return errors;
     }
 
     /// <summary>The old object, under the resource version the request names.</summary>

@@ -87,7 +87,7 @@ public sealed partial class RequestTests
 
     [Fact]
     public void Pods_have_ways_of_their_own() => Check("Requests/pods", SharedServer.Usual(), """
-        POST /api/v1/namespaces/default/pods {"metadata":{"name":"p","labels":{"app":"p"}},"spec":{"containers":[{"name":"a","image":"a","ports":[{"containerPort":80}]}]}}
+        POST /api/v1/namespaces/default/pods {"metadata":{"name":"p","labels":{"app":"p"}},"spec":{"containers":[{"name":"a","image":"a","ports":[{"containerPort":80}],"resources":{"requests":{"cpu":"2"}}}]}}
         POST /api/v1/namespaces/default/pods/p/binding {"target":{"name":"n1"}}
         POST /api/v1/namespaces/default/pods/p/binding {"target":{"name":"n2"}}
         PATCH application/merge-patch+json /api/v1/namespaces/default/pods/p/status {"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]},"spec":{"hostname":"x"}}
