@@ -69,9 +69,8 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
             JsonObject selector = spec.ObjectOrNew("nodeSelector");
             if (selector[key].AsText() is { } own && own != value)
             {
-                throw new StatusException(Status.Conflict(
-                    request.Resource, AdmissionErrors.NameOf(request),
-                    $"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; pod.spec.nodeSelector[{key}] = {own}"));
+                throw AdmissionErrors.Forbidden(request,
+                    $"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; pod.spec.nodeSelector[{key}] = {own}");
             }
 
             selector[key] = value;
