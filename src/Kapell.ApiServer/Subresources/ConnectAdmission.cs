@@ -33,6 +33,8 @@ internal sealed class ConnectAdmission(IReadOnlyList<IAdmission> plugins, Resour
         {
             await plugin.ValidateAsync(request, cancellation);
         }
+
+        context.AddWarnings(request.Warnings);
     }
 
     private static JsonObject OptionsOf(IQueryCollection query, GroupVersionKind kind)

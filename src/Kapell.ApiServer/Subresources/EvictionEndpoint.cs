@@ -57,6 +57,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         };
         await admission.MutateAsync(request, cancellation);
         await admission.ValidateAsync(request, cancellation);
+        context.AddWarnings(request.Warnings);
         await SpendBudgetAsync(pod, dryRun, cancellation);
         if (!dryRun)
         {

@@ -58,6 +58,7 @@ internal sealed class TokenRequestEndpoint(
         };
         await admission.MutateAsync(admitted, cancellation);
         await admission.ValidateAsync(admitted, cancellation);
+        context.AddWarnings(admitted.Warnings);
         string[] wanted = [.. (spec.Array("audiences") ?? []).Select(a => a.AsText()).OfType<string>()];
         IReadOnlyList<string> audiences = wanted.Length > 0 ? wanted : tokens.ApiAudiences;
         if (lifeMax > TimeSpan.Zero && seconds > lifeMax.TotalSeconds)
