@@ -101,6 +101,8 @@ internal sealed class GenericRegistry(
                 }
                 else
                 {
+                    // A write that fails may have reached the store all the same: a second attempt could apply a patch twice.
+                    stale = false;
                     (StoredObject? done, StoredObject? found) = await WriteAsync(request, current, next, admitted!);
                     if (done is not null)
                     {
@@ -108,7 +110,6 @@ internal sealed class GenericRegistry(
                     }
 
                     current = found;
-                    stale = false;
                     continue;
                 }
             }
