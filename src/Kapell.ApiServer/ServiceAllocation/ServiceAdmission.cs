@@ -30,7 +30,7 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         if (old is not null)
         {
             KeepOld(spec, old);
-            DropWithType(request.Object!, spec, old);
+            DropWithType(spec, old);
         }
 
         List<Allocation> taken = [];
@@ -116,6 +116,8 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
                     CopyIfAny(spec, old, name);
                 }
             }
+
+            DropSecondFamily(spec, old);
         }
 
         if (NeedsPorts(spec) && NeedsPorts(old))
@@ -137,18 +139,27 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         }
     }
 
+    /// <summary>From two families to <c>SingleStack</c>: the lists that the client has left alone lose their second entries.</summary>
+    private static void DropSecondFamily(JsonObject spec, JsonObject old)
+    {
+        foreach (string name in (string[])["clusterIPs", "ipFamilies"])
+        {
+            if (spec.Text("ipFamilyPolicy") == "SingleStack" && spec[name] is JsonArray { Count: 2 } list && list.SameAs(old[name]))
+            {
+                list.RemoveAt(1);
+            }
+        }
+    }
+
     /// <summary>
     /// What only the type before this update needed goes, unless the client changed it too (upstream: dropTypeDependentFields).
     /// </summary>
-    private static void DropWithType(JsonObject service, JsonObject spec, JsonObject old)
+    private static void DropWithType(JsonObject spec, JsonObject old)
     {
         DropUnless(IsBalanced, "allocateLoadBalancerNodePorts");
         DropUnless(IsBalanced, "loadBalancerClass");
         DropUnless(IsExternal, "externalTrafficPolicy");
-        if (!IsBalanced(spec))
-        {
-            service["status"] = new JsonObject { ["loadBalancer"] = new JsonObject() };
-        }
+        DropUnless(NeedsAddress, "internalTrafficPolicy");
 
         void DropUnless(Func<JsonObject, bool> needs, string field)
         {

@@ -27,7 +27,7 @@ internal static class ServiceResource
         NameRule = NameRule.Dns1035Label,
         Default = Default,
         PrepareForCreate = static (o, _) => o["status"] = new JsonObject { ["loadBalancer"] = new JsonObject() },
-        PrepareForUpdate = Strategies.UpdateWithoutStatus,
+        PrepareForUpdate = Update,
         Validate = ServiceValidation.Service,
         ValidateUpdate = ServiceValidation.ServiceUpdate,
         Subresources =
@@ -52,6 +52,16 @@ internal static class ServiceResource
         ],
         Row = Row,
     };
+
+    /// <summary>The addresses of a load balancer go with the type.</summary>
+    private static void Update(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        Strategies.UpdateWithoutStatus(updated, old, facts);
+        if (old.Object("spec").Text("type") == "LoadBalancer" && updated.Object("spec").Text("type") != "LoadBalancer")
+        {
+            updated.ObjectOrNew("status")["loadBalancer"] = new JsonObject();
+        }
+    }
 
     private static void Default(JsonObject service)
     {
