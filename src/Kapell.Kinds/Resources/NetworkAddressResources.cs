@@ -114,9 +114,9 @@ internal static class NetworkAddressResources
 
         for (int i = 0; i < cidrs.Length; i++)
         {
-            int before = errors.Count;
             Validating.Cidr(errors, path.Index(i), cidrs[i]);
-            if (errors.Count == before && !IPNetwork.TryParse(cidrs[i], out _))
+            if (Validating.TryCidr(cidrs[i], out IPNetwork network)
+                && !network.BaseAddress.Equals(System.Net.IPAddress.Parse(cidrs[i].Split('/')[0])))
             {
                 errors.Add(FieldError.Invalid(path.Index(i), cidrs[i], "must not have bits set beyond the prefix length"));
             }
