@@ -10,6 +10,7 @@ internal static class JobValidation
 {
     private const long IndexedParallelismMax = 100_000;
     private const int CronJobNameMax = 52;
+    private const int ManagedByMax = 63;
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
     private static readonly string[] ImmutableFields =
@@ -143,6 +144,10 @@ internal static class JobValidation
         if (spec.Has("managedBy"))
         {
             Validating.RequiredName(errors, path.Child("managedBy"), spec.Text("managedBy"), static n => Names.IsDomainPrefixedPath(n));
+            if (spec.Text("managedBy").Length > ManagedByMax)
+            {
+                errors.Add(FieldError.TooLong(path.Child("managedBy"), ManagedByMax));
+            }
         }
 
         if (spec.Has("podReplacementPolicy"))
