@@ -14,9 +14,7 @@ internal sealed class Decoder(SchemaSet schemas)
 {
     private const string UnknownField = "unknown field \"";
 
-    /// <summary>The schema of a kind or type name; null when the program has none (then anything goes through).</summary>
-    public TypeSchema? SchemaOf(string name) => schemas.Find(name);
-
+    /// <summary>The schema of a kind; null when the program has none (then anything goes through).</summary>
     public TypeSchema? SchemaOf(GroupVersionKind kind) => schemas.Find(kind);
 
     public TypeSchema? SchemaOf(ResourceDefinition definition) => definition.Custom?.Typed ?? schemas.Find(definition.SchemaName);
