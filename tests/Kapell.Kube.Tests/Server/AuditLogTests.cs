@@ -1,0 +1,86 @@
+using System.Diagnostics.Metrics;
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.Audit;
+using Kapell.Client;
+using Microsoft.Extensions.Time.Testing;
+using Xunit;
+
+namespace Kapell.Kube.Tests.Server;
+
+/// <summary>The file of audit records when it is full, and when the disk does not keep up.</summary>
+public sealed class AuditLogTests : IDisposable
+{
+    private const int Megabyte = 1 << 20;
+    private const string Rotated = "audit-2026-01-05T03-04-05.000.log";
+    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-audit");
+    private readonly FakeTimeProvider _time = new(new DateTimeOffset(2026, 1, 5, 3, 4, 5, TimeSpan.Zero));
+    private readonly LogLines _log = new();
+
+    private string Current => Path.Combine(_folder.FullName, "audit.log");
+
+    public void Dispose()
+    {
+        _log.Dispose();
+        _folder.Delete(recursive: true);
+    }
+
+    /// <summary><c>audit-0.log</c> is two days old, and <c>audit-1.log</c> one day.</summary>
+    [Theory]
+    [InlineData(0, 0, "audit-0.log audit-1.log " + Rotated)]
+    [InlineData(2, 0, "audit-1.log " + Rotated)]
+    [InlineData(1, 0, Rotated)]
+    [InlineData(0, 1, "audit-1.log " + Rotated)]
+    [InlineData(0, 2, "audit-0.log audit-1.log " + Rotated)]
+    public async Task A_full_file_is_set_aside_and_old_ones_go(int files, int days, string kept)
+    {
+        foreach ((string name, int age) in ((string, int)[])[("audit-0.log", 2), ("audit-1.log", 1), ("other.log", 9)])
+        {
+            string path = Path.Combine(_folder.FullName, name);
+            await File.WriteAllTextAsync(path, "", CancellationToken.None);
+            File.SetLastWriteTimeUtc(path, _time.GetUtcNow().AddDays(-age).UtcDateTime);
+        }
+
+        using CancellationTokenSource stop = new();
+        AuditLog log = new(new AuditLogOptions(Current, 1, files, days), _time, _log);
+        Task running = Task.Run(() => log.RunAsync(stop.Token), CancellationToken.None);
+        await log.WriteAsync(new JsonObject { ["a"] = new string('a', Megabyte - "{'a':''}\n".Length) }, stop.Token);
+        WaitFor(Current, Megabyte);
+        await log.WriteAsync([], stop.Token);
+        WaitFor(Path.Combine(_folder.FullName, Rotated), Megabyte + "{}\n".Length);
+        await log.WriteAsync([], stop.Token);
+        WaitFor(Current, "{}\n".Length);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+        Assert.Equal(kept + " audit.log other.log", Names());
+    }
+
+    [Fact]
+    public async Task Records_beyond_ten_thousand_are_counted_as_lost()
+    {
+        long lost = 0;
+        int thread = Environment.CurrentManagedThreadId;
+        using MeterListener listener = new();
+        listener.InstrumentPublished = static (instrument, l) =>
+        {
+            if (instrument.Meter.Name == Failures.MeterName && instrument.Name == "kapell.failures")
+            {
+                l.EnableMeasurementEvents(instrument);
+            }
+        };
+        listener.SetMeasurementEventCallback<long>((_, count, tags, _) =>
+            lost += Environment.CurrentManagedThreadId == thread && tags[0].Value is "audit" ? count : 0);
+        listener.Start();
+        AuditLog log = new(new AuditLogOptions(Current, 0, 0, 0), _time, _log);
+        for (int i = 0; i < 10_002; i++)
+        {
+            Assert.True(await log.WriteAsync([], CancellationToken.None));
+        }
+
+        Assert.Equal(2, lost);
+    }
+
+    private string Names() => string.Join(' ', _folder.GetFiles().Select(static f => f.Name).Order(StringComparer.Ordinal));
+
+    private static void WaitFor(string path, long bytes) => Assert.True(
+        SpinWait.SpinUntil(() => new FileInfo(path) is { Exists: true } file && file.Length == bytes, TimeSpan.FromMinutes(1)), path);
+}

@@ -1,0 +1,82 @@
+using System.Globalization;
+using System.Net;
+using Kapell.ApiServer.Authorization;
+using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Subresources;
+using Kapell.Kinds.Resources;
+using Microsoft.Extensions.Time.Testing;
+using Xunit;
+
+namespace Kapell.Kube.Tests.Server;
+
+/// <summary>Parts of the API server whose edges no request of reasonable size reaches.</summary>
+public sealed class SmallPartTests
+{
+    [Theory]
+    [InlineData(9_999, 1, true)]
+    [InlineData(9_999, 0, false)]
+    [InlineData(9_998, 0, true)]
+    public void A_full_cache_drops_old_answers_and_then_all(int others, int seconds, bool stays)
+    {
+        FakeTimeProvider time = new();
+        TimedCache<int> cache = new(time);
+        cache.Set("lasting", 1, TimeSpan.FromSeconds(2));
+        cache.Set("never kept", 1, TimeSpan.Zero);
+        for (int i = 0; i < others; i++)
+        {
+            cache.Set(i.ToString(CultureInfo.InvariantCulture), i, TimeSpan.FromSeconds(1));
+        }
+
+        time.Advance(TimeSpan.FromSeconds(seconds));
+        cache.Set("new", 1, TimeSpan.FromSeconds(1));
+        Assert.Equal((stays, true), (cache.TryGet("lasting", out _), cache.TryGet("new", out _)));
+    }
+
+    [Theory]
+    [InlineData("223.0.0.1 240.0.0.1 169.253.0.1 168.254.0.1 ::ffff:10.0.0.1", true)]
+    [InlineData("224.0.0.1 239.0.0.1 169.254.0.1 127.0.0.2 :: ::1 ::ffff:224.0.0.1", false)]
+    public void Addresses_of_other_machines_are_told_from_the_rest(string addresses, bool expected) =>
+        Assert.All(addresses.Split(' '), a => Assert.Equal(expected, ReachableAddresses.IsGlobalUnicast(IPAddress.Parse(a))));
+
+    [Theory]
+    [InlineData("Object{} // Object{", "{} // Object{")]
+    [InlineData("Object{a: 4 / 2} /", """{"a": 4 / 2} /""")]
+    [InlineData("""['\'Object{', b'\'Object{', BR'\', rb'\', Object{}]""", """['\'Object{', b'\'Object{', BR'\', rb'\', {}]""")]
+    [InlineData("['''it's Object{''', '', Object{}]", "['''it's Object{''', '', {}]")]
+    [InlineData("Object{__if__: 1, a__dot__b__dash__c__slash__d: 2, ____: 3}", """{"if": 1, "a.b-c/d": 2, "____": 3}""")]
+    [InlineData("Object{__a__: 1, __ab: 2, abc__: 3}", """{"a": 1, "__ab": 2, "abc__": 3}""")]
+    [InlineData("a. Object{} + 1Object{} + Object.a", "a. Object{} + 1Object{} + Object.a")]
+    [InlineData("Object{`a", "{`a")]
+    [InlineData("Object{a: 'b", """{"a": 'b""")]
+    public void Only_type_names_of_a_mutation_become_maps(string text, string maps) => Assert.Equal(maps, MutationText.ToMaps(text));
+
+#pragma warning disable CS0618 // programs that were built with these types still use them
+    [Fact]
+    public void The_old_registry_of_metrics_still_writes_its_series()
+    {
+        MetricsRegistry registry = new();
+        registry.Gauge("b", "Open.", []).Add(-1);
+        registry.Counter("a", "Calls.", ["x", "y"]).Add(2, "1", "2");
+        registry.Histogram("c", "Sizes.", ["x"], [1]).Observe(2, "1");
+        string text = registry.Expose();
+        Assert.StartsWith("""
+            # HELP a Calls.
+            # TYPE a counter
+            a{x="1",y="2"} 2
+            # HELP b Open.
+            # TYPE b gauge
+            b -1
+            # HELP c Sizes.
+            # TYPE c histogram
+            c_bucket{x="1",le="1"} 0
+            c_bucket{x="1",le="+Inf"} 1
+            """, text, StringComparison.Ordinal);
+        Assert.Contains("\nprocess_", text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_old_decisions_keep_their_meaning() => Assert.Equal([(true, false), (false, false), (false, true)],
+        ((AccessDecision[])[AccessDecision.Yes(), AccessDecision.NoOpinion(), AccessDecision.No("")])
+            .Select(static d => (d.Allowed, d.Denied)));
+#pragma warning restore CS0618
+}
