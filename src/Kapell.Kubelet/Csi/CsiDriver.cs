@@ -1,5 +1,4 @@
 using Grpc.Net.Client;
-using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Csi.V1;
 using Ability = Kapell.Kubelet.Csi.V1.NodeServiceCapability.Types.RPC.Types.Type;
 
@@ -31,10 +30,10 @@ internal sealed class CsiDriver : IDisposable
     /// <summary>It gives the files to the pod's group itself.</summary>
     public bool SetsGroup => _abilities.Contains(Ability.VolumeMountGroup);
 
+    /// <param name="channel">The driver owns it from now on; a failure disposes it.</param>
     /// <exception cref="Grpc.Core.RpcException">It does not answer.</exception>
-    public static async Task<CsiDriver> ConnectAsync(string name, string endpoint, CancellationToken cancellation)
+    public static async Task<CsiDriver> ConnectAsync(string name, GrpcChannel channel, CancellationToken cancellation)
     {
-        GrpcChannel channel = UnixChannel.Open(endpoint);
         try
         {
             V1.Node.NodeClient node = new(channel);

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
+using Grpc.Net.Client;
 using Kapell.Client;
 using Kapell.Kubelet.Plugins;
 using Kapell.Kubelet.Plugins.Registration;
@@ -9,7 +10,8 @@ namespace Kapell.Kubelet.Csi;
 
 /// <summary>The storage drivers of this node. The cluster finds them in the node's CSINode (pkg/volume/csi/nodeinfomanager).</summary>
 /// <param name="client">Null without an API server.</param>
-internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, TimeProvider time) : IPluginKind
+internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Func<string, GrpcChannel> connect, TimeProvider time)
+    : IPluginKind
 {
     private static readonly TimeSpan CompareEvery = TimeSpan.FromMinutes(1); // another writer may have deleted or changed the CSINode
     private const string NodeIds = "csi.volume.kubernetes.io/nodeid";
@@ -22,7 +24,7 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Tim
     public CsiDriver? Find(string name) => _drivers.GetValueOrDefault(name);
 
     public async Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation) =>
-        _drivers[info.Name] = await CsiDriver.ConnectAsync(info.Name, endpoint, cancellation);
+        _drivers[info.Name] = await CsiDriver.ConnectAsync(info.Name, connect(endpoint), cancellation);
 
     public void Remove(string name)
     {

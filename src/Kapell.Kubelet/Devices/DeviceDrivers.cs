@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using Grpc.Net.Client;
 using Kapell.Client;
-using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Devices.V1;
 using Kapell.Kubelet.Plugins;
 using Kapell.Kubelet.Plugins.Registration;
@@ -16,7 +15,7 @@ namespace Kapell.Kubelet.Devices;
 /// <param name="nodeName">This node.</param>
 /// <param name="client">Null without an API server.</param>
 /// <param name="time">Its clock.</param>
-internal sealed class DeviceDrivers(string nodeName, KubeClient? client, TimeProvider time) : IPluginKind
+internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<string, GrpcChannel> connect, TimeProvider time) : IPluginKind
 {
     private const string Version = "v1.DRAPlugin";
     private static readonly GroupVersionResource Slices = new("resource.k8s.io", "v1", "resourceslices");
@@ -38,7 +37,7 @@ internal sealed class DeviceDrivers(string nodeName, KubeClient? client, TimePro
             throw new PluginRefusedException($"this kubelet speaks {Version} only, not {string.Join(", ", info.SupportedVersions)}");
         }
 
-        GrpcChannel channel = UnixChannel.Open(endpoint);
+        GrpcChannel channel = connect(endpoint);
         _drivers.AddOrUpdate(info.Name, channel, (_, old) =>
         {
             old.Dispose();

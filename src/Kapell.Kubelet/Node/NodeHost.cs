@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using Grpc.Net.Client;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Model;
@@ -19,6 +20,9 @@ public abstract class NodeHost
     public static NodeHost Machine { get; } = new RealMachine();
 
     internal abstract CriClient Connect(KubeletOptions options, TimeProvider time);
+
+    /// <summary>Opens the socket of a storage or device driver.</summary>
+    internal virtual GrpcChannel ConnectPlugin(string endpoint) => UnixChannel.Open(endpoint);
 
     internal abstract MachineInfo Look(KubeletOptions options);
 

@@ -32,8 +32,8 @@ internal static class PodServicesFactory
         IHostFiles files = host.Files();
         TokenCache tokens = new(objects, time, log);
         VolumeOwnership ownership = new(options, files);
-        CsiDrivers drivers = new(options, client, time);
-        DeviceDrivers deviceDrivers = new(options.NodeName, client, time);
+        CsiDrivers drivers = new(options, client, host.ConnectPlugin, time);
+        DeviceDrivers deviceDrivers = new(options.NodeName, client, host.ConnectPlugin, time);
         ClaimedDevices devices = new(options.PodsDir, deviceDrivers,
             (key, cancellation) => objects.GetAsync(Claims, key.Namespace, key.Name, cancellation));
         CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client);
@@ -48,7 +48,7 @@ internal static class PodServicesFactory
         return new PodServices
         {
             Options = options, Client = client, Reader = reader, Volumes = volumes,
-            Plugins = new PluginRegistry(options.RootDir, [drivers, deviceDrivers], time,
+            Plugins = new PluginRegistry(options.RootDir, [drivers, deviceDrivers], host.ConnectPlugin, time,
                 (what, why) => Log.TaskFailed(log, what, Log.Text(why))), Devices = devices,
             CsiDrivers = drivers, CsiVolumes = driven, Mounts = mounts, Probes = new ProbeManager(handlers, events, time, log),
             Statuses = new StatusManager(client, time, log),

@@ -14,7 +14,8 @@ namespace Kapell.Kubelet.Plugins;
 /// <param name="kinds">What it can use.</param>
 /// <param name="time">Its clock.</param>
 /// <param name="failed">Hears what failed, and why. It is tried again.</param>
-internal sealed class PluginRegistry(string rootDir, IReadOnlyList<IPluginKind> kinds, TimeProvider time, Action<string, Exception> failed)
+internal sealed class PluginRegistry(
+    string rootDir, IReadOnlyList<IPluginKind> kinds, Func<string, GrpcChannel> connect, TimeProvider time, Action<string, Exception> failed)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
@@ -95,7 +96,7 @@ internal sealed class PluginRegistry(string rootDir, IReadOnlyList<IPluginKind> 
     {
         using CancellationTokenSource patience = new(Patience, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, patience.Token);
-        using GrpcChannel channel = UnixChannel.Open(socket);
+        using GrpcChannel channel = connect(socket);
         Registration.Registration.RegistrationClient plugin = new(channel);
         PluginInfo info = await plugin.GetInfoAsync(new InfoRequest(), cancellationToken: either.Token);
         try
