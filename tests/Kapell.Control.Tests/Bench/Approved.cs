@@ -9,9 +9,17 @@ namespace Kapell.Control.Tests.Bench;
 /// </summary>
 internal static class Approved
 {
-    private static readonly bool IsWriting = Environment.GetEnvironmentVariable("KAPELL_APPROVE") == "1";
+    public static readonly bool IsWriting = Environment.GetEnvironmentVariable("KAPELL_APPROVE") == "1";
 
     public static string Read(string name) => File.Exists(PathOf(name)) ? File.ReadAllText(PathOf(name)) : "";
+
+    /// <summary>The names of all texts below a folder.</summary>
+    public static IEnumerable<string> Names(string folder)
+    {
+        string path = Path.ChangeExtension(PathOf(folder), null);
+        return Directory.EnumerateFiles(path, "*.txt", SearchOption.AllDirectories)
+            .Select(f => Path.ChangeExtension(Path.GetRelativePath(path, f), null).Replace('\\', '/')).Order(StringComparer.Ordinal);
+    }
 
     public static void Check(string name, string text)
     {

@@ -185,7 +185,7 @@ internal sealed class FakeCluster : IDisposable
     }
 
     /// <summary>The node that the pod of a daemon set is for; any other pod gets n1.</summary>
-    private static string NodeOf(KubeObject pod) =>
+    public static string NodeOf(KubeObject pod) =>
         pod.Spec.Get("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution").Items("nodeSelectorTerms")
             .SelectMany(static t => t.Items("matchFields")).SelectMany(static f => f.Items("values")).Select(static v => v.GetString())
             .FirstOrDefault() ?? "n1";
@@ -225,7 +225,7 @@ internal sealed class FakeCluster : IDisposable
 
     private static string Json(string yaml) => YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.ToJsonString();
 
-    private static ResourceDefinition KindOf(string plural) => Kinds.First(k => k.Plural == plural);
+    public static ResourceDefinition KindOf(string plural) => Kinds.First(k => k.Plural == plural);
 
     private static string PathOf(string what)
     {
@@ -233,7 +233,7 @@ internal sealed class FakeCluster : IDisposable
         return PathOf(KindOf(parts[0]), parts.Length > 2 ? parts[1] : "default", parts[^1]);
     }
 
-    private static string PathOf(ResourceDefinition kind, string ns, string name) =>
+    public static string PathOf(ResourceDefinition kind, string ns, string name) =>
         (kind.Group.Length > 0 ? $"/apis/{kind.Group}/" : "/api/") + kind.Version + (kind.Namespaced ? $"/namespaces/{ns}/" : "/")
             + kind.Plural + (name.Length > 0 ? "/" + name : "");
 }

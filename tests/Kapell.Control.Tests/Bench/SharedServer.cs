@@ -1,5 +1,6 @@
 using System.Net;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Server;
 using Kapell.ApiServer.Subresources;
 using Kapell.Etcd.Client;
@@ -19,6 +20,7 @@ internal sealed class SharedServer
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan Morning = new(3, 4, 5);
     private static SharedServer? _usual;
+    private static SharedServer? _beta;
     private readonly MemoryEtcd _store = new();
     private readonly ServerInstance _server;
     private readonly IReadOnlyDictionary<string, EtcdEntry> _empty;
@@ -56,14 +58,19 @@ internal sealed class SharedServer
     public LogLines Log { get; } = new();
 
     /// <summary>The server that most tests use; its clock stands at 03:04:05 of a new day.</summary>
-    public static SharedServer Usual()
+    public static SharedServer Usual() => (_usual ??= new SharedServer(static o => o)).OnNewDay();
+
+    /// <summary>The server that also serves the APIs which are off by default.</summary>
+    public static SharedServer WithBeta() =>
+        (_beta ??= new SharedServer(static o => o with { RuntimeConfig = new RuntimeConfig(["api/all=true"]) })).OnNewDay();
+
+    /// <summary>Sets the clock to 03:04:05 of the next day, and forgets the log.</summary>
+    public SharedServer OnNewDay()
     {
-        SharedServer server = _usual ??= new SharedServer(static o => o);
-        server.Loop.Inside(() =>
-            server.Time.SetUtcNow(new DateTimeOffset(server.Time.GetUtcNow().UtcDateTime.Date.AddDays(1) + Morning, TimeSpan.Zero)));
-        server.Loop.Settle();
-        server.Log.Lines.Clear();
-        return server;
+        Loop.Inside(() => Time.SetUtcNow(new DateTimeOffset(Time.GetUtcNow().UtcDateTime.Date.AddDays(1) + Morning, TimeSpan.Zero)));
+        Loop.Settle();
+        Log.Lines.Clear();
+        return this;
     }
 
     public Task HandleAsync(HttpContext context) => _server.HandleAsync(context, CancellationToken.None);

@@ -72,29 +72,29 @@ internal sealed class Story
     /// <summary>Runs a story and compares it with the approved one, which has the name of the test.</summary>
     /// <param name="kinds">What the story shows, in plurals; events are always shown.</param>
     /// <param name="chance">The reason of events that come or not, as one watch is faster than another: they are left out.</param>
+    /// <param name="server">Another than the usual one.</param>
     public static void Tell(
         Trouble trouble, string kinds, Func<ControllerContext, IController?>[] controllers, Action<Story> steps,
         ControllerOptions? options = null,
-        string chance = "", [CallerMemberName] string name = "")
+        string chance = "", Func<SharedServer>? server = null, [CallerMemberName] string name = "")
     {
+        FakeCluster Start() => new((server ?? SharedServer.Usual)(), options ?? new ControllerOptions(), controllers);
         if (trouble == Trouble.None || !Good.TryGetValue(name, out string[]? good))
         {
-            Good[name] = good = Run(Trouble.None, kinds, controllers, steps, options, chance, out string text);
+            Good[name] = good = Run(Trouble.None, kinds, Start, steps, chance, out string text);
             Approved.Check(name, text);
         }
 
         if (trouble != Trouble.None)
         {
-            Approved.Same(string.Join('\n', good), string.Join('\n', Run(trouble, kinds, controllers, steps, options, chance, out _)),
+            Approved.Same(string.Join('\n', good), string.Join('\n', Run(trouble, kinds, Start, steps, chance, out _)),
                 $"{name} with {trouble}");
         }
     }
 
-    private static string[] Run(
-        Trouble trouble, string kinds, Func<ControllerContext, IController?>[] controllers, Action<Story> steps, ControllerOptions? options,
-        string chance, out string text)
+    private static string[] Run(Trouble trouble, string kinds, Func<FakeCluster> start, Action<Story> steps, string chance, out string text)
     {
-        using FakeCluster cluster = new(options ?? new ControllerOptions(), controllers);
+        using FakeCluster cluster = start();
         Story story = new(trouble, kinds, chance, cluster);
         steps(story);
         text = story._text.ToString();
