@@ -68,13 +68,26 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
 
         JsonObject json = autoscaler.ToNode();
         JsonObject status = json.Child("status");
-        await ScaleAsync(autoscaler, status, cancellation);
-        if (!JsonNode.DeepEquals(status, autoscaler.Status.Object()))
+        try
         {
-            await _client.UpdateStatusAsync(Autoscalers, key, json, cancellation);
+            await ScaleAsync(autoscaler, status, cancellation);
+        }
+        catch (StatusException e) when (!e.IsConflict)
+        {
+            await WriteAsync(); // AbleToScale names the refusal.
+            throw;
         }
 
+        await WriteAsync();
         return ReconcileResult.After(Period);
+
+        async Task WriteAsync()
+        {
+            if (!JsonNode.DeepEquals(status, autoscaler.Status.Object()))
+            {
+                await _client.UpdateStatusAsync(Autoscalers, key, json, cancellation);
+            }
+        }
     }
 
     private async Task ScaleAsync(KubeObject autoscaler, JsonObject status, CancellationToken cancellation)
