@@ -18,6 +18,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     private readonly Informer _replicaSets;
     private readonly Informer _deployments;
     private readonly Informer _statefulSets;
+    private readonly Informer _replicationControllers;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly EventRecorder _events;
     private readonly TimeProvider _time;
@@ -31,6 +32,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         _replicaSets = context.Informers.For(Resources.ReplicaSets);
         _deployments = context.Informers.For(Resources.Deployments);
         _statefulSets = context.Informers.For(Resources.StatefulSets);
+        _replicationControllers = context.Informers.For(Resources.ReplicationControllers);
         _queue = context.Queue();
         _events = context.RecorderFor("controllermanager", _client);
         _budgets.AddHandler(InformerHandler.ForAll(b => _queue.Add(b.Key)));
@@ -43,7 +45,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
                 AddMatching(pod);
             },
         });
-        foreach (Informer workloads in (Informer[])[_replicaSets, _deployments, _statefulSets])
+        foreach (Informer workloads in (Informer[])[_replicaSets, _deployments, _statefulSets, _replicationControllers])
         {
             workloads.AddHandler(new InformerHandler { OnUpdated = ScaleChanged });
         }
@@ -55,7 +57,8 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     {
         DisruptionController c = new(context);
         return new QueueController<ObjectKey>(
-            c, c._queue, 1, [c._budgets, c._pods, c._replicaSets, c._deployments, c._statefulSets], context.LogFor(c.Name));
+            c, c._queue, 1, [c._budgets, c._pods, c._replicaSets, c._deployments, c._statefulSets, c._replicationControllers],
+            context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
@@ -113,7 +116,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
 
             if (Scaled(pod.Namespace, owner) is not { } workload)
             {
-                if (owner.Kind is "ReplicaSet" or "StatefulSet" or "Deployment")
+                if (owner.Kind is "ReplicaSet" or "StatefulSet" or "Deployment" or "ReplicationController")
                 {
                     continue; // Gone: its pods follow.
                 }
@@ -144,6 +147,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         {
             "ReplicaSet" => _replicaSets,
             "StatefulSet" => _statefulSets,
+            "ReplicationController" => _replicationControllers,
             "Deployment" => _deployments,
             _ => null,
         };
