@@ -40,7 +40,7 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
 
         // Fewest broken budgets, then the least important victims, then the fewest, then those that run for the shortest time.
         return plans.OrderBy(static p => p.Broken).ThenBy(static p => p.Plan.Victims.Max(static v => v.Priority))
-            .ThenBy(static p => p.Plan.Victims.Sum(static v => v.Priority))
+            .ThenBy(static p => p.Plan.Victims.Sum(static v => v.Priority - int.MinValue)) // no victim lowers the sum
             .ThenBy(static p => p.Plan.Victims.Count)
             .ThenByDescending(static p => p.Plan.Victims.Min(static v => Started(v)), StringComparer.Ordinal)
             .Select(static p => p.Plan).FirstOrDefault();
