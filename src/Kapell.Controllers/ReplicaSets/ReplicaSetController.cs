@@ -94,8 +94,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
 
         // A ready pod becomes available by time alone: nothing else would wake us (replica_set.go: MinReadySeconds).
         long minReady = rs.Spec.Long("minReadySeconds");
-        long ready = (updated ?? rs).Status.Long("readyReplicas");
-        return minReady > 0 && ready == rs.Spec.Long("replicas", 1) && (updated ?? rs).Status.Long("availableReplicas") != ready
+        return minReady > 0 && (updated ?? rs).Status.Long("availableReplicas") < (updated ?? rs).Status.Long("readyReplicas")
             ? ReconcileResult.After(BoundedTime.Seconds(minReady))
             : ReconcileResult.Done;
     }
