@@ -108,7 +108,8 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
             }
         }
 
-        bool mayEvict = ObjectConditions.IsReady(node) || MayEvict(node);
+        // A node that has not said whether it is ready gets no NoExecute, and must not use up its zone's turn.
+        bool mayEvict = node.Condition("Ready").Text("status") is not ("True" or "") && MayEvict(node);
         if (NodeTaints.Corrected(node, NodeTaints.Wanted(node, mayEvict), _time.GetUtcNow()) is { } taints)
         {
             JsonObject patch = new()
