@@ -58,6 +58,12 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
+        // The cache may not have our last word yet.
+        if (IsOver(await _client.GetAsync(Migrations, key, cancellation)))
+        {
+            return ReconcileResult.Done;
+        }
+
         JsonElement wanted = migration.Spec.Get("resource");
         if (await FindAsync(wanted.Text("group"), wanted.Text("resource"), cancellation) is not { } resource)
         {
