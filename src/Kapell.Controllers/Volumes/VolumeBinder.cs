@@ -45,6 +45,7 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
             }
         }));
         _volumes.AddHandler(InformerHandler.ForAll(VolumeSeen));
+        _volumes.AddHandler(new InformerHandler { OnUpdated = (old, _) => AddClaimOf(old) }); // it may have lost the volume
         _classes.AddHandler(InformerHandler.ForAll(c => AddWaiting(c.Name)));
     }
 
@@ -62,14 +63,22 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
     private void VolumeSeen(KubeObject volume)
     {
         _queue.Add(volume.Key);
-        if (volume.Spec.Get("claimRef") is { ValueKind: System.Text.Json.JsonValueKind.Object } claim)
-        {
-            _queue.Add(new ObjectKey(claim.Text("namespace"), claim.Text("name")));
-        }
-        else
+        if (!AddClaimOf(volume))
         {
             AddWaiting(VolumeMatch.ClassOf(volume) ?? "");
         }
+    }
+
+    /// <returns>Whether the volume names a claim.</returns>
+    private bool AddClaimOf(KubeObject volume)
+    {
+        if (volume.Spec.Get("claimRef") is not { ValueKind: System.Text.Json.JsonValueKind.Object } claim)
+        {
+            return false;
+        }
+
+        _queue.Add(new ObjectKey(claim.Text("namespace"), claim.Text("name")));
+        return true;
     }
 
     private void AddWaiting(string storageClass)
