@@ -200,7 +200,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
     /// <summary>Deletes what still works. Of a complete job that is no failure; of a failed one it is, as upstream counts.</summary>
     private async Task StopAsync(KubeObject job, JobEnd end, List<KubeObject> active, CancellationToken cancellation)
     {
-        if (end.Reason == "CompletionsReached")
+        if (!end.Failed)
         {
             await _writer.FreeAsync(active, cancellation);
         }
