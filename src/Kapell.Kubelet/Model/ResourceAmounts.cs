@@ -67,7 +67,7 @@ internal static class ResourceAmounts
         }
 
         // Above any machine, and small enough that the sums of many pods can be reckoned with.
-        amount = Math.Abs(number) > Most / factor ? Math.Sign(number) * Most : number * factor;
+        amount = factor > 1 && Math.Abs(number) > Most / factor ? Math.Sign(number) * Most : Math.Clamp(number * factor, -Most, Most);
         return true;
     }
 
