@@ -107,9 +107,9 @@ internal sealed class NodeReporter(
             return;
         }
 
+        JsonObject patch = new() { ["status"] = StatusPatch.Of(status) };
         KubeObject answer = await client.PatchAsync(
-            Resources.Nodes, new ObjectKey("", options.NodeName), PatchKind.Strategic, new JsonObject { ["status"] = status },
-            RequestOptions.For("status"), cancellation);
+            Resources.Nodes, new ObjectKey("", options.NodeName), PatchKind.Strategic, patch, RequestOptions.For("status"), cancellation);
         _previous = answer.Status;
         (_sentShape, _sentAt, _sent, _server) = (shape, now, status, ServerStatus.Of(answer, status));
         if (health.Ready != _wasReady)

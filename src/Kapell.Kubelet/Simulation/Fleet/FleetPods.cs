@@ -79,7 +79,7 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
             string text = status.ToJsonString();
             if (text != played.Sent || played.Server?.IsOverwrittenBy(found, () => status) == true)
             {
-                JsonObject patch = new() { ["metadata"] = new JsonObject { ["uid"] = pod.Uid }, ["status"] = status };
+                JsonObject patch = new() { ["metadata"] = new JsonObject { ["uid"] = pod.Uid }, ["status"] = StatusPatch.Of(status) };
                 KubeObject answer = await _client.PatchAsync(Resources.Pods, key, PatchKind.Strategic, patch, RequestOptions.For("status"),
                     cancellation);
                 (played.Sent, played.Server) = (text, ServerStatus.Of(answer, status));
