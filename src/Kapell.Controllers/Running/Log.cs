@@ -10,9 +10,6 @@ internal static partial class Log
     [LoggerMessage(2, LogLevel.Warning, "{Controller}: {Message}")]
     public static partial void Trouble(ILogger log, string controller, string message);
 
-    [LoggerMessage(3, LogLevel.Information, "{Controller}: {Message}")]
-    public static partial void Note(ILogger log, string controller, string message);
-
     [LoggerMessage(4, LogLevel.Error, "{Controller} ended and is started again in {Seconds} s")]
     public static partial void Ended(ILogger log, Exception? exception, string controller, double seconds);
 }

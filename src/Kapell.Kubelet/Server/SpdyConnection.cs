@@ -10,7 +10,6 @@ namespace Kapell.Kubelet.Server;
 /// </summary>
 internal sealed class SpdyConnection(Stream stream)
 {
-    private const int FrameBytesMax = 16 * 1024 * 1024 - 1;
     private const int PendingMax = 64;
     private readonly ConcurrentDictionary<uint, SpdyStream> _streams = new();
     private readonly SemaphoreSlim _sending = new(1);
@@ -52,11 +51,6 @@ internal sealed class SpdyConnection(Stream stream)
                 uint word = BinaryPrimitives.ReadUInt32BigEndian(head);
                 byte flags = head[4];
                 int length = (int)(BinaryPrimitives.ReadUInt32BigEndian(head.AsSpan(4)) & 0xFFFFFF);
-                if (length > FrameBytesMax)
-                {
-                    throw new IOException("a SPDY frame is too long");
-                }
-
                 byte[] body = new byte[length];
                 await stream.ReadExactlyAsync(body, cancellation);
                 if ((word & 0x80000000) == 0)

@@ -14,7 +14,6 @@ internal static class SpdyFrames
     public const ushort SynReply = 2;
     public const ushort RstStream = 3;
     public const ushort Ping = 6;
-    public const ushort GoAway = 7;
     public const byte FlagFin = 1;
     private const ushort Version = 3;
 
