@@ -134,7 +134,12 @@ internal static class PodPlanner
             EphemeralToStart = [.. pod.EphemeralContainers.Where(c => runtime.Latest(c.Name) is null)],
         };
         List<KillPlan> kill = [];
-        bool initialized = PlanInit(pod, runtime, verdicts, kill, out IReadOnlyList<ContainerSpec> initStart, out bool failed);
+        // Each sandbox is initialized anew: what ran in an older one, as before a reboot, does not count.
+        RuntimePod here = runtime with
+        {
+            Containers = [.. runtime.Containers.Where(c => !runtime.Sandboxes.Skip(1).Any(s => s.Id == c.SandboxId))],
+        };
+        bool initialized = PlanInit(pod, here, verdicts, kill, out IReadOnlyList<ContainerSpec> initStart, out bool failed);
         if (failed)
         {
             return actions with { KillPod = true, EphemeralToStart = [] };

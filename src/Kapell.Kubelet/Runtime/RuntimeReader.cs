@@ -29,7 +29,7 @@ internal static class RuntimeLabels
 }
 
 /// <summary>One pod as a list of the whole runtime shows it: whose it is, and a text that changes when anything in it does.</summary>
-internal sealed record RuntimeEntry(string Uid, string Name, string Namespace, string Fingerprint, bool AnyAlive);
+internal sealed record RuntimeEntry(string Uid, string Name, string Namespace, string Fingerprint);
 
 /// <summary>Reads pods out of the runtime. Dead containers do not change, so their details are asked for once.</summary>
 [SupportedOSPlatform("linux")]
@@ -48,7 +48,7 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
             cancellationToken: cancellation).ResponseAsync;
         ListContainersResponse containerList = await cri.Runtime.ListContainersAsync(containers, cancellationToken: cancellation);
         SandboxInfo?[] boxes = await Task.WhenAll((await sandboxList).Items.Select(s => SandboxAsync(s, cancellation)));
-        ContainerInfo?[] infos = await Task.WhenAll(containerList.Containers.Select(c => ContainerAsync(c.Id, cancellation)));
+        ContainerInfo?[] infos = await Task.WhenAll(containerList.Containers.Select(c => ContainerAsync(c, cancellation)));
         return new RuntimePod
         {
             Sandboxes = [.. boxes.OfType<SandboxInfo>().OrderByDescending(s => s.CreatedAt)],
@@ -63,28 +63,28 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
             cancellationToken: cancellation);
         ListContainersResponse containers = await cri.Runtime.ListContainersAsync(new ListContainersRequest(),
             cancellationToken: cancellation);
-        Dictionary<string, (MapField<string, string> Labels, List<string> Parts, bool Alive)> pods = new(StringComparer.Ordinal);
-        void Add(MapField<string, string> labels, string part, bool alive)
+        Dictionary<string, (MapField<string, string> Labels, List<string> Parts)> pods = new(StringComparer.Ordinal);
+        void Add(MapField<string, string> labels, string part)
         {
             if (!labels.TryGetValue(RuntimeLabels.PodUid, out string? uid))
             {
                 return;
             }
 
-            (MapField<string, string> kept, List<string> parts, bool before) = pods.TryGetValue(uid, out var entry) ? entry
-                : (labels, [], false);
+            (MapField<string, string> kept, List<string> parts) = pods.TryGetValue(uid, out var entry) ? entry
+                : (labels, []);
             parts.Add(part);
-            pods[uid] = (kept, parts, alive || before);
+            pods[uid] = (kept, parts);
         }
 
         foreach (PodSandbox s in sandboxes.Items)
         {
-            Add(s.Labels, $"{s.Id}={s.State}", s.State == PodSandboxState.SandboxReady);
+            Add(s.Labels, $"{s.Id}={s.State}");
         }
 
         foreach (Container c in containers.Containers)
         {
-            Add(c.Labels, $"{c.Id}={c.State}", c.State != Cri.V1.ContainerState.ContainerExited);
+            Add(c.Labels, $"{c.Id}={c.State}");
         }
 
         return pods.ToDictionary(p => p.Key, p =>
@@ -92,7 +92,7 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
             p.Value.Parts.Sort(StringComparer.Ordinal);
             string name = p.Value.Labels.GetValueOrDefault(RuntimeLabels.PodName, "");
             string ns = p.Value.Labels.GetValueOrDefault(RuntimeLabels.PodNamespace, "");
-            return new RuntimeEntry(p.Key, name, ns, string.Join(';', p.Value.Parts), p.Value.Alive);
+            return new RuntimeEntry(p.Key, name, ns, string.Join(';', p.Value.Parts));
         }, StringComparer.Ordinal);
     }
 
@@ -119,8 +119,9 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
         }
     }
 
-    private async Task<ContainerInfo?> ContainerAsync(string id, CancellationToken cancellation)
+    private async Task<ContainerInfo?> ContainerAsync(Container listed, CancellationToken cancellation)
     {
+        string id = listed.Id;
         if (_dead.TryGetValue(id, out ContainerInfo? known))
         {
             return known;
@@ -130,7 +131,7 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
         {
             ContainerStatus s = (await cri.Runtime.ContainerStatusAsync(new ContainerStatusRequest { ContainerId = id },
                 cancellationToken: cancellation)).Status;
-            ContainerInfo info = Read(s);
+            ContainerInfo info = Read(s) with { SandboxId = listed.PodSandboxId };
             if (info.State == RunState.Exited)
             {
                 info = info with { Message = NodePaths.Hide(TerminationMessage(s, info), options) };
