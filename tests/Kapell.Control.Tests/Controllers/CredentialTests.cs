@@ -1,3 +1,4 @@
+using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -43,6 +44,22 @@ public sealed class CredentialTests
 
     [Theory]
     [Troubles]
+    public void Serving_certificates(Trouble trouble) => Story.Tell(trouble, "certificatesigningrequests", [KubeletServingApprover.Create],
+        static story => story
+        .Then("a node asks for an address that it does not have yet", static c =>
+        {
+            c.AddNode("n1");
+            SubjectAlternativeNameBuilder names = new();
+            names.AddIpAddress(IPAddress.Parse("192.0.2.7"));
+            string request = Request("serving", "kubernetes.io/kubelet-serving", "O=system:nodes,CN=system:node:n1",
+                "server auth, digital signature", names.Build());
+            c.Ask("POST", "/apis/certificates.k8s.io/v1/certificatesigningrequests", request, "application/yaml",
+                ("Impersonate-User", "system:node:n1"), ("Impersonate-Group", "system:nodes")).Taken();
+        })
+        .Then("now it has", static c => c.SetStatus("nodes/n1", "{addresses: [{type: InternalIP, address: 192.0.2.7}]}")));
+
+    [Theory]
+    [Troubles]
     public void Tokens_in_secrets(Trouble trouble) =>
     Story.Tell(trouble, "secrets serviceaccounts", [c => TokenSecretController.Create(c, new TokenSigner(Key.ExportPkcs8PrivateKeyPem()))],
         static story => story
@@ -70,9 +87,15 @@ public sealed class CredentialTests
         .Then("the description changes", static c => c.Change("configmaps/kube-public/cluster-info", "{data: {kubeconfig: other}}"))
         .Then("the hour is over", TimeSpan.FromHours(1), static _ => { }));
 
-    private static string Request(string name, string signer, string subject, string usages)
+    private static string Request(string name, string signer, string subject, string usages, X509Extension? names = null)
     {
-        string pem = new CertificateRequest(subject, Key, HashAlgorithmName.SHA256).CreateSigningRequestPem();
+        CertificateRequest request = new(subject, Key, HashAlgorithmName.SHA256);
+        if (names is not null)
+        {
+            request.CertificateExtensions.Add(names);
+        }
+
+        string pem = request.CreateSigningRequestPem();
         return $"{{apiVersion: certificates.k8s.io/v1, kind: CertificateSigningRequest, metadata: {{name: {name}}}, spec: {{signerName: "
             + $"{signer}, request: {Convert.ToBase64String(Encoding.ASCII.GetBytes(pem))}, usages: [{usages}]}}}}";
     }

@@ -1,6 +1,9 @@
 using Kapell.Control.Tests.Bench;
 using Kapell.Controllers.ResourceClaims;
+using Kapell.Controllers.Running;
+using Kapell.Controllers.StorageMigrations;
 using Kapell.Controllers.Volumes;
+using Kapell.Kubelet.LocalPath;
 
 namespace Kapell.Control.Tests.Controllers;
 
@@ -53,6 +56,64 @@ public sealed class StorageTests
 
     [Theory]
     [Troubles]
+    public void Classes_of_attributes(Trouble trouble) => Story.Tell(trouble, "volumeattributesclasses persistentvolumeclaims",
+        [AttributesClassProtection.Create], static story => story
+        .Then("a claim uses a class", static c =>
+        {
+            c.Create("{apiVersion: storage.k8s.io/v1, kind: VolumeAttributesClass, metadata: {name: fast}, driverName: a.example, "
+                + "parameters: {a: b}}");
+            c.Create("{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {volumeAttributesClassName: fast, "
+                + Claim + "}}");
+        })
+        .Then("the class is deleted", static c => c.Delete("volumeattributesclasses/fast"))
+        .Then("the claim goes", static c =>
+        {
+            c.Change("persistentvolumeclaims/data", "{metadata: {finalizers: null}}");
+            c.Delete("persistentvolumeclaims/data");
+        }));
+
+    [Theory]
+    [Troubles]
+    public void Volumes_of_folders(Trouble trouble)
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-volumes-");
+        try
+        {
+            Story.Tell(trouble, "persistentvolumeclaims",
+                [VolumeBinder.Create, VolumeProtection.CreateForClaims, VolumeProtection.CreateForVolumes, c => new Folders(c, folder)],
+                story =>
+            {
+                story.Then("a claim wants a folder", static c =>
+                {
+                    c.Create("{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: local}, provisioner: "
+                        + LocalPathProvisioner.Provisioner + "}");
+                    c.Create("{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {storageClassName: local, "
+                        + Claim + "}}");
+                });
+                Assert.Single(folder.GetDirectories());
+                story.Then("it is deleted", static c => c.Delete("persistentvolumeclaims/data"));
+                Assert.Empty(folder.GetDirectories());
+                Assert.Empty(story.Cluster.List("persistentvolumes"));
+            }, chance: "ExternalProvisioning");
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
+
+    [Theory]
+    [Troubles]
+    public void Migrations(Trouble trouble) => Story.Tell(trouble, "storageversionmigrations secrets", [StorageMigrationController.Create],
+        static story => story.Then("secrets are to be written again", static c =>
+        {
+            c.Create("{apiVersion: v1, kind: Secret, metadata: {name: a}}");
+            c.Create("{apiVersion: storagemigration.k8s.io/v1beta1, kind: StorageVersionMigration, metadata: {name: secrets}, "
+                + "spec: {resource: {group: '', resource: secrets}}}");
+        }), server: SharedServer.WithBeta);
+
+    [Theory]
+    [Troubles]
     public void Attached_and_ephemeral_volumes(Trouble trouble) =>
     Story.Tell(trouble, "volumeattachments persistentvolumeclaims", [VolumeAttacher.Create, EphemeralVolumeController.Create],
         static story => story
@@ -98,4 +159,13 @@ public sealed class StorageTests
     private static string Volume(string name, string size, string more = "") =>
         $"{{apiVersion: v1, kind: PersistentVolume, metadata: {{name: {name}}}, spec: {{{more}capacity: {{storage: {size}}}, accessModes: "
             + $"[ReadWriteOnce], persistentVolumeReclaimPolicy: Retain, hostPath: {{path: /a}}}}}}";
+
+    private sealed class Folders(ControllerContext context, DirectoryInfo folder) : IController
+    {
+        private readonly LocalPathProvisioner _provisioner = new(context.ClientFor("local-path"), context.Informers,
+            context.RecorderFor("local-path", context.ClientFor("local-path")), "n1", folder.FullName, context.Time,
+            context.LogFor("local-path"));
+
+        public Task RunAsync(CancellationToken cancellation) => _provisioner.RunAsync(cancellation);
+    }
 }

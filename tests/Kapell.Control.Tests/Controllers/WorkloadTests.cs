@@ -13,6 +13,15 @@ public sealed class WorkloadTests
 
     [Theory]
     [Troubles]
+    public void Replication_controllers(Trouble trouble) => Story.Tell(trouble, "replicationcontrollers pods",
+        [ReplicaSetController.CreateForReplicationControllers], static story => story
+        .Then("two pods are wanted", static c => c.Create(
+            $"{{apiVersion: v1, kind: ReplicationController, metadata: {{name: web}}, spec: {{replicas: 2, template: {Template}}}}}"))
+        .Then("they run", static c => c.RunPods())
+        .Then("none is wanted", static c => c.Change("replicationcontrollers/web", "{spec: {replicas: 0}}")));
+
+    [Theory]
+    [Troubles]
     public void ReplicaSets(Trouble trouble) => Story.Tell(trouble, "replicasets pods", [ReplicaSetController.Create], static story => story
         .Then("a set wants two pods",
             static c => c.Create($"{{apiVersion: apps/v1, kind: ReplicaSet, metadata: {{name: web}}, spec: {{replicas: 2, minReadySeconds: "
