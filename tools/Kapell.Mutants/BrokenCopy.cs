@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Text;
@@ -68,19 +69,19 @@ internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyLi
         }
 
         using Process process = Process.Start(start)!;
-        StringBuilder output = new();
-        process.OutputDataReceived += (_, line) => output.AppendLine(line.Data);
-        process.ErrorDataReceived += (_, line) => output.AppendLine(line.Data);
+        ConcurrentQueue<string?> lines = new();
+        process.OutputDataReceived += (_, line) => lines.Enqueue(line.Data);
+        process.ErrorDataReceived += (_, line) => lines.Enqueue(line.Data);
         process.BeginOutputReadLine();
         process.BeginErrorReadLine();
         if (!process.WaitForExit(limit ?? TimeSpan.FromHours(1)))
         {
             process.Kill(entireProcessTree: true);
-            return (-1, output.ToString());
+            return (-1, string.Join('\n', lines));
         }
 
         process.WaitForExit();
-        return (process.ExitCode, output.ToString());
+        return (process.ExitCode, string.Join('\n', lines));
     }
 
     private void Write(SortedDictionary<int, Mutant> mutants)

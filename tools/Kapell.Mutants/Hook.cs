@@ -7,7 +7,7 @@ using Xunit.v3;
 [AttributeUsage(AttributeTargets.Assembly)]
 public sealed class MutantHookAttribute : BeforeAfterTestAttribute
 {
-    public override void Before(MethodInfo methodUnderTest, IXunitTest test) => MutantSwitch.Begin(test.TestDisplayName);
+    public override void Before(MethodInfo methodUnderTest, IXunitTest test) => MutantSwitch.Begin(test.TestCase.UniqueID);
 
-    public override void After(MethodInfo methodUnderTest, IXunitTest test) => MutantSwitch.End(test.TestDisplayName);
+    public override void After(MethodInfo methodUnderTest, IXunitTest test) => MutantSwitch.End(test.TestCase.UniqueID);
 }

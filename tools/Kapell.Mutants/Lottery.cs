@@ -10,7 +10,7 @@ internal static class Lottery
             .. projects.Select(p => Path.Combine(root, "src", p)).Where(Directory.Exists)
                 .SelectMany(static p => Directory.EnumerateFiles(p, "*.cs", SearchOption.AllDirectories))
                 .Select(f => Path.GetRelativePath(root, f)).Where(static f => !f.Split('/').Any(static p => p is "obj" or "bin"))
-                .Where(f => f.StartsWith(only, StringComparison.Ordinal)).Order(StringComparer.Ordinal),
+                .Where(f => only.Split(',').Any(o => f.StartsWith(o, StringComparison.Ordinal))).Order(StringComparer.Ordinal),
         ];
         string[] texts = [.. files.Select(f => File.ReadAllText(Path.Combine(root, f)))];
         int[] lines = [.. texts.Select(static t => t.Count(static c => c == '\n'))];

@@ -1,8 +1,10 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Globalization;
 using Kapell.Mutants;
 
 // Breaks lines of the control plane by chance, and shows which changes no test notices that needs no cluster.
-//   Kapell.Mutants --seed 7 [--count 50] [--folder DIR] [--only src/Kapell.Controllers/Jobs]
+//   Kapell.Mutants --seed 7 [--count 50] [--folder DIR] [--only src/Kapell.Controllers/Jobs,src/Kapell.Scheduler]
 //   Kapell.Mutants --seed 7 --count 400 --reach    only which of the lines no test reaches: one run of all tests
 string[] projects = ["Kapell.ApiServer", "Kapell.Controllers", "Kapell.Kinds", "Kapell.Kubelet", "Kapell.Scheduler"];
 string[] tests = ["Kapell.Control.Tests", "Kapell.Kube.Tests"];
@@ -31,10 +33,13 @@ if (args.Contains("--reach"))
 }
 
 int noticed = 0;
-Parallel.ForEach(mutants, new ParallelOptions { MaxDegreeOfParallelism = 3 * Environment.ProcessorCount }, m =>
+ParallelOptions cores = new() { MaxDegreeOfParallelism = Environment.ProcessorCount };
+Parallel.ForEach(Partitioner.Create(mutants, EnumerablePartitionerOptions.NoBuffering), cores, m =>
 {
+    long began = Stopwatch.GetTimestamp();
     string? by = trials.Try(m.Number, m.Mutant);
     Interlocked.Add(ref noticed, by is null ? 0 : 1);
-    Console.WriteLine(by is null ? $"MISSED  {m.Mutant}" : $"noticed {m.Mutant}\n          by {by}");
+    string what = $"{m.Mutant} ({Stopwatch.GetElapsedTime(began).TotalSeconds:F0} s)";
+    Console.WriteLine(by is null ? $"MISSED  {what}" : $"noticed {what}\n          by {by}");
 });
 Console.WriteLine($"{noticed} of {mutants.Length} noticed, seed {seed}");

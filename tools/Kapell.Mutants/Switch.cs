@@ -10,14 +10,16 @@ public static class MutantSwitch
     private static readonly int Active = int.TryParse(Environment.GetEnvironmentVariable("KAPELL_MUTANT"), CultureInfo.InvariantCulture,
         out int n) ? n : -1;
     private static readonly string? ReachedFile = Environment.GetEnvironmentVariable("KAPELL_MUTANT_REACHED");
-    private static readonly ConcurrentDictionary<string, int> Running = new();
-    private static readonly ConcurrentDictionary<string, bool> Reached = new();
+    private static readonly ConcurrentDictionary<(int Mutant, string Test), bool> Reached = new();
+    private static readonly AsyncLocal<string?> Caller = new();
+    private static readonly Lock Gate = new();
+    private static volatile string[] s_running = [];
 
     static MutantSwitch() => AppDomain.CurrentDomain.ProcessExit += static (_, _) =>
     {
         if (ReachedFile is not null)
         {
-            File.WriteAllLines(ReachedFile, Reached.Keys);
+            File.WriteAllLines(ReachedFile, Reached.Keys.Select(static r => $"{r.Mutant} {r.Test}"));
         }
     };
 
@@ -25,22 +27,40 @@ public static class MutantSwitch
     {
         if (ReachedFile is not null)
         {
-            foreach (string test in Running.Keys)
-            {
-                Reached[$"{mutant} {test}"] = true;
-            }
+            Note(mutant);
         }
 
         return mutant == Active;
     }
 
-    public static void Begin(string test) => Running.AddOrUpdate(test, 1, static (_, n) => n + 1);
+    public static void Begin(string test)
+    {
+        Caller.Value = test;
+        lock (Gate)
+        {
+            s_running = [.. s_running, test];
+        }
+    }
 
     public static void End(string test)
     {
-        if (Running.AddOrUpdate(test, 0, static (_, n) => n - 1) == 0)
+        lock (Gate)
         {
-            Running.TryRemove(KeyValuePair.Create(test, 0));
+            s_running = [.. s_running.Where(t => t != test)];
+        }
+    }
+
+    // A shared server works for whoever runs now, not for the test that once started it.
+    private static void Note(int mutant)
+    {
+        string[] running = s_running;
+        int own = Array.IndexOf(running, Caller.Value);
+        foreach (string test in own < 0 ? running : running.AsSpan(own, 1))
+        {
+            if (!Reached.ContainsKey((mutant, test)))
+            {
+                Reached[(mutant, test)] = true;
+            }
         }
     }
 }

@@ -1,86 +1,117 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using System.Text.RegularExpressions;
 
 namespace Kapell.Mutants;
 
-/// <summary>Runs the tests against each mutant: only those that reach it, and all where nobody knows.</summary>
-internal sealed partial class Trials(string folder, IReadOnlyList<string> tests)
+/// <summary>Runs the tests against each mutant: only those that reach it, the quickest first, and all where nobody knows.</summary>
+internal sealed class Trials(string folder, IReadOnlyList<string> projects)
 {
-    private const int TestsMax = 300; // more are as good as all
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(10);
-    private readonly ConcurrentDictionary<string, bool> _fails = new(); // tests that also fail without a mutant
+    private const int Slowdown = 4; // how much longer than usual tests may take
+    private static readonly double[] Rounds = [5, 30, double.MaxValue]; // seconds of tests for one process, whose start costs a few
+    private static readonly TimeSpan Start = TimeSpan.FromSeconds(30);
+    private readonly ConcurrentDictionary<string, TestRun> _sound = new();
     private readonly ConcurrentDictionary<string, ILookup<int, string>> _reached = new();
 
-    /// <summary>One run of all tests with no mutant on, to learn which test reaches which.</summary>
+    /// <summary>One run of all tests with no mutant on, to learn which test reaches which, and how long it takes.</summary>
     public void Explore()
     {
-        Parallel.ForEach(tests, test =>
+        Parallel.ForEach(projects, project =>
         {
-            string file = Path.Combine(folder, test + ".reached");
-            (int code, string output) = Test(test, [], new() { ["KAPELL_MUTANT_REACHED"] = file });
-            foreach (string failed in Failed(output))
+            string file = Path.Combine(folder, project + ".reached");
+            File.Delete(file);
+            TestRun run = _sound[project] = new(folder, project, [], new() { ["KAPELL_MUTANT_REACHED"] = file }, TimeSpan.FromHours(1));
+            if (!File.Exists(file) || run.Seconds.Count == 0)
             {
-                _fails[failed] = true;
-                Console.WriteLine($"fails without a mutant, and counts for nothing: {failed}");
+                throw new InvalidOperationException($"{project} ended with {run.Code}: {run.Output}");
             }
 
-            if (!File.Exists(file))
+            Console.WriteLine($"{project}: {run.Seconds.Count} tests in {run.Time.TotalSeconds:F0} s");
+            foreach (string failed in run.Failed)
             {
-                throw new InvalidOperationException($"{test} ended with {code}: {output}");
+                Console.WriteLine($"fails without a mutant, and counts for nothing: {run.Names[failed]}");
             }
 
-            _reached[test] = File.ReadLines(file).Select(static l => l.Split(' ', 2))
+            _reached[project] = File.ReadLines(file).Select(static l => l.Split(' ', 2))
                 .ToLookup(static p => int.Parse(p[0], CultureInfo.InvariantCulture), static p => p[1]);
         });
     }
 
-    public bool IsReached(int number) => tests.Any(t => _reached[t][number].Any());
+    public bool IsReached(int number) => projects.Any(p => _reached[p][number].Any());
 
     /// <returns>Who notices; null for nobody.</returns>
     public string? Try(int number, Mutant mutant)
     {
-        foreach (string test in tests)
+        Dictionary<string, Queue<string>> waiting = projects.ToDictionary(static p => p, p => new Queue<string>(Choose(p, number, mutant)));
+        foreach (double round in Rounds)
         {
-            string[] names = [.. _reached[test][number].Distinct()];
-            if (names.Length == 0 && !mutant.IsStatic)
+            foreach (string project in projects)
             {
-                continue;
-            }
+                HashSet<string> batch = [];
+                for (double seconds = 0; seconds < round && waiting[project].TryDequeue(out string? id); seconds += Seconds(project, id))
+                {
+                    batch.Add(id);
+                }
 
-            string[] chosen = mutant.IsStatic || names.Length > TestsMax ? []
-                : [.. names.SelectMany(static n => (string[])["-displayName", n])];
-            (int code, string output) = Test(test, ["-stopOnFail", .. chosen],
-                new() { ["KAPELL_MUTANT"] = number.ToString(CultureInfo.InvariantCulture) });
-            if (code == -1)
-            {
-                return $"{test}, which does not end";
-            }
-
-            if (Failed(output).FirstOrDefault(f => !FailsAnyway(test, f)) is { } failed)
-            {
-                return failed;
-            }
-
-            if (code != 0 && !Failed(output).Any())
-            {
-                return $"{test}, which ends with {code}";
+                if (Try(number, project, batch) is { } by)
+                {
+                    return by;
+                }
             }
         }
 
         return null;
     }
 
-    // A test may fail because the machine is busy: it counts only when it passes without the mutant.
-    private bool FailsAnyway(string test, string failed) =>
-        _fails.GetOrAdd(failed, name => Test(test, ["-displayName", name], []).Code != 0);
+    private IEnumerable<string> Choose(string project, int number, Mutant mutant)
+    {
+        HashSet<string> reaching = [.. _reached[project][number]];
+        return _sound[project].Seconds.Keys.Except(_sound[project].Failed).Where(id => mutant.IsStatic || reaching.Contains(id))
+            .OrderBy(id => !reaching.Contains(id)).ThenBy(id => Seconds(project, id));
+    }
 
-    private (int Code, string Output) Test(string test, IEnumerable<string> arguments, Dictionary<string, string> environment) =>
-        BrokenCopy.Run($"{folder}/tests/{test}/bin/Release/net10.0/{test}", ["-noColor", "-preEnumerateTheories", .. arguments], folder,
-            environment, Limit);
+    private string? Try(int number, string project, HashSet<string> batch)
+    {
+        while (batch.Count > 0)
+        {
+            TestRun run = Run(number, project, batch, Start + TimeSpan.FromSeconds(Slowdown * batch.Sum(id => Seconds(project, id))));
+            if (run.Code == 0)
+            {
+                break;
+            }
 
-    private static IEnumerable<string> Failed(string output) => FailLine().Matches(output).Select(static m => m.Groups[1].Value);
+            // Those that failed, or were at work when the process ended, or else all.
+            string[] suspects = [.. batch.Intersect(run.Failed.Count > 0 ? run.Failed : run.Names.Keys.Except(run.Seconds.Keys))];
+            suspects = suspects.Length > 0 ? suspects : [.. batch];
+            if (Confirm(number, project, suspects) is { } by)
+            {
+                return by;
+            }
 
-    [GeneratedRegex(@"^ *(\w+\.[^\n]*) \[FAIL\]", RegexOptions.Multiline)]
-    private static partial Regex FailLine();
+            batch.ExceptWith([.. suspects, .. run.Seconds.Keys]);
+        }
+
+        return null;
+    }
+
+    // A test may fail or hang because the machine is busy: it counts only when it passes without the mutant, and fails with it again.
+    private string? Confirm(int number, string project, string[] suspects)
+    {
+        TestRun sound = Run(-1, project, suspects, TimeSpan.FromMinutes(10));
+        if (sound.Code != 0)
+        {
+            return null;
+        }
+
+        TestRun run = Run(number, project, suspects, Start + (Slowdown * sound.Time));
+        string name = suspects.Length == 1 ? _sound[project].Names[suspects[0]] : project;
+        return run.Code == 0 ? null
+            : run.Failed.Count > 0 ? run.Names[run.Failed.First()]
+            : run.Code == -1 ? $"{name}, which does not end"
+            : $"{name}, which ends with {run.Code}";
+    }
+
+    private double Seconds(string project, string id) => _sound[project].Seconds[id];
+
+    private TestRun Run(int number, string project, IReadOnlyCollection<string> ids, TimeSpan limit) =>
+        new(folder, project, ids, new() { ["KAPELL_MUTANT"] = number.ToString(CultureInfo.InvariantCulture) }, limit);
 }

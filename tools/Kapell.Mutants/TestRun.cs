@@ -1,0 +1,65 @@
+using System.Diagnostics;
+using System.Text.Json;
+
+namespace Kapell.Mutants;
+
+/// <summary>One process of a project's tests, and what it reported. Tests are known by xunit's ids of their cases.</summary>
+internal sealed class TestRun
+{
+    /// <param name="ids">None means all tests.</param>
+    public TestRun(string folder, string project, IReadOnlyCollection<string> ids, Dictionary<string, string> environment, TimeSpan limit)
+    {
+        environment["DOTNET_TieredPGO"] = "0"; // the process is too short to gain from it
+        string[] chosen = ids.Count == 0 ? [] : ["-stopOnFail", .. ids.SelectMany(static id => (string[])["-id", id])];
+        long began = Stopwatch.GetTimestamp();
+        (Code, Output) = BrokenCopy.Run($"{folder}/tests/{project}/bin/Release/net10.0/{project}",
+            ["-automated", "-preEnumerateTheories", .. chosen], folder, environment, limit);
+        Time = Stopwatch.GetElapsedTime(began);
+        foreach (string line in Output.Split('\n').Where(static l => l.StartsWith("{\"$type\":\"test-", StringComparison.Ordinal)))
+        {
+            Read(line);
+        }
+    }
+
+    /// <summary>The exit code; -1 when the time was up.</summary>
+    public int Code { get; }
+
+    public string Output { get; }
+
+    public TimeSpan Time { get; }
+
+    /// <summary>The names of the tests that began.</summary>
+    public Dictionary<string, string> Names { get; } = [];
+
+    /// <summary>The seconds of the tests that ended.</summary>
+    public Dictionary<string, double> Seconds { get; } = [];
+
+    public HashSet<string> Failed { get; } = [];
+
+    private void Read(string line)
+    {
+        JsonElement message;
+        try
+        {
+            message = JsonElement.Parse(line);
+        }
+        catch (JsonException)
+        {
+            return; // the process ended in the middle of a line
+        }
+
+        string Id() => message.GetProperty("TestCaseUniqueID").GetString()!;
+        switch (message.GetProperty("$type").GetString())
+        {
+            case "test-case-starting":
+                Names[Id()] = message.GetProperty("TestCaseDisplayName").GetString()!;
+                break;
+            case "test-case-finished":
+                Seconds[Id()] = message.GetProperty("ExecutionTime").GetDouble();
+                break;
+            case "test-failed":
+                Failed.Add(Id());
+                break;
+        }
+    }
+}
