@@ -15,7 +15,8 @@ namespace Kapell.Kubelet.Plugins;
 /// <param name="time">Its clock.</param>
 /// <param name="failed">Hears what failed, and why. It is tried again.</param>
 internal sealed class PluginRegistry(
-    string rootDir, IReadOnlyList<IPluginKind> kinds, Func<string, GrpcChannel> connect, TimeProvider time, Action<string, Exception> failed)
+    string rootDir, IReadOnlyList<IPluginKind> kinds, Func<string, GrpcChannel> connect, TimeProvider time,
+    Action<string, Exception> failed)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
