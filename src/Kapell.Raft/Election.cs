@@ -14,7 +14,8 @@ internal sealed class Election(RaftCore core, Action onWon)
 {
     public void Campaign(CampaignKind kind)
     {
-        if (core.Role == Role.Leader || !core.IsPromotable || HasUnappliedConfChange())
+        // A voter that has not applied a change yet could count a majority of the old configuration.
+        if (core.Role == Role.Leader || !core.IsPromotable || HasUnappliedConfChange(core.Log.Committed))
         {
             return;
         }
@@ -27,7 +28,7 @@ internal sealed class Election(RaftCore core, Action onWon)
         bool future = request.PreVote && request.Term > core.Term;
         bool canVote = core.Vote == request.From || (core.Vote.IsNone && core.Leader.IsNone) || future;
         // A learner may vote: it may have been promoted without knowing it yet (etcd issue 7625).
-        bool granted = canVote && request.Last.IsUpToDateWith(core.Log.Last);
+        bool granted = canVote && request.Last.IsUpToDateWith(LogToProtect());
         // A grant speaks of the term that was asked for, a refusal of ours (which the candidate may not know).
         Term term = granted ? request.Term : core.Term;
         VoteResponse response = new(core.Id, request.From, term, request.PreVote, granted);
@@ -125,10 +126,19 @@ internal sealed class Election(RaftCore core, Action onWon)
         }
     }
 
-    /// <summary>A voter that has not applied a change yet could count a majority of the old configuration.</summary>
-    private bool HasUnappliedConfChange()
+    /// <summary>
+    /// The position that a candidate's log must reach to get this member's vote. For a learner with no promotion in its log that is the
+    /// commit index, because none of its later entries counts towards a quorum. A voter that has not heard of the learner's demotion still
+    /// needs that vote, and a learner never campaigns: with a longer log it would block all elections.
+    /// </summary>
+    private LogPosition LogToProtect() =>
+        core.Members.Find(core.Id) is { IsLearner: true } && core.Log.Applied >= core.Log.Snapshot.Index
+            && !HasUnappliedConfChange(core.Log.Last.Index) && core.Log.TermAt(core.Log.Committed) is { } term
+            ? new LogPosition(term, core.Log.Committed) : core.Log.Last;
+
+    private bool HasUnappliedConfChange(LogIndex upTo)
     {
-        for (LogIndex index = core.Log.Applied.Next(); index <= core.Log.Committed; index = index.Next())
+        for (LogIndex index = core.Log.Applied.Next(); index <= upTo; index = index.Next())
         {
             if (core.Log[index].Kind == EntryKind.ConfChange)
             {

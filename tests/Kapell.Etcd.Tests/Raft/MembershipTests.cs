@@ -130,6 +130,31 @@ public sealed class MembershipTests
         network.CheckConverged();
     }
 
+    /// <summary>Found by the simulator: the only voter had lost an entry that the learner had, and nobody was elected again.</summary>
+    [Theory]
+    [InlineData(EntryKind.Normal, 0, true)]
+    [InlineData(EntryKind.Normal, 1, false)] // the candidate lacks a committed entry
+    [InlineData(EntryKind.ConfChange, 0, false)] // the learner may have been promoted
+    public void A_demoted_member_does_not_refuse_its_vote_for_uncommitted_entries(EntryKind kind, ulong behind, bool isGranted)
+    {
+        TestNetwork network = new(2, seed: 11);
+        TestMember leader = network.Elect(), demoted = network.Members.Single(m => m != leader);
+        ConfChangeStep[] steps = [new(ConfChangeKind.AddLearner, demoted.Id), new(ConfChangeKind.AddVoter, leader.Id)];
+        Change(network, new ConfChange(steps, ConfChangeTransition.Auto, default));
+        network.Tick(5);
+        (Term term, LogIndex committed) = (leader.Node.Term, demoted.Node.Committed);
+        Entry unsynced = new(committed.Next(), term, kind, ConfChange.Of(ConfChangeKind.AddVoter, demoted.Id).Encode());
+        network.Isolate((int)demoted.Id.Value);
+        demoted.Node.Step(new AppendRequest(leader.Id, demoted.Id, term, new LogPosition(term, committed), committed, [unsynced]));
+        network.Tick(40);
+
+        demoted.Node.Step(new VoteRequest(leader.Id, demoted.Id, new Term(term.Value + 1),
+            new LogPosition(term, new LogIndex(committed.Value - behind)), PreVote: false, ByTransfer: true));
+        network.Heal();
+        network.Settle();
+        Assert.Equal(isGranted, network.Carried.OfType<VoteResponse>().Last(r => r.From == demoted.Id).Granted);
+    }
+
     [Fact]
     public void The_last_voter_cannot_be_removed()
     {

@@ -35,6 +35,7 @@ public sealed class RandomTests(ITestOutputHelper output)
     [InlineData(50255)]
     [InlineData(1795862453474033)]
     [InlineData(1795913052470233)]
+    [InlineData(1798224026344417)]
     public void A_seed_that_failed_once_holds(ulong seed) => output.WriteLine(RandomRun.Of(seed).ToString());
 
     [Fact]
