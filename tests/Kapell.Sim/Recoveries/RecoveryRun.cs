@@ -82,6 +82,10 @@ internal sealed class RecoveryRun : IDisposable
 
     private static bool HasLeader(SimServer server) => server.Process is { Replica.Raft.Leader.IsNone: false };
 
+    /// <summary>A learner answers no question about the membership.</summary>
+    private static bool Serves(SimServer server) =>
+        HasLeader(server) && server.Process!.Replica.Raft.ConfState.IsVoter(new MemberId((ulong)server.Member));
+
     private SimServer Any() => _servers[_prng.NextInt(0, _servers.Length)];
 
     private void Strike()
@@ -174,7 +178,7 @@ internal sealed class RecoveryRun : IDisposable
                 Switch(server, on: true);
             }
 
-            if (answering.Prepend(server).FirstOrDefault(s => s.Store == server.Store && HasLeader(s)) is { } source)
+            if (answering.Prepend(server).FirstOrDefault(s => s.Store == server.Store && Serves(s)) is { } source)
             {
                 server.Known = MembersOf(source);
             }
@@ -188,28 +192,28 @@ internal sealed class RecoveryRun : IDisposable
             server.Store.Raft.Crash(server.Member).KeepUnsynced();
         }
 
-        if ((_options.Breakage.JoinsAnyEpoch ? answering : recovered).FirstOrDefault(static s => s.Process!.Leads) is { } leader)
+        if ((_options.Breakage.JoinsAnyEpoch ? answering : recovered).FirstOrDefault(Serves) is { } voter)
         {
-            Join(server, newer, leader);
+            Join(server, newer, voter);
         }
     }
 
     /// <summary>One step of joining: asks for a learner's place, or takes it and sets the former store aside.</summary>
-    private static void Join(SimServer server, ClusterEpoch epoch, SimServer leader)
+    private static void Join(SimServer server, ClusterEpoch epoch, SimServer voter)
     {
-        EpochStore store = leader.Store;
+        EpochStore store = voter.Store;
         int member = store.Machines.Where(m => m.Value == server && store.Raft.Member(m.Key) is null).Select(static m => m.Key)
             .FirstOrDefault(store.Machines.Count + 1);
         store.Machines[member] = server;
-        if (!leader.Process!.Replica.Raft.ConfState.IsMember(new MemberId((ulong)member)))
+        if (!voter.Process!.Replica.Raft.ConfState.IsMember(new MemberId((ulong)member)))
         {
-            store.Raft.Clients.Change(leader.Member, ConfChangeKind.AddLearner, member, SimMember.Entry(member, learner: true));
+            store.Raft.Clients.Change(voter.Member, ConfChangeKind.AddLearner, member, SimMember.Entry(member, learner: true));
             return;
         }
 
         server.Store.Raft.Wipe(server.Member);
         store.Raft.Join(member);
-        (server.Epoch, server.Store, server.Member, server.IsJoining, server.Known) = (epoch, store, member, false, MembersOf(leader));
+        (server.Epoch, server.Store, server.Member, server.IsJoining, server.Known) = (epoch, store, member, false, MembersOf(voter));
     }
 
     private static SimServer[] MembersOf(SimServer server)
@@ -226,7 +230,8 @@ internal sealed class RecoveryRun : IDisposable
         {
             if (!_servers.Any(static s => s.Former.Except(s.Known).Any(f => s.Epoch.IsApartFrom(f.Store.Epoch))))
             {
-                throw First.Fail($"the epochs {string.Join(", ", left.Select(static s => s.Epoch))} go on, and no server says so");
+                throw First.Fail("several epochs go on, and no server says so: " + string.Join("; ", _servers.Select(static s =>
+                    $"server {s.Number} is in {s.Epoch} and knows {string.Join(',', s.Known.Select(static k => k.Number))}")));
             }
 
             return;
