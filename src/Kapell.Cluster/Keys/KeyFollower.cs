@@ -15,6 +15,8 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
     private readonly MemberFiles _members = new(layout);
     private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, KeyExchange.Prefix, time);
 
+    private string? _taken; // the mark of the step for which this process has restarted its parts
+
     private string AskingKey => layout.PkiFile("next.key");
 
     /// <summary>Takes the next step when all others are ready for it: the files are changed then.</summary>
@@ -52,6 +54,12 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
             return null;
         }
 
+        if (_taken == exchange.Mark(wanted))
+        {
+            await DoneAsync(exchange, wanted, stopping);
+            return null;
+        }
+
         _keys.Apply(wanted);
         return (exchange, wanted);
     }
@@ -64,9 +72,13 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
     /// <summary>An exchange is under way: it is worth looking again soon.</summary>
     public bool IsActive { get; private set; }
 
-    /// <summary>Tells whoever leads the exchange. If that fails, the step is taken once more.</summary>
+    /// <summary>
+    /// Tells the command that leads the exchange. If that fails, only the note is repeated: a lone voter that restarted for each try might
+    /// never be ready in time.
+    /// </summary>
     public async Task DoneAsync(KeyExchange exchange, KeyStep step, CancellationToken stopping)
     {
+        _taken = exchange.Mark(step);
         try
         {
             await _notes.WriteAsync(KeyExchange.DoneBy(server), exchange.Mark(step), null, stopping);
