@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
 using System.Text.Json;
@@ -23,15 +24,13 @@ internal sealed class ConsoleServer : IAsyncDisposable
     private readonly PageAccess _access = new();
     private readonly PageFiles _files = new();
     private readonly ConsoleParts _parts;
-    private readonly EventStream _events;
+    private readonly TimeProvider _time;
+    private readonly ConcurrentDictionary<long, EventStream> _streams = [];
+    private long _lastStream;
 
     private ConsoleServer(ConsoleParts parts, int port, TimeProvider time)
     {
-        _parts = parts;
-        byte[] about = JsonSerializer.SerializeToUtf8Bytes(
-            new About(parts.Title, parts.Quorum is not null, parts.Questions is not null), LiveJson.Default.About);
-        _events = new EventStream([new LiveAnswer("about", TimeSpan.MaxValue, time, _ => ValueTask.FromResult(about)), .. parts.Live],
-            time);
+        (_parts, _time) = (parts, time);
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Logging.ClearProviders();
         builder.WebHost.UseKestrelCore().ConfigureKestrel(k =>
@@ -88,7 +87,10 @@ internal sealed class ConsoleServer : IAsyncDisposable
         switch (request.Path.Value)
         {
             case "/events" when HttpMethods.IsGet(request.Method):
-                await _events.WriteAsync(context);
+                await StreamAsync(context);
+                return;
+            case "/follow" when HttpMethods.IsPost(request.Method) && _parts.Questions is { } questions:
+                await FollowAsync(context, questions);
                 return;
             case "/quorum" when HttpMethods.IsPost(request.Method) && _parts.Quorum is { } quorum:
                 await OrderAsync(context, quorum);
@@ -104,6 +106,48 @@ internal sealed class ConsoleServer : IAsyncDisposable
                 await SayAsync(context, StatusCodes.Status404NotFound, "There is nothing here.");
                 return;
         }
+    }
+
+    private async Task StreamAsync(HttpContext context)
+    {
+        long number = Interlocked.Increment(ref _lastStream);
+        byte[] about = JsonSerializer.SerializeToUtf8Bytes(
+            new About(_parts.Title, _parts.Quorum is not null, _parts.Questions is not null, number), LiveJson.Default.About);
+        context.Response.ContentType = "text/event-stream";
+        using EventStream stream = _streams[number] = new EventStream(context.Response.Body, _time);
+        try
+        {
+            await stream.RunAsync([new LiveAnswer("about", TimeSpan.MaxValue, _time, _ => ValueTask.FromResult(about)), .. _parts.Live],
+                context.RequestAborted);
+        }
+        finally
+        {
+            _streams.TryRemove(number, out _);
+        }
+    }
+
+    private async Task FollowAsync(HttpContext context, ClusterQuestions questions)
+    {
+        FollowOrder? order;
+        try
+        {
+            order = await JsonSerializer.DeserializeAsync(context.Request.Body, LiveJson.Default.FollowOrder, context.RequestAborted);
+        }
+        catch (JsonException e)
+        {
+            await SayAsync(context, StatusCodes.Status400BadRequest, $"The questions are no JSON: {e.Message}");
+            return;
+        }
+
+        ILiveView[] answers = [.. (order?.Questions ?? []).OfType<string>().Select(questions.Follow).OfType<ILiveView>()];
+        if (answers.Length != order?.Questions?.Count || !_streams.TryGetValue(order.Stream, out EventStream? stream))
+        {
+            await SayAsync(context, StatusCodes.Status404NotFound, "There is no such question, or no such stream. Load the page again.");
+            return;
+        }
+
+        stream.Follow(order.Number, answers);
+        context.Response.StatusCode = StatusCodes.Status204NoContent;
     }
 
     private static async Task AskAsync(HttpContext context, string path, ClusterQuestions questions)

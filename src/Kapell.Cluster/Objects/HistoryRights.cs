@@ -12,6 +12,6 @@ internal static class HistoryRights
 
     /// <returns>Why it could not be done, or null.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping) =>
-        await ComponentRights.EnsureAsync(client, ClusterUsers.Story, ["read * *", "get /kapell/writers"], stopping)
+        await ComponentRights.EnsureAsync(client, ClusterUsers.Story, ["read * *", "get /kapell/writers", "get /kapell/store"], stopping)
         ?? await ComponentRights.EnsureAsync(client, Readers, "Group", "system:authenticated", ["get /kapell/history/*"], stopping);
 }

@@ -9,12 +9,19 @@ internal sealed record WhyView(string Kind, string Namespace, string Name, Findi
 
 /// <summary>Answer of the view Changes, newest first.</summary>
 /// <param name="Quiet">Objects with nothing but another status.</param>
-internal sealed record ChangesView(IReadOnlyList<WriteView> Writes, int Quiet, DateTimeOffset? Begin);
+/// <param name="IsCut">More objects have changed; these are the newest.</param>
+internal sealed record ChangesView(IReadOnlyList<WriteView> Writes, int Quiet, DateTimeOffset? Begin, bool IsCut);
+
+/// <summary>Nodes of which the scheduler says the same.</summary>
+/// <param name="Reason">Why it refuses them; empty when they fit.</param>
+/// <param name="Names">The first few.</param>
+internal sealed record VerdictView(string Reason, int Count, IReadOnlyList<string> Names);
 
 /// <summary>Answer of the view Path.</summary>
 /// <param name="Requests">Recent writes of people, newest first: each is the beginning of a path.</param>
 /// <param name="Steps">The path, in the order of revisions.</param>
-internal sealed record PathView(IReadOnlyList<WriteView> Requests, IReadOnlyList<WriteView> Steps);
+/// <param name="More">How many later steps are left out.</param>
+internal sealed record PathView(IReadOnlyList<WriteView> Requests, IReadOnlyList<WriteView> Steps, int More);
 
 /// <summary>Something that does not work.</summary>
 internal sealed record IllView(string Kind, string Namespace, string Name, string Reason, DateTimeOffset? Since);
@@ -34,6 +41,7 @@ internal sealed record LeaderView(string Name, string Holder, DateTimeOffset? Si
 [JsonSerializable(typeof(WhyView))]
 [JsonSerializable(typeof(ChangesView))]
 [JsonSerializable(typeof(PathView))]
+[JsonSerializable(typeof(IReadOnlyList<VerdictView>))]
 [JsonSerializable(typeof(string))]
 [JsonSerializable(typeof(IReadOnlyList<string>))]
 [JsonSerializable(typeof(OverviewView))]

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text.Json;
 using Kapell.Client;
@@ -7,39 +8,67 @@ using Kapell.Story.Asking;
 using Kapell.Story.Texts;
 using Kapell.WebConsole.Live;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.WebUtilities;
 
 namespace Kapell.WebConsole.Cluster;
 
 /// <summary>Answers what the page asks about a cluster, with the rights of the kubeconfig.</summary>
 internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, TimeProvider time)
 {
-    private const int WritesMax = 2000;
-    private const int ObjectsMax = 500;
-    private static readonly TimeSpan PathTime = TimeSpan.FromMinutes(2);
-    private readonly HistoryClient _history = new(client);
+    private const int ObjectsMax = 200;
+    private const int StepsMax = 150;
+    private const int NamesMax = 4;
+    private static readonly TimeSpan RequestsAge = TimeSpan.FromHours(1);
+    private static readonly TimeSpan Week = TimeSpan.FromDays(7);
 
+    /// <summary>Seconds until a question that a page follows is answered anew. A verdict needs all nodes and pods of the cluster.</summary>
+    private static readonly Dictionary<string, int> Lifetimes = new(StringComparer.Ordinal)
+    {
+        ["/why"] = 1, ["/path"] = 1, ["/changes"] = 3, ["/verdicts"] = 30,
+    };
+
+    private readonly HistoryClient _history = new(client);
+    private readonly ConcurrentDictionary<string, KnownKind> _kinds = new(StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>A question as a view that changes by itself; null if there is no such question.</summary>
+    /// <param name="question">Path and query.</param>
+    public ILiveView? Follow(string question)
+    {
+        string[] parts = question.Split('?', 2);
+        QueryCollection query = new(QueryHelpers.ParseQuery(parts.ElementAtOrDefault(1)));
+        return !Lifetimes.TryGetValue(parts[0], out int seconds) ? null
+            : new LiveAnswer(parts[0][1..], TimeSpan.FromSeconds(seconds), time,
+                async cancellation => (await AnswerAsync(parts[0], query, cancellation))!); // each path with a lifetime has an answer
+    }
+
+    /// <returns>Null if there is no such question.</returns>
     /// <exception cref="RefusedException">The cluster refuses, or does not answer.</exception>
     public async Task<byte[]?> AnswerAsync(string path, IQueryCollection query, CancellationToken cancellation)
     {
         string Text(string name) => query[name] is [{ } value, ..] ? value : "";
-        DateTimeOffset Moment(string name, TimeSpan ago) =>
-            long.TryParse(Text(name), NumberStyles.None, CultureInfo.InvariantCulture, out long value) && value < 253402300800000
-                ? DateTimeOffset.FromUnixTimeMilliseconds(value) : time.GetUtcNow() - ago;
+        long? Number(string name) => long.TryParse(Text(name), NumberStyles.None, CultureInfo.InvariantCulture, out long n) ? n : null;
+        DateTimeOffset? Moment(string name) =>
+            Number(name) is < 253402300000000 and long n ? DateTimeOffset.FromUnixTimeMilliseconds(n) : null;
+        TimeSpan last = TimeSpan.FromMilliseconds(Math.Min(Number("last") ?? 600_000, (long)Week.TotalMilliseconds));
         try
         {
             return path switch
             {
                 "/why" => await WhyAsync(Text("kind"), Text("namespace"), Text("name"), Text("language"), cancellation),
-                "/changes" => await ChangesAsync(Moment("since", TimeSpan.FromMinutes(10)), Moment("until", TimeSpan.Zero),
-                    Text("namespace"), cancellation),
-                "/placement" => await PlacementAsync(Text("namespace"), Text("name"), cancellation),
-                "/path" => await PathAsync(long.TryParse(Text("revision"), out long revision) ? revision : 0, cancellation),
+                "/changes" => await ChangesAsync(new HistoryQuestion
+                {
+                    Since = Moment("since") ?? time.GetUtcNow() - last, Until = Moment("until"), Namespace = Text("namespace"),
+                }, Text("object"), cancellation),
+                "/placement" => JsonSerializer.SerializeToUtf8Bytes(await PlacementAsync(Text("namespace"), Text("name"), cancellation),
+                    ClusterJson.Default.IReadOnlyListNodeAnswer),
+                "/verdicts" => Verdicts(await PlacementAsync(Text("namespace"), Text("name"), cancellation)),
+                "/path" => await PathAsync(Number("revision") ?? 0, Moment("at"), cancellation),
                 _ => null,
             };
         }
         catch (StatusException e)
         {
-            throw new RefusedException(e.Message, e.IsNotFound ? "kapell up" : "kubectl auth can-i --list");
+            throw new RefusedException(e.Message, e.IsNotFound ? "kubectl get all --all-namespaces" : "kubectl auth can-i --list");
         }
         catch (Exception e) when (e is HttpRequestException or TimeoutException or IOException)
         {
@@ -49,47 +78,65 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
 
     private async Task<byte[]> WhyAsync(string kindName, string ns, string name, string language, CancellationToken cancellation)
     {
-        KnownKind kind = KnownKind.Find(kindName)
-            ?? throw new RefusedException($"\"{kindName}\" cannot be explained",
-                string.Join(", ", KnownKind.All.Select(static k => k.Words[0])));
+        KnownKind kind = await KindAsync(kindName, cancellation);
         WhyAnswer answer = await new WhyAnswerer(client, language == "ko" ? new KoreanDiagnosis() : new EnglishDiagnosis())
             .AskAsync(kind, ns, name, cancellation);
         return JsonSerializer.SerializeToUtf8Bytes(new WhyView(answer.Kind, answer.Namespace, answer.Name, answer.Finding,
             [.. answer.Writes.Select(static w => WriteView.Of(w))], answer.Begin), ClusterJson.Default.WhyView);
     }
 
-    private async Task<byte[]> PlacementAsync(string ns, string name, CancellationToken cancellation)
+    /// <summary>Finding a kind may take a request for each API group.</summary>
+    private async Task<KnownKind> KindAsync(string word, CancellationToken cancellation) =>
+        _kinds.TryGetValue(word, out KnownKind? known) ? known
+            : _kinds[word] = await KnownKind.FindAsync(client, word, cancellation)
+                ?? throw new RefusedException($"the cluster has no kind \"{word}\"", "kubectl api-resources");
+
+    private async Task<IReadOnlyList<NodeAnswer>> PlacementAsync(string ns, string name, CancellationToken cancellation)
     {
         KubeObject pod = await client.GetAsync(Resources.Pods, new ObjectKey(ns, name), cancellation);
-        return JsonSerializer.SerializeToUtf8Bytes(
-            pod.Spec.Text("nodeName").Length > 0 ? [] : await placement.AskAsync(client, pod, cancellation),
-            ClusterJson.Default.IReadOnlyListNodeAnswer);
+        return pod.Spec.Text("nodeName").Length > 0 ? [] : await placement.AskAsync(client, pod, cancellation);
     }
 
-    private async Task<byte[]> ChangesAsync(DateTimeOffset since, DateTimeOffset until, string ns, CancellationToken cancellation)
+    private static byte[] Verdicts(IReadOnlyList<NodeAnswer> nodes) => JsonSerializer.SerializeToUtf8Bytes(
+        [
+            .. nodes.GroupBy(static n => n.Reason)
+                .Select(static g => new VerdictView(g.Key, g.Count(), [.. g.Take(NamesMax).Select(static n => n.Node)]))
+                .OrderByDescending(static v => v.Count),
+        ], ClusterJson.Default.IReadOnlyListVerdictView);
+
+    /// <param name="named">KIND/NAME, KIND for all its objects, or empty.</param>
+    private async Task<byte[]> ChangesAsync(HistoryQuestion question, string named, CancellationToken cancellation)
     {
-        HistoryAnswer answer = await _history.AskAsync(
-            new HistoryQuestion { Since = since, Until = until, Namespace = ns, IsNet = true, Limit = ObjectsMax }, cancellation);
-        ObjectWrite[] objects = [.. answer.Writes.Where(static w => w.Message.Length == 0)];
-        WriteView[] wanted = [.. objects.Where(static w => w.IsWanted).Reverse().Select(static w => WriteView.Of(w, withStatus: false))];
-        return JsonSerializer.SerializeToUtf8Bytes(new ChangesView(wanted, objects.Length - wanted.Length, answer.Begin),
+        string[] parts = named.Split('/', 2);
+        if (parts[0].Length > 0)
+        {
+            KnownKind kind = await KindAsync(parts[0], cancellation);
+            question = parts is [_, { Length: > 0 } name] ? question.About(kind, name)
+                : question with { Resource = kind.Resource.GroupResource };
+        }
+
+        HistoryAnswer answer = await _history.AskAsync(question with { IsNet = true, WithoutEvents = true, Limit = ObjectsMax },
+            cancellation);
+        bool isOne = question.Name.Length > 0;
+        WriteView[] wanted = [.. answer.Writes.Where(w => isOne || w.IsWanted).Reverse().Select(w => WriteView.Of(w, withStatus: isOne))];
+        return JsonSerializer.SerializeToUtf8Bytes(
+            new ChangesView(wanted, answer.Writes.Count - wanted.Length, answer.Begin, answer.Writes.Count == ObjectsMax),
             ClusterJson.Default.ChangesView);
     }
 
-    private async Task<byte[]> PathAsync(long revision, CancellationToken cancellation)
+    /// <param name="revision">Of the first write; 0 for the newest request of a person.</param>
+    /// <param name="at">Time of that write. Without it, only recent writes are found.</param>
+    private async Task<byte[]> PathAsync(long revision, DateTimeOffset? at, CancellationToken cancellation)
     {
+        PathFinder paths = new(_history);
         DateTimeOffset now = time.GetUtcNow();
-        HistoryAnswer recent = await _history.AskAsync(
-            new HistoryQuestion { Since = now - TimeSpan.FromHours(1), Limit = WritesMax }, cancellation);
-        ObjectWrite[] requests = [.. recent.Writes.Where(static w => IsPerson(w) && w.IsWanted).Reverse().Take(20)];
-        ObjectWrite? first = revision == 0 ? requests.FirstOrDefault() : recent.Writes.FirstOrDefault(w => w.Revision == revision);
-        IReadOnlyList<PathStep> steps = first is null ? []
-            : ChangePath.Of([.. recent.Writes.Where(w => w.At <= first.At + PathTime)], first.Revision);
-        return JsonSerializer.SerializeToUtf8Bytes(
-            new PathView([.. requests.Select(static w => WriteView.Of(w))], [.. steps.Select(static s => WriteView.Of(s.Write, s.Cause))]),
+        TimeSpan precision = TimeSpan.FromMilliseconds(2);
+        IReadOnlyList<ObjectWrite> requests = await paths.RequestsAsync(now - RequestsAge, cancellation);
+        ObjectWrite? first = revision == 0 ? requests.ElementAtOrDefault(0)
+            : await paths.FindAsync(revision, at - precision ?? now - RequestsAge, at + precision ?? now, cancellation);
+        IReadOnlyList<PathStep> steps = first is null ? [] : await paths.FollowAsync(first, cancellation);
+        return JsonSerializer.SerializeToUtf8Bytes(new PathView([.. requests.Select(static w => WriteView.Of(w))],
+            [.. steps.Take(StepsMax).Select(static s => WriteView.Of(s.Write, s.Cause))], Math.Max(0, steps.Count - StepsMax)),
             ClusterJson.Default.PathView);
     }
-
-    private static bool IsPerson(ObjectWrite write) => write.User.Length > 0 && !write.User.StartsWith("system:", StringComparison.Ordinal)
-        && write.Agent.Length > 0 && !write.Agent.StartsWith("kapell", StringComparison.Ordinal);
 }

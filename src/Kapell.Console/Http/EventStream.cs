@@ -1,64 +1,134 @@
+using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using System.Threading.Channels;
 using Kapell.WebConsole.Live;
-using Microsoft.AspNetCore.Http;
 
 namespace Kapell.WebConsole.Http;
 
-/// <summary>The one stream of server-sent events that feeds a page. A view is sent again only when it has changed.</summary>
-internal sealed class EventStream(IReadOnlyList<ILiveView> views, TimeProvider time)
+/// <summary>
+/// The one stream of server-sent events that feeds a page: the views of all pages, and the answers to this page's current questions. Each
+/// view has a loop of its own, so that an API server that does not answer cannot hold up the quorum.
+/// </summary>
+internal sealed class EventStream(Stream body, TimeProvider time) : IDisposable
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+    /// <summary>After its first state, a view pauses for as long as its last event takes at this rate.</summary>
+    private const double ViewBytesPerSecond = 8000;
+
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(5);
+    private readonly SemaphoreSlim _turn = new(1); // guards body
+    private readonly Channel<(long Number, IReadOnlyList<ILiveView> Answers)> _questions =
+        Channel.CreateUnbounded<(long, IReadOnlyList<ILiveView>)>();
 
-    public async Task WriteAsync(HttpContext context)
+    /// <summary>Replaces the page's questions.</summary>
+    /// <param name="number">Grows with each question, and is the id of its events. A question that was overtaken is dropped.</param>
+    public void Follow(long number, IReadOnlyList<ILiveView> answers) => _questions.Writer.TryWrite((number, answers));
+
+    /// <summary>Runs until the browser closes the page, or a view fails.</summary>
+    public async Task RunAsync(IReadOnlyList<ILiveView> views, CancellationToken gone)
     {
-        CancellationToken gone = context.RequestAborted;
-        context.Response.ContentType = "text/event-stream";
-        byte[][] sent = new byte[views.Count][];
-        long lastWrite = time.GetTimestamp();
-        try
-        {
-            while (!gone.IsCancellationRequested)
-            {
-                for (int i = 0; i < views.Count; i++)
-                {
-                    (string name, byte[] now) = await ReadAsync(views[i], gone);
-                    if (sent[i] is null || !now.AsSpan().SequenceEqual(sent[i]))
-                    {
-                        sent[i] = now;
-                        lastWrite = time.GetTimestamp();
-                        await context.Response.Body.WriteAsync(
-                            (byte[])[.. Encoding.ASCII.GetBytes($"event: {name}\ndata: "), .. now, (byte)'\n', (byte)'\n'], gone);
-                    }
-                }
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(gone);
+        Task[] loops = [.. views.Select(v => SendAsync(v, "", end.Token)), AnswerAsync(end.Token), KeepAliveAsync(end.Token)];
+        await Task.WhenAny(loops);
+        await end.CancelAsync();
+        await EndOfAsync(Task.WhenAll(loops));
+    }
 
-                if (time.GetElapsedTime(lastWrite) > SignOfLife)
-                {
-                    lastWrite = time.GetTimestamp();
-                    await context.Response.Body.WriteAsync(":\n\n"u8.ToArray(), gone);
-                }
+    public void Dispose() => _turn.Dispose();
 
-                await context.Response.Body.FlushAsync(gone);
-                await Task.Delay(Pause, time, gone);
-            }
-        }
-        catch (OperationCanceledException) when (gone.IsCancellationRequested)
+    private async Task AnswerAsync(CancellationToken gone)
+    {
+        (long Number, IReadOnlyList<ILiveView> Answers) now = (-1, []);
+        while (true)
         {
-            // The browser has closed the page.
+            using CancellationTokenSource replaced = CancellationTokenSource.CreateLinkedTokenSource(gone);
+            string id = string.Create(CultureInfo.InvariantCulture, $"id: {now.Number}\n");
+            Task[] loops = [.. now.Answers.Select(a => SendAsync(a, id, replaced.Token))];
+            Task<(long, IReadOnlyList<ILiveView>)> next = NextAsync(now.Number, replaced.Token);
+            await Task.WhenAny([next, .. loops]);
+            await replaced.CancelAsync();
+            await EndOfAsync(Task.WhenAll(loops));
+            now = await next;
         }
     }
 
-    private static async ValueTask<(string Name, byte[] Data)> ReadAsync(ILiveView view, CancellationToken gone)
+    private async Task<(long, IReadOnlyList<ILiveView>)> NextAsync(long after, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            if (await _questions.Reader.ReadAsync(cancellation) is var question && question.Number > after)
+            {
+                return question;
+            }
+        }
+    }
+
+    /// <param name="id">The line with the id of the events; may be empty.</param>
+    private async Task SendAsync(ILiveView view, string id, CancellationToken ended)
+    {
+        RowDelta delta = new();
+        byte[]? sent = null;
+        while (true)
+        {
+            (bool isTrouble, byte[] now) = await ReadAsync(view, ended);
+            TimeSpan pause = Pause;
+            if (sent is null || !now.AsSpan().SequenceEqual(sent))
+            {
+                byte[] data = isTrouble ? now : delta.Next(now);
+                await WriteAsync([.. Encoding.ASCII.GetBytes($"{id}event: {(isTrouble ? "trouble" : view.Name)}\ndata: "), .. data,
+                    .. "\n\n"u8], ended);
+                pause += sent is null ? TimeSpan.Zero : TimeSpan.FromSeconds(data.Length / ViewBytesPerSecond);
+                sent = now;
+            }
+
+            await Task.Delay(pause, time, ended);
+        }
+    }
+
+    private async Task KeepAliveAsync(CancellationToken gone)
+    {
+        while (true)
+        {
+            await Task.Delay(SignOfLife, time, gone);
+            await WriteAsync(":\n\n"u8.ToArray(), gone);
+        }
+    }
+
+    private async Task WriteAsync(byte[] message, CancellationToken ended)
+    {
+        await _turn.WaitAsync(ended);
+        try
+        {
+            // A cancelled write would abort the connection. A closed connection ends the write by itself.
+            await body.WriteAsync(message, CancellationToken.None);
+            await body.FlushAsync(CancellationToken.None);
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+
+    /// <summary>Waits for loops that were cancelled, and throws only if one has failed.</summary>
+    private static async Task EndOfAsync(Task loops)
+    {
+        await loops.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (loops.IsFaulted)
+        {
+            await loops;
+        }
+    }
+
+    private static async ValueTask<(bool IsTrouble, byte[] Data)> ReadAsync(ILiveView view, CancellationToken ended)
     {
         try
         {
-            return (view.Name, await view.ReadAsync(gone));
+            return (false, await view.ReadAsync(ended));
         }
         catch (RefusedException e)
         {
-            return ("trouble", JsonSerializer.SerializeToUtf8Bytes(new Trouble(view.Name, e.Message, e.NextStep),
-                LiveJson.Default.Trouble));
+            return (true, JsonSerializer.SerializeToUtf8Bytes(new Trouble(view.Name, e.Message, e.NextStep), LiveJson.Default.Trouble));
         }
     }
 }

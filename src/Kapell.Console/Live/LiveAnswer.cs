@@ -18,9 +18,15 @@ internal sealed class LiveAnswer(string name, TimeSpan lifetime, TimeProvider ti
         {
             if ((_answer is null && _refusal is null) || time.GetElapsedTime(_madeAt) > lifetime)
             {
-                _madeAt = time.GetTimestamp();
                 (_answer, _refusal) = (null, null);
-                _answer = await make(cancellation);
+                try
+                {
+                    _answer = await make(cancellation);
+                }
+                finally
+                {
+                    _madeAt = time.GetTimestamp(); // the lifetime is a rest, also after an answer that took long
+                }
             }
 
             return _answer ?? throw _refusal!; // one of them is there

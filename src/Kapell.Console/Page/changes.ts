@@ -1,65 +1,83 @@
 import { View, h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
-import { ask, isRefusal } from "./live.js";
-import type { Changes, Refusal } from "./model.js";
-import { ago, deed, refused } from "./parts.js";
+import { follow, listen, stateOf, troubleOf } from "./live.js";
+import type { Changes } from "./model.js";
+import { ago, deed, revision } from "./parts.js";
 
 const [second, week, steps] = [1000, 7 * 86400 * 1000, 1000];
 /** The sliders are finer for the near past: from a second to a week, each step a little longer than the one before. */
 const toAgo = (step: number): number => step === 0 ? 0 : second * Math.pow(week / second, step / steps);
 const toStep = (ago: number): number => ago <= second ? 0 : Math.round(steps * Math.log(ago / second) / Math.log(week / second));
 
-/** The difference between two moments, for the cluster or a namespace. */
+/** A question is sent when slider or keys have rested for so many milliseconds. */
+const rest = 150;
+
+/** The difference between two moments, for the cluster, a namespace, a kind or an object. */
 export class ChangesView extends View {
   private from = toStep(10 * 60 * 1000);
   private to = 0;
   private namespace = "";
-  private answer: Changes | Refusal | null = null;
-  private asked = 0;
+  private object = "";
+  private askedAt = 0;
+  private timer = 0;
 
   protected override start(): void {
-    const timer = setInterval(() => { if (this.to === 0 && !document.hidden) void this.ask(); }, 5000);
-    this.until(() => clearInterval(timer));
-    void this.ask();
+    const [kind, namespace, name] = this.place;
+    if (name !== undefined) [this.object, this.namespace] = [`${kind}/${name}`, namespace === "-" ? "" : namespace ?? ""];
+    this.until(listen(["changes"], () => this.draw()));
+    this.until(() => clearTimeout(this.timer));
+    this.ask();
   }
 
   protected override content(): Child {
     const texts = t().changes;
-    const now = Date.now();
+    // A span that ends now moves with the time. Any other stays where it was chosen.
+    const now = this.to === 0 ? Date.now() : this.askedAt;
     const moment = (step: number) => step === 0 ? texts.now : ago(new Date(now - toAgo(step)).toISOString());
-    const slider = (name: "from" | "to", label: string) => h("label", { class: "slider" }, h("span", {}, label, " ", h("output", {}, moment(this[name]))),
-      h("input", { type: "range", name, min: 0, max: steps, value: steps - this[name], "aria-valuetext": moment(this[name]) }));
-    const answer = this.answer;
+    const slider = (name: "from" | "to", label: string) => h("label", { class: "slider" }, h("span", {}, label, " ", h("b", {}, moment(this[name]))),
+      h("input", { type: "range", name, min: 0, max: steps, step: 5, value: steps - this[name], "aria-valuetext": moment(this[name]) }));
+    const filter = (name: "namespace" | "object", label: string, placeholder: string) =>
+      h("label", {}, label, h("input", { name, placeholder, value: this[name], autocomplete: "off", spellcheck: "false" }));
+    const [answer, trouble] = [stateOf("changes"), troubleOf("changes")];
     return [
-      answer === null ? h("h1", {}, t().connecting) : isRefusal(answer) ? refused(answer) : h("h1", {}, texts.count(answer.writes.length)),
-      h("form", { class: "time" }, slider("from", texts.from), slider("to", texts.to),
-        h("label", {}, t().why.namespace, h("input", { name: "namespace", placeholder: texts.all, autocomplete: "off", spellcheck: "false" }))),
-      answer !== null && !isRefusal(answer) && [
-        answer.begin !== null && Date.parse(answer.begin) > now - toAgo(this.from) && h("p", { id: "begin", class: "soft" }, texts.begins(ago(answer.begin))),
-        h("ol", { class: "writes", id: "changes" }, answer.writes.map(w => h("li", { id: `c${w.revision}` },
-          h("time", { datetime: w.at }, clock(w.at)), h("span", { class: "author" }, w.author),
-          h("span", { class: "deed" }, deed(w, true), " ", w.namespace !== "" && h("span", { class: "soft" }, w.namespace)),
-          h("a", { class: "revision", href: `#path/${w.revision}`, title: texts.follow }, `r${w.revision}`)))),
-        answer.quiet > 0 && h("p", { id: "quiet", class: "soft" }, texts.quiet(answer.quiet))],
+      h("h1", { id: "count", class: answer === null && trouble === null ? "asking" : null },
+        answer === null || trouble !== null ? texts.title : answer.isCut ? texts.many(answer.writes.length + answer.quiet) : texts.count(answer.writes.length)),
+      h("form", { id: "time", class: "time" }, slider("from", texts.from), slider("to", texts.to),
+        filter("namespace", t().why.namespace, texts.all), filter("object", texts.object, "deployment/web")),
+      trouble !== null ? h("p", { id: "refusal", role: "alert", class: "trouble" }, trouble.refusal, ". ", t().next(""), h("code", {}, trouble.nextStep))
+        : answer !== null && list(answer, now - toAgo(this.from)),
     ];
   }
 
   protected override input(name: string, value: string): void {
-    if (name === "namespace") this.namespace = value.trim();
-    else if (name === "from") this.from = Math.max(steps - Number(value), this.to + 1);
-    else this.to = Math.min(steps - Number(value), this.from - 1);
+    if (name === "namespace" || name === "object") this[name] = value.trim();
+    else if (name === "from") this.from = Math.max(steps - Number(value), this.to + 5);
+    else this.to = Math.min(steps - Number(value), this.from - 5);
+    this.askedAt = Date.now();
     this.draw();
-    void this.ask();
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => this.ask(), rest);
   }
 
-  private async ask(): Promise<void> {
-    const question = ++this.asked;
-    const now = Date.now();
-    const answer = await ask<Changes>("/changes", {
-      since: String(Math.round(now - toAgo(this.from))), until: String(Math.round(now - toAgo(this.to))), namespace: this.namespace,
-    }).catch(() => null);
-    if (answer === null || question !== this.asked) return;
-    this.answer = answer;
-    this.draw();
+  protected override drawn(): void {
+    // The thumbs cannot pass each other.
+    for (const name of ["from", "to"] as const) this.querySelector<HTMLInputElement>(`[name=${name}]`)!.valueAsNumber = steps - this[name];
   }
+
+  private ask(): void {
+    const now = this.askedAt = Date.now();
+    const span = this.to === 0 ? { last: String(Math.round(toAgo(this.from))) }
+      : { since: String(Math.round(now - toAgo(this.from))), until: String(Math.round(now - toAgo(this.to))) };
+    follow({ changes: { ...span, namespace: this.namespace, object: this.object } }, true);
+  }
+}
+
+function list({ begin, isCut, writes, quiet }: Changes, since: number): Child {
+  const texts = t().changes;
+  const notes = [isCut && texts.cut, begin !== null && Date.parse(begin) > since && texts.begins(ago(begin)), quiet > 0 && texts.quiet(quiet)];
+  return [
+    h("p", { id: "notes", class: "soft" }, notes.filter(Boolean).join(" ")),
+    h("ol", { class: "writes", id: "changes" }, writes.map(w => h("li", { id: `c${w.revision}${w.kind}` },
+      h("time", { datetime: w.at }, clock(w.at)), h("span", { class: "author" }, w.author), h("span", { class: "deed" }, deed(w, true, true)), revision(w)))),
+  ];
 }

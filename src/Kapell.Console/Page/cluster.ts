@@ -1,25 +1,23 @@
 import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
-import { listen } from "./live.js";
-import type { Overview, Trouble } from "./model.js";
-import { refused, whyLink } from "./parts.js";
+import { listen, stateOf, troubleOf } from "./live.js";
+import { asking, refused, whyLink } from "./parts.js";
 
 /** All nodes on one screen, a cell for each, and the pods in numbers. */
 export class ClusterView extends View {
-  private names: readonly string[] = [];
-  private nodes: string | null = null;
-  private overview: Overview | null = null;
-  private trouble: Trouble | null = null;
+  /** Index of the node under the pointer, or of the one chosen with the arrow keys; -1 for none. */
   private pointed = -1;
 
+  private get names(): readonly string[] {
+    return stateOf("names") ?? [];
+  }
+
+  private get nodes(): string | null {
+    return stateOf("nodes");
+  }
+
   protected override start(): void {
-    this.until(listen("names", names => { this.names = names; this.draw(); }));
-    this.until(listen("nodes", nodes => { this.nodes = nodes; this.trouble = null; this.draw(); }));
-    this.until(listen("overview", overview => { this.overview = overview; this.trouble = null; this.draw(); }));
-    this.until(listen("trouble", trouble => {
-      if (trouble.view === "nodes") this.trouble = trouble;
-      this.draw();
-    }));
+    this.until(listen(["names", "nodes", "overview"], () => this.draw()));
     const resized = new ResizeObserver(() => this.paint());
     resized.observe(this);
     this.until(() => resized.disconnect());
@@ -27,23 +25,28 @@ export class ClusterView extends View {
     const paint = () => this.paint();
     dark.addEventListener("change", paint);
     this.until(() => dark.removeEventListener("change", paint));
-    this.addEventListener("pointermove", event => this.point(event));
-    this.addEventListener("click", event => {
-      const index = this.indexAt(event);
-      if (this.names[index] !== undefined) location.hash = whyLink("node", "", this.names[index]);
-    });
+    this.addEventListener("pointermove", event => this.point(this.indexAt(event)));
+    this.addEventListener("click", event => this.open(this.indexAt(event)));
+    this.addEventListener("keydown", event => this.press(event));
   }
 
   protected override content(): Child {
     const texts = t().cluster;
-    if (this.trouble !== null) return refused(this.trouble);
-    if (this.nodes === null || this.overview === null) return h("p", { class: "lead" }, t().connecting);
-    const { nodes, nodesReady, pods } = this.overview;
+    const [overview, trouble] = [stateOf("overview"), troubleOf("nodes")];
+    if (trouble !== null) return refused(trouble);
+    if (this.nodes === null || overview === null) return asking();
+    const { nodes, nodesReady, pods } = overview;
+    const [name, cell] = [this.names[this.pointed], this.nodes[this.pointed]];
+    const state = (c: string) => c === "x" || c === "p" || c === "c" ? texts.states[c] : texts.full(10 * Number(c));
     return [
       h("h1", {}, nodes === nodesReady ? texts.allReady(nodes) : texts.ready(nodesReady, nodes)),
       h("p", { class: "lead" }, Object.entries(pods).sort((a, b) => b[1] - a[1]).map(([phase, n]) => texts.pods(n, phase)).join(" · ") || texts.noPods),
-      h("canvas", { id: "cells", role: "img", "aria-label": texts.picture(nodesReady, nodes) }),
-      h("p", { id: "pointed", class: "soft" }, this.names[this.pointed] ?? texts.legend),
+      h("canvas", { id: "cells", role: "application", tabindex: 0, "aria-label": texts.picture(nodesReady, nodes), "aria-describedby": "pointed" }),
+      h("div", { id: "caption", class: "caption" },
+        h("p", { id: "pointed", "aria-live": "polite" },
+          name === undefined || cell === undefined ? texts.hint : [h("b", {}, name), ` ${state(cell)}`]),
+        h("ul", { class: "legend", "aria-hidden": "true" }, h("li", { class: "fill" }, texts.legend),
+          (["c", "p", "x"] as const).map(c => h("li", { class: c }, texts.states[c])))),
     ];
   }
 
@@ -51,10 +54,10 @@ export class ClusterView extends View {
     this.paint();
   }
 
-  /** Cells as large as the space allows, from 5 to 28 pixels. */
+  /** Cells as large as the space allows, from 5 to 56 pixels. */
   private grid(): { readonly size: number; readonly columns: number } {
     const width = this.clientWidth, count = Math.max(1, this.nodes?.length ?? 0);
-    const size = Math.max(5, Math.min(28, Math.floor(Math.sqrt(width * 420 / count))));
+    const size = Math.max(5, Math.min(56, Math.floor(Math.sqrt(width * 460 / count))));
     return { size, columns: Math.max(1, Math.floor(width / size)) };
   }
 
@@ -69,13 +72,19 @@ export class ClusterView extends View {
     canvas.style.height = `${height}px`;
     pen.scale(scale, scale);
     const colors = getComputedStyle(this);
-    const color = (name: string) => colors.getPropertyValue(name);
-    const gap = size > 8 ? 2 : 1;
+    const color = (name: string) => colors.getPropertyValue(`--${name}-ink`);
+    const inks: Record<string, string> = { x: color("bad"), p: color("warn"), c: color("quiet") }, ready = color("lead");
+    const gap = size > 24 ? 4 : size > 8 ? 2 : 1;
+    const square = (i: number) => [i % columns * size, Math.floor(i / columns) * size, size - gap, size - gap] as const;
     [...this.nodes].forEach((cell, i) => {
-      pen.globalAlpha = cell >= "0" && cell <= "9" ? 0.22 + 0.78 * Number(cell) / 9 : 1;
-      pen.fillStyle = cell === "x" ? color("--bad-ink") : cell === "p" ? color("--warn-ink") : cell === "c" ? color("--quiet-ink") : color("--lead-ink");
-      pen.fillRect(i % columns * size, Math.floor(i / columns) * size, size - gap, size - gap);
+      pen.globalAlpha = cell in inks ? 1 : 0.22 + 0.78 * Number(cell) / 9;
+      pen.fillStyle = inks[cell] ?? ready;
+      pen.fillRect(...square(i));
     });
+    if (this.names[this.pointed] === undefined) return;
+    const [x, y, side] = square(this.pointed);
+    [pen.globalAlpha, pen.lineWidth, pen.strokeStyle] = [1, 2, colors.color];
+    pen.strokeRect(x + 1, y + 1, side - 2, side - 2);
   }
 
   private indexAt(event: MouseEvent): number {
@@ -85,10 +94,23 @@ export class ClusterView extends View {
     return Math.floor(event.offsetY / size) * columns + Math.floor(event.offsetX / size);
   }
 
-  private point(event: PointerEvent): void {
-    const index = this.indexAt(event);
+  private point(index: number): void {
     if (index === this.pointed) return;
     this.pointed = index;
     this.draw();
+  }
+
+  private open(index: number): void {
+    const name = this.names[index];
+    if (name !== undefined) location.hash = whyLink("node", "", name);
+  }
+
+  private press(event: KeyboardEvent): void {
+    const { columns } = this.grid(), last = this.names.length - 1;
+    const step = ({ ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns, Home: -last, End: last } as Record<string, number>)[event.key];
+    if (event.key === "Enter") this.open(this.pointed);
+    if (step === undefined) return;
+    event.preventDefault();
+    this.point(Math.max(0, Math.min(last, this.pointed < 0 && event.key !== "End" ? 0 : Math.max(0, this.pointed) + step)));
   }
 }

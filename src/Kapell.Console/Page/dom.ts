@@ -72,12 +72,12 @@ export function patchChildren(now: Element, next: Element): void {
 
 /** A part of the page that draws itself anew when something has changed. */
 export abstract class View extends HTMLElement {
-  static readonly observedAttributes = ["data-place", "lang"];
+  static readonly observedAttributes = ["lang"];
 
   connectedCallback(): void {
     this.addEventListener("click", event => {
       const pressed = event.target instanceof Element ? event.target.closest<HTMLElement>("[data-do]") : null;
-      if (pressed !== null && !pressed.hasAttribute("disabled")) this.act(pressed.dataset["do"] ?? "", pressed.dataset["on"] ?? "");
+      if (pressed !== null && !pressed.hasAttribute("aria-disabled")) this.act(pressed.dataset["do"] ?? "", pressed.dataset["on"] ?? "");
     });
     this.addEventListener("keydown", event => {
       // What is no button by itself: SVG elements with that role.
@@ -102,7 +102,7 @@ export abstract class View extends HTMLElement {
   }
 
   attributeChangedCallback(_name: string, before: string | null): void {
-    if (before !== null && this.isConnected) this.moved();
+    if (before !== null && this.isConnected) this.translated();
   }
 
   /** Draws soon, once for all changes until then. */
@@ -132,8 +132,8 @@ export abstract class View extends HTMLElement {
     this.ends.push(end);
   }
 
-  /** The address names something else now, or the language is another one. */
-  protected moved(): void {
+  /** The page has another language now. */
+  protected translated(): void {
     this.draw();
   }
 

@@ -1,34 +1,27 @@
 import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
-import { listen } from "./live.js";
-import type { Leader, Trouble } from "./model.js";
-import { ago, refused } from "./parts.js";
+import { listen, stateOf, troubleOf } from "./live.js";
+import { ago, asking, refused } from "./parts.js";
 
 /** Leases: who holds one leads, until it runs out. */
 export class LeadersView extends View {
-  private leaders: readonly Leader[] | null = null;
-  private trouble: Trouble | null = null;
-
   protected override start(): void {
-    this.until(listen("leaders", leaders => { this.leaders = leaders; this.trouble = null; this.draw(); }));
-    this.until(listen("trouble", trouble => {
-      if (trouble.view === "leaders") this.trouble = trouble;
-      this.draw();
-    }));
+    this.until(listen(["leaders"], () => this.draw()));
     const timer = setInterval(() => this.draw(), 500);
     this.until(() => clearInterval(timer));
   }
 
   protected override content(): Child {
     const texts = t().leaders;
-    if (this.trouble !== null) return refused(this.trouble);
-    if (this.leaders === null) return h("p", { class: "lead" }, t().connecting);
+    const [leaders, trouble] = [stateOf("leaders"), troubleOf("leaders")];
+    if (trouble !== null) return refused(trouble);
+    if (leaders === null) return asking();
     return [
-      h("h1", {}, texts.title(this.leaders.length)),
+      h("h1", {}, texts.title(leaders.length)),
       h("p", { class: "lead" }, texts.rule),
       h("table", { class: "members leases" },
         h("thead", {}, h("tr", {}, [texts.part, texts.holder, texts.lease, texts.since].map(title => h("th", { scope: "col" }, title)))),
-        h("tbody", {}, this.leaders.map(l => {
+        h("tbody", {}, leaders.map(l => {
           const left = l.renewed === null ? 0 : l.seconds - (Date.now() - Date.parse(l.renewed)) / 1000;
           return h("tr", { id: `lease-${l.name}` }, h("th", { scope: "row" }, l.name), h("td", {}, l.holder || texts.nobody),
             h("td", { class: "log" }, h("span", { class: "track", "aria-hidden": "true" }, h("span", { style: { width: `${Math.max(0, Math.min(100, 100 * left / Math.max(1, l.seconds)))}%` } })),

@@ -3,8 +3,7 @@ import { ClusterView } from "./cluster.js";
 import { View, h, type Child } from "./dom.js";
 import { switchLanguage, t } from "./language.js";
 import { LeadersView } from "./leaders.js";
-import { connect, listen } from "./live.js";
-import type { About } from "./model.js";
+import { connect, follow, listen, stateOf } from "./live.js";
 import { PathView } from "./path.js";
 import { QuorumBoard } from "./quorum.js";
 import { WhyView } from "./why.js";
@@ -14,19 +13,26 @@ type ViewName = keyof typeof views;
 
 /** The frame of the page: names of the views, the view that is open, and what is wrong with the connection. */
 class Console extends View {
-  private about: About | null = null;
-  private isLost = false;
-
   protected override start(): void {
-    listen("about", about => { this.about = about; this.draw(); });
-    listen("lost", isLost => { this.isLost = isLost; this.draw(); });
-    addEventListener("hashchange", () => { this.draw(); scrollTo(0, 0); });
+    listen(["about"], () => this.draw());
+    let wasLost = false;
+    listen(["lost"], () => {
+      if (wasLost !== (wasLost = stateOf("lost") === true)) this.draw();
+    });
+    addEventListener("hashchange", () => {
+      follow({});
+      this.draw();
+      scrollTo(0, 0);
+      // The link that was pressed may be gone. Keyboard and screen reader go on at the new view.
+      this.querySelector("main")?.focus({ preventScroll: true });
+    });
     connect();
   }
 
   protected override content(): Child {
     document.documentElement.lang = t().tag;
-    const known = (Object.keys(views) as ViewName[]).filter(v => v === "quorum" ? this.about?.hasQuorum : this.about?.hasCluster);
+    const about = stateOf("about");
+    const known = (Object.keys(views) as ViewName[]).filter(v => v === "quorum" ? about?.hasQuorum : about?.hasCluster);
     const [named, ...place] = location.hash.slice(1).split("/");
     const open = known.find(v => v === named) ?? known[0];
     document.title = open === undefined ? "Kapell" : `${t().views[open]} · Kapell`;
@@ -34,10 +40,12 @@ class Console extends View {
       h("header", {},
         h("a", { href: "#", class: "mark" }, "Kapell"),
         h("nav", { "aria-label": t().navigation }, known.map(v => h("a", { href: `#${v}`, "aria-current": v === open ? "page" : null }, t().views[v]))),
-        h("span", { class: "soft title" }, this.about?.title),
+        h("span", { class: "soft title" }, about?.title),
         h("button", { class: "plain", "data-do": "language", lang: t().tag === "en" ? "ko" : "en" }, t().otherLanguage)),
-      this.isLost && h("p", { id: "lost", class: "trouble", role: "alert" }, t().lost),
-      h("main", { id: "main" }, open !== undefined && h(`${open}-view`, { "data-place": place.join("/"), lang: t().tag })),
+      stateOf("lost") === true && h("p", { id: "lost", class: "trouble", role: "alert" }, t().lost),
+      h("main", { id: "main", tabindex: -1, "aria-label": open && t().views[open] },
+        // Another id makes a new view, which asks anew.
+        open !== undefined && h(`${open}-view`, { id: `view${location.hash}`, "data-place": place.join("/"), lang: t().tag })),
     ];
   }
 

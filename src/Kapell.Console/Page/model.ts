@@ -57,6 +57,7 @@ export interface About {
   readonly title: string;
   readonly hasQuorum: boolean;
   readonly hasCluster: boolean;
+  readonly stream: number;
 }
 
 export interface Field {
@@ -91,22 +92,24 @@ export interface Why {
   readonly begin: string | null;
 }
 
-export interface NodeAnswer {
-  readonly node: string;
-  /** Why the scheduler refuses the node; empty when it fits. */
+export interface Verdict {
+  /** Why the scheduler refuses the nodes; empty when they fit. */
   readonly reason: string;
-  readonly points: number;
+  readonly count: number;
+  readonly names: readonly string[];
 }
 
 export interface Changes {
   readonly writes: readonly Write[];
   readonly quiet: number;
+  readonly isCut: boolean;
   readonly begin: string | null;
 }
 
 export interface Path {
   readonly requests: readonly Write[];
   readonly steps: readonly Write[];
+  readonly more: number;
 }
 
 export interface Ill {

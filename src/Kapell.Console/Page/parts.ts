@@ -6,8 +6,13 @@ import type { Field, Refusal, Write } from "./model.js";
 export const whyLink = (kind: string, namespace: string, name: string): string =>
   "#why/" + [kind.toLowerCase(), namespace || "-", name].map(encodeURIComponent).join("/");
 
+/** The address of what followed from a write. Its time lets the history find it without a search. */
+export const pathLink = (write: Write): string => `#path/${write.revision}/${Date.parse(write.at)}`;
+
+export const asking = (): Child => h("p", { class: "lead asking", role: "status" }, t().connecting);
+
 export const refused = ({ refusal, nextStep }: Refusal): Child =>
-  [h("h1", {}, refusal), h("p", { class: "lead" }, t().next(""), h("code", {}, nextStep))];
+  h("div", { id: "refusal", role: "alert" }, h("h1", {}, refusal), h("p", { class: "lead" }, t().next(""), h("code", {}, nextStep)));
 
 /** A field and its two values: `spec.replicas 2 → 3`. */
 export const field = ({ path, from, to }: Field): Child =>
@@ -15,18 +20,23 @@ export const field = ({ path, from, to }: Field): Child =>
     from !== null && [h("del", {}, from), to !== null && " → "], to !== null && h("ins", {}, to));
 
 /** What a write did, in one line. */
-export function deed(write: Write, withObject: boolean): Child {
+export function deed(write: Write, withObject: boolean, withNamespace = false): Child {
   if (write.message !== "") return h("span", { class: "said" }, write.message);
   const what = `${write.kind.toLowerCase()}/${write.name}`;
   const object = withObject && h("a", { href: whyLink(write.kind, write.namespace, write.name), class: "object" }, what);
-  if (write.deed !== "changed") return [h("span", {}, t().deeds[write.deed]), " ", object || what];
-  return [object, object && " ", write.fields.map(f => [field(f), " "]), write.more > 0 && h("span", { class: "soft" }, t().more(write.more))];
+  const namespace = withNamespace && write.namespace !== "" && [" ", h("span", { class: "namespace" }, write.namespace)];
+  if (write.deed !== "changed") return [h("span", {}, t().deeds[write.deed]), " ", object || what, namespace];
+  return [object, namespace, object && " ", write.fields.map(f => [field(f), " "]), write.more > 0 && h("span", { class: "soft" }, t().more(write.more))];
 }
 
 export const writesTable = (writes: readonly Write[], own: string): Child =>
   h("ol", { class: "writes" }, writes.map(w =>
-    h("li", { id: `w${w.revision}` }, h("time", { datetime: w.at }, clock(w.at)), h("span", { class: "author" }, w.author),
-      h("span", { class: "deed" }, deed(w, `${w.kind.toLowerCase()}/${w.name}` !== own)), h("span", { class: "revision" }, `r${w.revision}`))));
+    h("li", { id: `w${w.revision}-${Date.parse(w.at)}` }, h("time", { datetime: w.at }, clock(w.at)), h("span", { class: "author" }, w.author),
+      h("span", { class: "deed" }, deed(w, `${w.kind.toLowerCase()}/${w.name}` !== own)), revision(w))));
+
+/** The revision of a write, as a link to what followed from it. */
+export const revision = (write: Write): Child =>
+  h("a", { class: "revision", href: pathLink(write), title: t().changes.follow }, `r${write.revision}`);
 
 /** "3 minutes ago", in the page's language. */
 export function ago(at: string | null): string {

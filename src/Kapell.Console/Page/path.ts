@@ -1,39 +1,26 @@
 import { View, h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
-import { ask, isRefusal } from "./live.js";
-import type { Path, Refusal, Write } from "./model.js";
-import { deed, refused } from "./parts.js";
+import { follow, listen, stateOf, troubleOf } from "./live.js";
+import type { Write } from "./model.js";
+import { asking, deed, pathLink, refused } from "./parts.js";
 
 const [row, lane] = [44, 20];
 
 /** What followed from one request: each component hears of a write through its watch, and writes next. */
 export class PathView extends View {
-  private answer: Path | Refusal | null = null;
-  private isAsking = false;
-
   protected override start(): void {
-    let turn = 0;
-    const timer = setInterval(() => {
-      // An old path seldom grows, and the answer costs the server some work.
-      if (this.isGrowing() || ++turn % 10 === 0) void this.ask();
-    }, 1000);
-    this.until(() => clearInterval(timer));
-    void this.ask();
-  }
-
-  protected override moved(): void {
-    this.answer = null;
-    this.draw();
-    void this.ask();
+    this.until(listen(["path"], () => this.draw()));
+    follow({ path: { revision: this.place[0] ?? "0", at: this.place[1] ?? "" } });
   }
 
   protected override content(): Child {
     const texts = t().path;
-    if (this.answer === null) return h("p", { class: "lead" }, t().connecting);
-    if (isRefusal(this.answer)) return refused(this.answer);
-    const { requests, steps } = this.answer;
+    const [answer, trouble] = [stateOf("path"), troubleOf("path")];
+    if (trouble !== null) return refused(trouble);
+    if (answer === null) return asking();
+    const { requests, steps, more } = answer;
     const [first, last] = [steps[0], steps.at(-1)];
-    if (first === undefined || last === undefined) return [h("h1", {}, texts.none), h("p", { class: "lead" }, h("code", {}, "kubectl create deployment web --image=nginx"))];
+    if (first === undefined || last === undefined) return [h("h1", {}, this.place.length > 0 ? texts.unknown : texts.none), h("p", { class: "lead" }, h("code", {}, "kubectl create deployment web --image=nginx"))];
     // Watches of different resources tell of writes a little late, and not in their order.
     let latest = 0;
     const after = steps.map(s => latest = Math.max(latest, (Date.parse(s.at) - Date.parse(first.at)) / 1000));
@@ -47,28 +34,12 @@ export class PathView extends View {
       ] as const).map(([gate, result]) => h("div", {}, h("dt", {}, gate), h("dd", {}, result)))),
       h("div", { class: "path", id: "path" }, graph(steps),
         h("ol", {}, steps.map((s, i) => h("li", { id: `p${s.revision}` }, h("span", { class: "author" }, s.author), h("span", { class: "deed" }, deed(s, true)),
-          h("span", { class: "revision" }, s === first ? clock(s.at) : `+${after[i]!.toFixed(2)} s`))))),
+          h("span", { class: "revision number" }, `r${s.revision}`), h("span", { class: "revision" }, s === first ? clock(s.at) : `+${after[i]!.toFixed(2)} s`))))),
+      more > 0 && h("p", { id: "more", class: "soft" }, t().more(more)),
       others.length > 0 && h("section", { id: "others" }, h("h2", {}, texts.others), h("ul", { class: "ill" }, others.map(r => h("li", { id: `o${r.revision}` },
-        h("a", { href: `#path/${r.revision}` }, `${t().deeds[r.deed]} ${r.kind.toLowerCase()}/${r.name}`), h("span", { class: "soft" }, r.namespace),
+        h("a", { href: pathLink(r) }, `${t().deeds[r.deed]} ${r.kind.toLowerCase()}/${r.name}`), h("span", { class: "soft" }, r.namespace),
         h("span", { class: "soft" }, r.author), h("span", { class: "soft" }, clock(r.at)))))),
     ];
-  }
-
-  private isGrowing(): boolean {
-    const last = this.answer === null || isRefusal(this.answer) ? undefined : this.answer.steps.at(-1);
-    return last === undefined || Date.now() - Date.parse(last.at) < 20_000;
-  }
-
-  private async ask(): Promise<void> {
-    if (document.hidden || this.isAsking) return;
-    this.isAsking = true;
-    const revision = this.place[0] ?? "0";
-    const answer = await ask<Path>("/path", { revision }).catch(() => null);
-    this.isAsking = false;
-    if (revision !== (this.place[0] ?? "0")) return this.ask(); // somebody has chosen another path meanwhile
-    if (answer === null) return;
-    this.answer = answer;
-    this.draw();
   }
 }
 

@@ -1,8 +1,8 @@
 import { View, h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
-import { listen, order } from "./live.js";
-import { refused } from "./parts.js";
-import type { Member, Moment, Quorum, Side, Trouble } from "./model.js";
+import { listen, order, stateOf, troubleOf } from "./live.js";
+import { asking, refused } from "./parts.js";
+import type { Member, Moment, Quorum, Side } from "./model.js";
 
 const momentsShown = 8;
 /** A log bar is full at the newest position, and empty this many entries before it, or at the member that is farthest behind. */
@@ -10,29 +10,22 @@ const windowMin = 20;
 
 /** The members of a store: who leads, who writes, how many may still fail; in a lab with buttons that break and mend it. */
 export class QuorumBoard extends View {
-  private quorum: Quorum | null = null;
-  private trouble: Trouble | null = null;
   private answer: { readonly text: string; readonly isRefusal: boolean } | null = null;
   private readonly chosen = new Set<string>();
   private readonly busy = new Set<string>();
 
+  private get quorum(): Quorum | null {
+    return stateOf("quorum");
+  }
+
   protected override start(): void {
-    this.until(listen("quorum", quorum => {
-      this.quorum = quorum;
-      this.trouble = null;
-      this.draw();
-    }));
-    this.until(listen("trouble", trouble => {
-      if (trouble.view === "quorum") this.trouble = trouble;
-      this.draw();
-    }));
+    this.until(listen(["quorum"], () => this.draw()));
   }
 
   protected override content(): Child {
-    if (this.trouble !== null) {
-      return refused(this.trouble);
-    }
-    if (this.quorum === null) return h("p", { class: "lead" }, t().connecting);
+    const trouble = troubleOf("quorum");
+    if (trouble !== null) return refused(trouble);
+    if (this.quorum === null) return asking();
     const { facts, sides, moments } = this.quorum;
     return [
       h("div", { id: "state", "aria-live": "polite" },
@@ -117,7 +110,7 @@ export class QuorumBoard extends View {
     const [verb, text, label] = member.state === "running" ? ["kill", t().quorum.kill, t().quorum.killOf(member.name)] as const
       : member.state === "frozen" ? ["wake", t().quorum.wake, t().quorum.wakeOf(member.name)] as const
         : ["start", t().quorum.start, t().quorum.startOf(member.name)] as const;
-    return h("button", { "data-do": verb, "data-on": member.name, "aria-label": label, disabled: this.busy.has(`${verb} ${member.name}`) }, text);
+    return h("button", { "data-do": verb, "data-on": member.name, "aria-label": label, "aria-disabled": this.busy.has(`${verb} ${member.name}`) && "true" }, text);
   }
 
   private tools(): Child {

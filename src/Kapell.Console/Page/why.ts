@@ -1,46 +1,35 @@
 import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
-import { ask, isRefusal, listen } from "./live.js";
-import type { NodeAnswer, Overview, Refusal, Trouble, Why } from "./model.js";
-import { ago, refused, whyLink, writesTable } from "./parts.js";
-
-const refreshEvery = 2000;
-const namesShown = 4;
+import { follow, listen, stateOf, troubleOf } from "./live.js";
+import type { Overview, Verdict, Why } from "./model.js";
+import { ago, asking, refused, whyLink, writesTable } from "./parts.js";
 
 /** Without an object: all that does not run. With one: where it stands, why, and who wrote what on the way. */
 export class WhyView extends View {
-  private overview: Overview | null = null;
-  private trouble: Trouble | null = null;
-  private answer: Why | Refusal | null = null;
-  private nodes: readonly NodeAnswer[] = [];
-  private asked = "";
-
   protected override start(): void {
-    this.until(listen("overview", overview => {
-      this.overview = overview;
-      this.trouble = null;
-      this.draw();
-    }));
-    this.until(listen("trouble", trouble => {
-      this.trouble = trouble.view === "overview" ? trouble : this.trouble;
-      this.draw();
-    }));
-    const timer = setInterval(() => void this.ask(), refreshEvery);
-    this.until(() => clearInterval(timer));
-    void this.ask();
+    this.until(listen(this.place.length >= 3 ? ["why", "verdicts"] : ["overview"], () => this.draw()));
+    this.ask();
   }
 
-  protected override moved(): void {
-    this.answer = null;
-    this.nodes = [];
+  protected override translated(): void {
+    this.ask();
     this.draw();
-    void this.ask();
   }
 
   protected override content(): Child {
-    if (this.place.length >= 3) return this.answer === null ? h("p", { class: "lead" }, t().connecting) : isRefusal(this.answer) ? refused(this.answer) : story(this.answer, this.nodes);
-    if (this.trouble !== null) return refused(this.trouble);
-    return this.overview === null ? h("p", { class: "lead" }, t().connecting) : ill(this.overview);
+    const [kind, namespace, name] = this.place;
+    const trouble = troubleOf(name === undefined ? "overview" : "why");
+    if (trouble !== null) return refused(trouble);
+    if (name === undefined) {
+      const overview = stateOf("overview");
+      return overview === null ? asking() : ill(overview);
+    }
+    const why = stateOf("why");
+    return [
+      h("p", { class: "place" }, why?.kind ?? kind, namespace !== "-" && why?.namespace !== "" && ` · ${namespace}`),
+      h("h1", { id: "finding", class: why?.finding.health.toLowerCase(), "aria-live": "polite" }, name, " ", h("span", {}, why?.finding.text)),
+      why === null ? asking() : story(why, troubleOf("verdicts") === null ? stateOf("verdicts") ?? [] : []),
+    ];
   }
 
   protected override submit(form: FormData): void {
@@ -48,21 +37,11 @@ export class WhyView extends View {
     if (kind) location.hash = name ? whyLink(kind, String(form.get("namespace") || "default"), name) : whyLink("pod", String(form.get("namespace") || "default"), kind);
   }
 
-  private async ask(): Promise<void> {
+  private ask(): void {
     const [kind, namespace, name] = this.place;
-    if (kind === undefined || namespace === undefined || name === undefined || document.hidden) return;
-    const question = this.asked = this.place.join("/") + t().tag;
-    const answer = await ask<Why>("/why", { kind, namespace: namespace === "-" ? "" : namespace, name, language: t().tag }).catch(() => null);
-    if (answer === null || question !== this.asked) return; // the page says itself that the console is gone
-    const isFirst = this.answer === null;
-    this.answer = answer;
-    this.draw();
-    if (isFirst && kind === "pod") {
-      const nodes = await ask<readonly NodeAnswer[]>("/placement", { namespace, name }).catch(() => []);
-      if (question !== this.asked || isRefusal(nodes)) return;
-      this.nodes = nodes;
-      this.draw();
-    }
+    if (kind === undefined || namespace === undefined || name === undefined) return;
+    const why = { kind, namespace: namespace === "-" ? "" : namespace, name, language: t().tag };
+    follow(kind === "pod" ? { why, verdicts: { namespace, name } } : { why }, true);
   }
 }
 
@@ -81,28 +60,16 @@ function ill(overview: Overview): Child {
   ];
 }
 
-/** Nodes with the same answer, the largest group first. */
-function grouped(nodes: readonly NodeAnswer[]): [string, string[]][] {
-  const groups = new Map<string, string[]>();
-  for (const { node, reason } of nodes) {
-    const group = groups.get(reason);
-    if (group === undefined) groups.set(reason, [node]);
-    else group.push(node);
-  }
-  return [...groups].sort((a, b) => b[1].length - a[1].length);
-}
-
-function story(why: Why, nodes: readonly NodeAnswer[]): Child {
+function story(why: Why, verdicts: readonly Verdict[]): Child {
   const { finding } = why;
   return [
-    h("p", { class: "place" }, why.kind, why.namespace !== "" && ` · ${why.namespace}`),
-    h("h1", { id: "finding", class: finding.health.toLowerCase() }, why.name, " ", h("span", {}, finding.text)),
     finding.detail !== "" && h("blockquote", { id: "detail" }, finding.detail),
     finding.next !== "" && h("p", { id: "next", class: "lead" }, t().next(""), h("code", {}, finding.next)),
-    nodes.length > 0 && h("section", { id: "nodes" }, h("h2", {}, t().why.nodes), h("ul", { class: "ill" }, grouped(nodes).map(([reason, of]) =>
-      h("li", {}, h("span", { class: reason === "" ? "good" : "" }, reason || t().why.fits), h("span", { class: "soft" }, t().cluster.nodes(of.length)),
-        h("span", { class: "soft names" }, of.slice(0, namesShown).join(", "), of.length > namesShown && " …"))))),
-    h("h2", {}, t().why.written),
+    verdicts.length > 0 && h("section", { id: "nodes" }, h("h2", {}, t().why.nodes), h("ul", { class: "ill" }, verdicts.map(({ reason, count, names }) =>
+      h("li", {}, h("span", { class: reason === "" ? "good" : "" }, reason || t().why.fits), h("span", { class: "soft" }, t().cluster.nodes(count)),
+        h("span", { class: "soft names" }, names.join(", "), count > names.length && " …"))))),
+    h("div", { id: "written", class: "heading" }, h("h2", {}, t().why.written),
+      why.writes.length > 0 && h("a", { href: whyLink(why.kind, why.namespace, why.name).replace("#why", "#changes") }, t().why.compare)),
     why.writes.length === 0 ? h("p", { class: "soft" }, t().why.noHistory) : writesTable([...why.writes].reverse(), `${why.kind}/${why.name}`),
   ];
 }

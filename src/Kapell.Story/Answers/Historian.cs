@@ -7,6 +7,9 @@ namespace Kapell.Story.Answers;
 /// <summary>Answers questions about the past out of the history.</summary>
 internal sealed class Historian(HistoryFolder history)
 {
+    /// <summary>Two states of so many objects are in memory at most while a question is answered.</summary>
+    public const int ObjectsMax = 5000;
+
     private static readonly JsonDocumentOptions Deep = new() { MaxDepth = JsonDepth.Inner };
 
     /// <summary>The writes in a time, oldest first; with too many the newest ones.</summary>
@@ -16,30 +19,17 @@ internal sealed class Historian(HistoryFolder history)
     /// </param>
     public IReadOnlyList<ObjectWrite> Writes(Scope scope, DateTimeOffset since, DateTimeOffset until, int limit, bool isNet)
     {
-        HashSet<ObjectPlace> places = Changed(scope, since, until, limit);
-        IEnumerable<Transition> all = Transitions(scope, since, until, places);
-        return [.. (isNet ? Transition.Net(all) : all).TakeLast(limit).Select(Describe)
-            .Where(static w => w.Deed != "changed" || w.Changes.Count > 0 || w.Message.Length > 0)];
-    }
-
-    private IEnumerable<Transition> Transitions(Scope scope, DateTimeOffset since, DateTimeOffset until, HashSet<ObjectPlace> places)
-    {
-        HashSet<uint> hashes = [.. places.Select(static p => p.Hash)];
-        Dictionary<ObjectPlace, StoryRecord> before = [];
-        foreach (StoryRecord record in history.Read(since, until, head => head.Hashes.Any(hashes.Contains))
-            .Where(r => places.Contains(r.Place) && scope.Wants(r)))
+        IReadOnlyList<IBlock> blocks = history.Blocks(since, until, scope.Wants);
+        for (int candidates = limit; ; candidates = Math.Min(4 * candidates, ObjectsMax))
         {
-            before.TryGetValue(record.Place, out StoryRecord? last);
-            if (last is not null && (record.Revision <= last.Revision || (record.Kind == RecordKind.Present && Same(last, record))))
+            // Some candidates are no answer, such as objects that came and went. Look further back until the answer is full or whole.
+            WriteSearch search = new(blocks, scope, since, until, candidates, isNet);
+            IEnumerable<Transition> all = search.Transitions();
+            ObjectWrite[] writes = [.. (isNet ? Transition.Net(all) : all).TakeLast(candidates).Reverse().Select(Describe)
+                .Where(static w => w.Deed != "changed" || w.Changes.Count > 0 || w.Message.Length > 0).Take(limit).Reverse()];
+            if (writes.Length == limit || search.IsWhole || candidates >= ObjectsMax)
             {
-                continue; // the same state again, at the beginning of a file
-            }
-
-            before[record.Place] = record;
-            bool isExpired = record is { Kind: RecordKind.Deleted, Place: { Group: "", Resource: "events" } }; // after an hour, by itself
-            if (record.At > since && !isExpired && (record.Kind != RecordKind.Present || last is not null || scope.IsOne))
-            {
-                yield return new Transition(last, record, record);
+                return writes;
             }
         }
     }
@@ -48,7 +38,8 @@ internal sealed class Historian(HistoryFolder history)
     public IReadOnlyList<StoryRecord> At(Scope scope, DateTimeOffset moment)
     {
         Dictionary<ObjectPlace, StoryRecord> there = [];
-        foreach (StoryRecord record in Select(scope, moment, moment))
+        foreach (StoryRecord record in history.Blocks(moment, moment, scope.Wants)
+            .SelectMany(b => b.Read(null, r => r.At <= moment && scope.Wants(r))))
         {
             if (!there.TryGetValue(record.Place, out StoryRecord? last) || record.Revision > last.Revision)
             {
@@ -58,30 +49,6 @@ internal sealed class Historian(HistoryFolder history)
 
         return [.. there.Values.Where(static r => r.Kind != RecordKind.Deleted)];
     }
-
-    /// <summary>The objects of the newest writes. Only of these the states are kept in memory while the question is answered.</summary>
-    private HashSet<ObjectPlace> Changed(Scope scope, DateTimeOffset since, DateTimeOffset until, int limit)
-    {
-        Queue<ObjectPlace> newest = [];
-        foreach (StoryRecord record in history.Read(since, until, head => head.Last > since && scope.Wants(head)).Where(scope.Wants))
-        {
-            if (record.At > since && (record.Kind != RecordKind.Present || scope.IsOne))
-            {
-                newest.Enqueue(record.Place);
-                if (newest.Count > limit)
-                {
-                    newest.Dequeue();
-                }
-            }
-        }
-
-        return [.. newest];
-    }
-
-    private IEnumerable<StoryRecord> Select(Scope scope, DateTimeOffset since, DateTimeOffset until) =>
-        history.Read(since, until, scope.Wants).Where(scope.Wants);
-
-    private static bool Same(StoryRecord one, StoryRecord other) => one.Document.Span.SequenceEqual(other.Document.Span);
 
     private static ObjectWrite Describe(Transition transition)
     {

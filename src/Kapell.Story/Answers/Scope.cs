@@ -15,10 +15,16 @@ internal sealed record Scope(string Group, string Resource, string Namespace, st
     /// <summary>True if the question names one object, whose first known state is an answer too.</summary>
     public bool IsOne => _hashes.Length > 0;
 
+    /// <summary>Only writes of people are answers. Earlier states count whoever wrote them.</summary>
+    public bool OnlyPeople { get; init; }
+
+    public bool WithoutEvents { get; init; }
+
     public bool Wants(BlockHead head) => _hashes.Length == 0 || _hashes.Any(head.MayHold);
 
     public bool Wants(StoryRecord record) =>
         (Resource.Length == 0 || (record.Place.Resource == Resource && record.Place.Group == Group))
+        && !(WithoutEvents && record.Place is { Group: "", Resource: "events" })
         && (Namespace.Length == 0 || record.Place.Namespace == Namespace)
         && (Name.Length == 0 || record.Place.Name == Name)
         && (Related.Count == 0 || Related.Contains(record.Uid) || record.Related.Any(Related.Contains));

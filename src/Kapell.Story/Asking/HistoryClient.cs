@@ -27,6 +27,18 @@ internal sealed record HistoryQuestion
 
     /// <summary>One difference for each object in place of all its writes.</summary>
     public bool IsNet { get; init; }
+
+    /// <summary>Without the writes of the cluster's components and of service accounts.</summary>
+    public bool OnlyPeople { get; init; }
+
+    public bool WithoutEvents { get; init; }
+
+    /// <summary>The same question about one object. Without a namespace, that of a namespaced kind is <c>default</c>.</summary>
+    public HistoryQuestion About(KnownKind kind, string name) => this with
+    {
+        Resource = kind.Resource.GroupResource, Name = name,
+        Namespace = !kind.IsNamespaced ? "" : Namespace.Length > 0 ? Namespace : "default",
+    };
 }
 
 /// <summary>The answer, oldest write first.</summary>
@@ -88,6 +100,8 @@ internal sealed class HistoryClient(KubeClient client)
         Add("name", question.Name);
         Add("related", string.Join(',', question.Related));
         Add("net", question.IsNet ? "true" : "");
+        Add("people", question.OnlyPeople ? "true" : "");
+        Add("events", question.WithoutEvents ? "false" : "");
         return string.Join('&', parts);
     }
 }

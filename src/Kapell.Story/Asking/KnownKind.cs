@@ -1,9 +1,10 @@
 using Kapell.Client;
 using Kapell.Machinery;
+using Kapell.Story.Watching;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>A kind that <c>kapell why</c> can explain.</summary>
+/// <summary>A kind that a question can name. Those of <see cref="All"/> have a diagnosis, the others only a history.</summary>
 /// <param name="Words">What people call it; the first is its name in answers.</param>
 internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespaced, params string[] Words)
 {
@@ -22,7 +23,22 @@ internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespace
         new(Resources.Jobs, true, "job", "jobs"),
     ];
 
-    /// <param name="word">In any case; null when no such kind can be explained.</param>
-    public static KnownKind? Find(string word) =>
-        All.FirstOrDefault(k => k.Words.Contains(word.Split('.')[0], StringComparer.OrdinalIgnoreCase));
+    /// <summary>The members of the store, which exist in the history alone.</summary>
+    public static readonly KnownKind Store = new(StoreWatcher.Resource.Resource, false, "store", "stores");
+
+    /// <summary>Finds a kind with a diagnosis, or else one that the API server serves. Null if there is none.</summary>
+    /// <param name="word">Kind, plural or short name in any case, optionally with its group: <c>widgets.example.com</c>.</param>
+    public static async Task<KnownKind?> FindAsync(KubeClient client, string word, CancellationToken cancellation) =>
+        All.FirstOrDefault(k => k.IsCalled(word))
+            ?? (await WatchedResource.FindAsync(client, cancellation))
+                .Select(static r => new KnownKind(r.Resource, r.IsNamespaced,
+                    [r.Kind.ToLowerInvariant(), r.Resource.Resource, .. r.ShortNames]))
+                .Append(Store).FirstOrDefault(k => k.IsCalled(word));
+
+    private bool IsCalled(string word)
+    {
+        string[] parts = word.Split('.', 2);
+        return Words.Contains(parts[0], StringComparer.OrdinalIgnoreCase)
+            && (parts.Length == 1 || parts[1] == Resource.Group || parts[1] == $"{Resource.Version}.{Resource.Group}".TrimEnd('.'));
+    }
 }

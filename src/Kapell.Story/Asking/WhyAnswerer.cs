@@ -14,31 +14,52 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
     private const int WritesMax = 300;
     private readonly PodDiagnosis _pods = new(texts);
 
-    /// <exception cref="StatusException">The object is not there, or may not be read.</exception>
+    /// <exception cref="StatusException">The object may not be read, or neither the cluster nor its history has it.</exception>
     public async Task<WhyAnswer> AskAsync(KnownKind kind, string ns, string name, CancellationToken cancellation)
     {
         ObjectKey key = new(kind.IsNamespaced ? ns : "", name);
-        KubeObject value = await client.GetAsync(kind.Resource, key, cancellation);
+        KubeObject value;
+        try
+        {
+            value = await client.GetAsync(kind.Resource, key, cancellation);
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            HistoryAnswer newest = await HistoryAsync(
+                new HistoryQuestion { Resource = kind.Resource.GroupResource, Namespace = key.Namespace, Name = name, Limit = 1 },
+                cancellation);
+            if (newest.Writes is not [{ } last])
+            {
+                throw;
+            }
+
+            HistoryAnswer life = await HistoryAsync(new HistoryQuestion { Related = [last.Uid], Limit = WritesMax }, cancellation);
+            return new WhyAnswer(kind.Words[0], key.Namespace, name,
+                kind == KnownKind.Store ? new Finding(Health.Well, texts.Exists) : new Finding(Health.Waiting, texts.WasDeleted),
+                life.Writes, life.Begin);
+        }
+
         List<string> related = [value.Uid];
         Finding finding = kind == KnownKind.Pod ? await PodAsync(value, cancellation)
             : kind == KnownKind.Service ? await ServiceAsync(value, related, cancellation)
             : kind == KnownKind.Claim ? await ClaimAsync(value, cancellation)
             : kind == KnownKind.Node ? new NodeDiagnosis(texts).Of(value)
-            : await WorkloadAsync(value, related, cancellation);
+            : KnownKind.All.Contains(kind) ? await WorkloadAsync(value, related, cancellation)
+            : new Finding(Health.Well, texts.Exists);
         if (kind == KnownKind.Node)
         {
             related.Add(name); // kubelets write their node's name where the uid belongs
         }
 
-        HistoryAnswer history = await HistoryAsync(related, cancellation);
+        HistoryAnswer history = await HistoryAsync(new HistoryQuestion { Related = related, Limit = WritesMax }, cancellation);
         return new WhyAnswer(kind.Words[0], key.Namespace, name, finding, history.Writes, history.Begin);
     }
 
-    private async Task<HistoryAnswer> HistoryAsync(IReadOnlyList<string> related, CancellationToken cancellation)
+    private async Task<HistoryAnswer> HistoryAsync(HistoryQuestion question, CancellationToken cancellation)
     {
         try
         {
-            return await new HistoryClient(client).AskAsync(new HistoryQuestion { Related = related, Limit = WritesMax }, cancellation);
+            return await new HistoryClient(client).AskAsync(question, cancellation);
         }
         catch (StatusException)
         {

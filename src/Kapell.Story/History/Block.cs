@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.IO.Compression;
 using System.Numerics;
 using System.Runtime.InteropServices;
@@ -18,15 +19,21 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
     private const int Mark = 0x4B42_4C31;
 
     private const int CompressionLevel = 3;
-    private const int WindowBits = 20;
+    private const int BufferBytes = 16 * 1024;
+    private const int PlainBytesUsual = 512 * 1024;
+
+    /// <summary>Stands among the hashes of a block that holds a write of a person.</summary>
+    public static readonly uint PersonHash = ObjectPlace.HashOf("written by a person");
 
     /// <summary>Whether a record about an object with this hash may be inside.</summary>
     public bool MayHold(uint hash) => Array.BinarySearch(Hashes, hash) >= 0;
 
     public static byte[] Write(IReadOnlyList<StoryRecord> records)
     {
+        // Compressed as a stream: a buffer for the plain records would lie on the large object heap, and cause full collections.
         using MemoryStream body = new();
-        using (BinaryWriter writer = new(body, Encoding.UTF8, leaveOpen: true))
+        using (BrotliStream packer = new(body, new BrotliCompressionOptions { Quality = CompressionLevel }, leaveOpen: true))
+        using (BinaryWriter writer = new(new BufferedStream(packer, BufferBytes), Encoding.UTF8))
         {
             foreach (StoryRecord record in records)
             {
@@ -34,14 +41,8 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
             }
         }
 
-        byte[] packed = new byte[BrotliEncoder.GetMaxCompressedLength((int)body.Length)];
-        if (!BrotliEncoder.TryCompress(body.GetBuffer().AsSpan(0, (int)body.Length), packed, out int bytes, CompressionLevel, WindowBits))
-        {
-            throw new InvalidOperationException("a buffer of the greatest possible length was too short");
-        }
-
-        uint[] hashes = [.. records.SelectMany(static r => r.Related.Select(static u => ObjectPlace.HashOf(u))
-            .Append(ObjectPlace.HashOf(r.Uid)).Append(r.Place.Hash)).Distinct().Order()];
+        (byte[] packed, int bytes) = (body.GetBuffer(), (int)body.Length);
+        uint[] hashes = [.. HashesOf(records)];
         using MemoryStream whole = new();
         using BinaryWriter to = new(whole);
         to.Write(Mark);
@@ -54,6 +55,11 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         to.Write(packed.AsSpan(0, bytes));
         return whole.ToArray();
     }
+
+    /// <summary>The hashes that the head of a block with these records has, in ascending order.</summary>
+    public static IEnumerable<uint> HashesOf(IReadOnlyList<StoryRecord> records) => records
+        .SelectMany(static r => r.Related.Select(static u => ObjectPlace.HashOf(u)).Append(ObjectPlace.HashOf(r.Uid)).Append(r.Place.Hash))
+        .Concat(records.Any(static r => r.Writer.IsPerson) ? [PersonHash] : []).Distinct().Order();
 
     /// <summary>Null at the file's end, also at one that a crash has torn.</summary>
     public static BlockHead? Read(FileStream file)
@@ -98,25 +104,48 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         return checksum;
     }
 
-    /// <summary>The records, with the file just behind the head. A damaged block has none.</summary>
-    public IEnumerable<StoryRecord> Records(FileStream file)
+    /// <summary>The wanted records, with the file just behind the head. A damaged block has none.</summary>
+    /// <param name="wants">Must not keep the record that it is given: its document lies in a pooled buffer.</param>
+    public List<StoryRecord> Records(FileStream file, Func<StoryRecord, bool> wants)
     {
         byte[] packed = new byte[Bytes];
         file.ReadExactly(packed);
+        List<StoryRecord> records = [];
         if (ChecksumOf(Hashes, packed) != Checksum)
         {
-            yield break;
+            return records;
         }
 
-        using BrotliStream body = new(new MemoryStream(packed), CompressionMode.Decompress);
-        using MemoryStream plain = new();
-        body.CopyTo(plain);
-        plain.Position = 0;
-        using BinaryReader reader = new(plain);
-        while (plain.Position < plain.Length)
+        ArraySegment<byte> plain = Unpack(packed);
+        using BinaryReader reader = new(new MemoryStream(plain.Array!, 0, plain.Count)); // Unpack always rents an array
+        while (reader.BaseStream.Position < plain.Count)
         {
-            yield return Read(reader);
+            StoryRecord record = Read(reader, plain);
+            if (wants(record))
+            {
+                records.Add(record with { Document = record.Document.ToArray() });
+            }
         }
+
+        ArrayPool<byte>.Shared.Return(plain.Array!);
+        return records;
+    }
+
+    /// <returns>A part of a rented array, which the caller returns to the shared pool.</returns>
+    private static ArraySegment<byte> Unpack(byte[] packed)
+    {
+        using BrotliStream body = new(new MemoryStream(packed), CompressionMode.Decompress);
+        byte[] plain = ArrayPool<byte>.Shared.Rent(PlainBytesUsual);
+        int count = 0;
+        while ((count += body.ReadAtLeast(plain.AsSpan(count), plain.Length - count, throwOnEndOfStream: false)) == plain.Length)
+        {
+            byte[] larger = ArrayPool<byte>.Shared.Rent(2 * plain.Length);
+            plain.CopyTo(larger, 0);
+            ArrayPool<byte>.Shared.Return(plain);
+            plain = larger;
+        }
+
+        return new ArraySegment<byte>(plain, 0, count);
     }
 
     private static void Write(BinaryWriter to, StoryRecord record)
@@ -139,7 +168,7 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         to.Write(record.Document.Span);
     }
 
-    private static StoryRecord Read(BinaryReader from) => new()
+    private static StoryRecord Read(BinaryReader from, ReadOnlyMemory<byte> plain) => new()
     {
         Kind = (RecordKind)from.ReadByte(),
         Revision = from.ReadInt64(),
@@ -149,6 +178,13 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         Related = from.ReadString().Split(' ', StringSplitOptions.RemoveEmptyEntries),
         Generation = from.ReadInt64(),
         Writer = new Writer(from.ReadString(), from.ReadString(), from.ReadString(), from.ReadInt32()),
-        Document = from.ReadBytes(from.ReadInt32()),
+        Document = ReadDocument(from, plain),
     };
+
+    private static ReadOnlyMemory<byte> ReadDocument(BinaryReader from, ReadOnlyMemory<byte> plain)
+    {
+        int length = from.ReadInt32(), start = (int)from.BaseStream.Position;
+        from.BaseStream.Position += length;
+        return plain.Slice(start, length);
+    }
 }

@@ -48,22 +48,18 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
         File.Delete(Path);
     }
 
+    public FileStream Open() => new(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+
     /// <param name="wants">Says by its head whether a block may hold something.</param>
-    public IEnumerable<StoryRecord> Read(Func<BlockHead, bool> wants)
+    public IEnumerable<IBlock> Blocks(Func<BlockHead, bool> wants)
     {
-        using FileStream file = new(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-        while (BlockHead.Read(file) is { } head)
+        using FileStream file = Open();
+        for (long position = 0; BlockHead.Read(file) is { } head; position = file.Position += head.Bytes)
         {
-            long next = file.Position + head.Bytes;
             if (wants(head))
             {
-                foreach (StoryRecord record in head.Records(file))
-                {
-                    yield return record;
-                }
+                yield return new StoredBlock(this, position, head.Last);
             }
-
-            file.Position = next;
         }
     }
 

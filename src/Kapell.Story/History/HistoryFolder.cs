@@ -19,6 +19,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     private const int BlockBytes = 256 * 1024;
     private const int WaitingBytesMax = 1024 * 1024;
     private static readonly TimeSpan BlockAge = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan NamedWithin = TimeSpan.FromSeconds(1);
     private readonly Lock _lock = new(); // guards the fields below and the order of blocks in the file
     private readonly List<StoryRecord> _waiting = [];
     private long _waitingBytes;
@@ -91,7 +92,10 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
 
             if (_waiting.Count > 0 && (all || _waitingBytes > BlockBytes || time.GetUtcNow() - _waiting[0].At > BlockAge))
             {
-                Write();
+                // A record that came after the last call of Name stays for the next one.
+                DateTimeOffset young = time.GetUtcNow() - NamedWithin;
+                int unnamed = all ? -1 : _waiting.FindIndex(r => r.Writer.User.Length == 0 && r.At > young);
+                Write(unnamed < 0 ? _waiting.Count : unnamed);
             }
         }
     }
@@ -103,7 +107,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         {
             for (int i = 0; i < _waiting.Count; i++)
             {
-                if (_waiting[i].Writer.User.Length == 0 && writerOf(_waiting[i].Revision) is { } writer)
+                if (_waiting[i] is { Writer.User.Length: 0, OwnsRevision: true } && writerOf(_waiting[i].Revision) is { } writer)
                 {
                     _waiting[i] = _waiting[i] with { Writer = writer };
                 }
@@ -115,11 +119,11 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     public DateTimeOffset? Begin => HistoryFile.All(folder).Select(static f => f.Complete).FirstOrDefault(static c => c is not null);
 
     /// <summary>
-    /// All records from the newest file on that knew all objects at <paramref name="since"/>, until <paramref name="until"/>, as they came.
+    /// The blocks from the newest file on that knew all objects at <paramref name="since"/>, until <paramref name="until"/>, oldest first.
+    /// The last ones may also hold later records.
     /// </summary>
-    /// <param name="wants">Says by its head whether a block may hold something; called with null
-    /// for the records that are not on disk.</param>
-    public IEnumerable<StoryRecord> Read(DateTimeOffset since, DateTimeOffset until, Func<BlockHead, bool> wants)
+    /// <param name="wants">Says by its head whether a block may hold something.</param>
+    public IReadOnlyList<IBlock> Blocks(DateTimeOffset since, DateTimeOffset until, Func<BlockHead, bool> wants)
     {
         IReadOnlyList<HistoryFile> files;
         StoryRecord[] waiting;
@@ -130,21 +134,26 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
 
         int first = Math.Max(0, files.ToList().FindLastIndex(f => f.Complete is { } complete && complete <= since));
-        return files.Skip(first).TakeWhile(f => f.Begin <= until)
-            .SelectMany(f => f.Read(head => head.First <= until && wants(head)))
-            .Concat(waiting).Where(r => r.At <= until);
+        return
+        [
+            .. files.Skip(first).TakeWhile(f => f.Begin <= until).SelectMany(f => f.Blocks(head => head.First <= until && wants(head))),
+            new WaitingBlock(waiting),
+        ];
     }
 
-    private void Write()
+    private void Write() => Write(_waiting.Count);
+
+    /// <summary>Writes the oldest waiting records as one block.</summary>
+    private void Write(int count)
     {
-        if (_waiting.Count == 0 || _file is null)
+        if (count == 0 || _file is null)
         {
             return;
         }
 
         try
         {
-            byte[] block = BlockHead.Write(_waiting);
+            byte[] block = BlockHead.Write(_waiting[..count]);
             using FileStream file = new(_file.Path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
             file.Write(block);
         }
@@ -153,8 +162,8 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
             (_fault, _isBroken) = (e, true); // told by Flush: whoever adds a record cannot help it
         }
 
-        _waiting.Clear();
-        _waitingBytes = 0;
+        _waiting.RemoveRange(0, count);
+        _waitingBytes = _waiting.Sum(static r => r.Document.Length);
     }
 
     private void DeleteOld()

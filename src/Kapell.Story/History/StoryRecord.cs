@@ -18,6 +18,10 @@ internal enum RecordKind : byte
 internal readonly record struct Writer(string User, string Agent, string Reason, int Milliseconds)
 {
     public static readonly Writer Unknown = new("", "", "", 0);
+
+    /// <summary>True for a user who is no part of the cluster and no service account.</summary>
+    public bool IsPerson => User.Length > 0 && !User.StartsWith("system:", StringComparison.Ordinal)
+        && Agent.Length > 0 && !Agent.StartsWith("kapell", StringComparison.Ordinal);
 }
 
 /// <summary>One state of one object.</summary>
@@ -41,6 +45,9 @@ internal sealed record StoryRecord
     /// <summary>The object's metadata.generation, which a change of status leaves as it is; 0 for kinds without.</summary>
     public long Generation { get; init; }
 
+    /// <summary>False for a look at the store's members: its revision is that of some object's write, and may repeat.</summary>
+    public bool OwnsRevision => Place.Group != ObjectPlace.HistoryGroup;
+
     public Writer Writer { get; init; } = Writer.Unknown;
 
     /// <summary>The object as JSON, without its resourceVersion and what <see cref="Watching.CleanObject"/> leaves out.</summary>
@@ -53,6 +60,9 @@ internal sealed record StoryRecord
 /// <param name="Namespace">Empty for cluster-wide resources.</param>
 internal readonly record struct ObjectPlace(string Group, string Resource, string Namespace, string Name)
 {
+    /// <summary>The group of objects that exist in the history alone.</summary>
+    public const string HistoryGroup = "history.kapell.io";
+
     /// <summary>The same in every process, unlike <see cref="GetHashCode"/> (FNV-1a).</summary>
     public uint Hash => HashOf(Group, Resource, Namespace, Name);
 

@@ -17,7 +17,6 @@ namespace Kapell.Story.Serving;
 /// </summary>
 internal sealed class StoryServer : IAsyncDisposable
 {
-    private const int LimitMax = 5000;
     private const int QuestionsMax = 2;
     private const int BufferBytes = 64 * 1024;
     private readonly WebApplication _application;
@@ -75,7 +74,10 @@ internal sealed class StoryServer : IAsyncDisposable
             Math.Min(Number(name, absent.ToUnixTimeMilliseconds()), DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()));
 
         Scope scope = new(Text("group"), Text("resource"), Text("namespace"), Text("name"),
-            Text("related").Split(',', StringSplitOptions.RemoveEmptyEntries));
+            Text("related").Split(',', StringSplitOptions.RemoveEmptyEntries))
+        {
+            OnlyPeople = Text("people") == "true", WithoutEvents = Text("events") == "false",
+        };
         DateTimeOffset now = _time.GetUtcNow();
         context.Response.ContentType = "application/x-ndjson";
         if (_history.Begin is { } begin)
@@ -87,7 +89,7 @@ internal sealed class StoryServer : IAsyncDisposable
         switch (context.Request.Path.Value)
         {
             case "/writes":
-                int limit = (int)Math.Clamp(Number("limit", 500), 1, LimitMax);
+                int limit = (int)Math.Clamp(Number("limit", 500), 1, Historian.ObjectsMax);
                 foreach (ObjectWrite write in _historian.Writes(scope, Moment("since", now - TimeSpan.FromDays(7)), Moment("until", now),
                     limit,
                     Text("net") == "true"))

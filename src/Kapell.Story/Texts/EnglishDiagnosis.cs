@@ -71,4 +71,6 @@ internal sealed class EnglishDiagnosis : IDiagnosisTexts
     public string NodePressed(string condition) => $"is ready, but takes no new pods: {condition}";
 
     public string Exists => "is there";
+
+    public string WasDeleted => "was deleted";
 }

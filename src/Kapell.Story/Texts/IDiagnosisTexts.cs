@@ -73,4 +73,6 @@ internal interface IDiagnosisTexts
     string NodePressed(string condition);
 
     string Exists { get; }
+
+    string WasDeleted { get; }
 }

@@ -70,4 +70,6 @@ internal sealed class KoreanDiagnosis : IDiagnosisTexts
     public string NodePressed(string condition) => $"준비되었지만 새 파드를 받지 않습니다: {condition}";
 
     public string Exists => "있습니다";
+
+    public string WasDeleted => "삭제되었습니다";
 }

@@ -14,6 +14,10 @@ internal sealed record WatchedResource(GroupVersionResource Resource, string Kin
     /// </summary>
     private static readonly string[] Skipped = ["/endpoints", "/componentstatuses", "events.k8s.io/events"];
 
+    public bool IsNamespaced { get; init; }
+
+    public IReadOnlyList<string> ShortNames { get; init; } = [];
+
     public string ApiVersion => Resource.Group.Length == 0 ? Resource.Version : $"{Resource.Group}/{Resource.Version}";
 
     /// <summary>Values of secrets are not even asked for.</summary>
@@ -46,5 +50,8 @@ internal sealed record WatchedResource(GroupVersionResource Resource, string Kin
                 && r.Items("verbs").Count(static v => v.GetString() is "list" or "watch") == 2)
             .Select(r => new WatchedResource(new GroupVersionResource(group, version, r.Text("name")), r.Text("kind"),
                 // Those of nodes say every ten seconds that the node lives, and nothing else.
-                r.Text("name") == "leases" ? "kube-system" : ""));
+                r.Text("name") == "leases" ? "kube-system" : "")
+            {
+                IsNamespaced = r.Bool("namespaced"), ShortNames = [.. r.Items("shortNames").Select(static n => n.ToString())],
+            });
 }

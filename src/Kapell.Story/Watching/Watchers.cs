@@ -13,18 +13,21 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
     private static readonly TimeSpan TurnEvery = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RestAfterFailure = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan LookForNewEvery = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan LookAtStoreEvery = TimeSpan.FromSeconds(15);
     private readonly Recorder _recorder = new(history, time);
-    private readonly Dictionary<WatchedResource, (ResourceWatcher Watcher, Task Running)> _running = [];
+    private readonly Dictionary<GroupVersionResource, (ResourceWatcher Watcher, Task Running)> _running = [];
 
     /// <summary>Runs until it is stopped.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         history.BeginFile();
         await WatchNewAsync(stopping);
+        StoreWatcher store = new(client, _recorder);
+        await LookAtAsync(store, RecordKind.Present, stopping);
         await NameAsync(stopping);
         history.CompleteFile();
         Log.Watches(log, _running.Count);
-        long lookedAt = time.GetTimestamp();
+        long lookedAt = time.GetTimestamp(), storeAt = lookedAt;
         while (true)
         {
             await time.DelayAsync(TurnEvery, stopping);
@@ -38,6 +41,12 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
                     await WatchNewAsync(stopping);
                 }
 
+                if (time.GetElapsedTime(storeAt) > LookAtStoreEvery)
+                {
+                    storeAt = time.GetTimestamp();
+                    await LookAtAsync(store, RecordKind.Modified, stopping);
+                }
+
                 if (history.IsFileFull)
                 {
                     history.BeginFile();
@@ -46,6 +55,7 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
                         await watcher.ListAsync(stopping);
                     }
 
+                    await LookAtAsync(store, RecordKind.Present, stopping);
                     history.CompleteFile();
                 }
             }
@@ -61,6 +71,19 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
         }
     }
 
+    /// <summary>A store that does not answer must not keep the objects from being recorded.</summary>
+    private async Task LookAtAsync(StoreWatcher store, RecordKind kind, CancellationToken stopping)
+    {
+        try
+        {
+            await store.LookAsync(kind, stopping);
+        }
+        catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
+        {
+            Log.WatchBroke(log, "the store's members", e.GetBaseException().Message);
+        }
+    }
+
     /// <summary>Fills in who wrote what is not on disk yet.</summary>
     private async Task NameAsync(CancellationToken cancellation)
     {
@@ -71,11 +94,12 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
     private async Task WatchNewAsync(CancellationToken stopping)
     {
         IReadOnlyList<WatchedResource> there = await WatchedResource.FindAsync(client, stopping);
-        foreach (WatchedResource resource in there.Where(r => !_running.TryGetValue(r, out var known) || known.Running.IsCompleted))
+        foreach (WatchedResource resource in there
+            .Where(r => !_running.TryGetValue(r.Resource, out var known) || known.Running.IsCompleted))
         {
             ResourceWatcher watcher = new(resource, client, _recorder, time, log);
             string version = await watcher.ListAsync(stopping);
-            _running[resource] = (watcher, watcher.FollowAsync(version, stopping));
+            _running[resource.Resource] = (watcher, watcher.FollowAsync(version, stopping));
         }
     }
 }

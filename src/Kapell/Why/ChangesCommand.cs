@@ -30,25 +30,19 @@ internal static class ChangesCommand
         HistoryQuestion question = new()
         {
             Since = PastTime.Parse(since.Value, time.GetUtcNow(), time.LocalTimeZone), Namespace = space.Value, IsNet = !all.Value,
-            Limit = 2000,
+            WithoutEvents = !all.Value && flags.Arguments.Count == 0, Limit = 2000,
         };
-        if (flags.Arguments.Count == 1)
-        {
-            string[] named = flags.Arguments[0].Split('/');
-            KnownKind kind = (named.Length == 2 ? KnownKind.Find(named[0]) : null)
-                ?? throw new FlagException(
-                    $"\"{flags.Arguments[0]}\" is not KIND/NAME, with one of "
-                        + $"{string.Join(", ", KnownKind.All.Select(static k => k.Words[0]))}");
-            question = question with
-            {
-                Resource = kind.Resource.GroupResource, Name = named[1],
-                Namespace = !kind.IsNamespaced ? "" : space.Value.Length > 0 ? space.Value : "default",
-            };
-        }
-
+        (string Kind, string Name)? named = flags.Arguments.Count == 1 ? ClusterQuestion.Split(flags.Arguments[0], null) : null;
         await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-changes",
-            "the cluster needs kapell up, of this version", time,
-            async client => Print(await new HistoryClient(client).AskAsync(question, stopping), question, output));
+            "the cluster needs kapell up, of this version", time, async client =>
+        {
+            if (named is { } one)
+            {
+                question = question.About(await ClusterQuestion.KindAsync(client, one.Kind, stopping), one.Name);
+            }
+
+            Print(await new HistoryClient(client).AskAsync(question, stopping), question, output);
+        });
         return 0;
     }
 
@@ -57,6 +51,11 @@ internal static class ChangesCommand
         if (answer.Begin is { } begin && begin > question.Since)
         {
             output.WriteLine($"the history begins at {begin:yyyy-MM-dd HH:mm:ss}Z");
+        }
+
+        if (answer.Writes.Count == question.Limit)
+        {
+            output.WriteLine($"only the newest {question.Limit} follow; say a shorter --since, a namespace or an object");
         }
 
         ObjectWrite[] shown = question.IsNet && question.Name.Length == 0 ? [.. answer.Writes.Where(static w => w.IsWanted)]

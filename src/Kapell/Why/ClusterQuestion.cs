@@ -3,6 +3,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
+using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
 
@@ -18,6 +19,19 @@ internal static class ClusterQuestion
     public static string FileOf(string named) => named.Length > 0 ? named
         : Environment.GetEnvironmentVariable("KUBECONFIG")?.Split(':')[0] is { Length: > 0 } wanted ? wanted
         : new ClusterLayout(ClusterLayout.DefaultDataDir).Kubeconfig;
+
+    /// <summary>Splits KIND/NAME.</summary>
+    /// <param name="usualKind">The kind of a NAME that stands alone; null refuses it.</param>
+    public static (string Kind, string Name) Split(string named, string? usualKind) => named.Split('/') switch
+    {
+        [{ Length: > 0 } name] when usualKind is not null => (usualKind, name),
+        [{ Length: > 0 } kind, { Length: > 0 } name] => (kind, name),
+        _ => throw new FlagException($"\"{named}\" is not KIND/NAME, such as deployment/web"),
+    };
+
+    public static async Task<KnownKind> KindAsync(KubeClient client, string word, CancellationToken stopping) =>
+        await KnownKind.FindAsync(client, word, stopping)
+            ?? throw new FlagException($"the cluster has no kind \"{word}\"; kubectl api-resources lists its kinds");
 
     /// <param name="agent">The program's name in the API server's logs.</param>
     /// <param name="notFound">The next step when the object is not there.</param>

@@ -16,7 +16,8 @@ internal static class WhyCommand
     {
         FlagSet flags = new("kapell why KIND/NAME",
             "Explains where a pod, deployment, service, claim or node stands and why, and who wrote what on the way. Of a pod it also says "
-                + "which nodes refuse it, how the others score, and every step until its containers run.");
+                + "which nodes refuse it, how the others score, and every step until its containers run. Of other kinds, and of objects "
+                + "that were deleted, it tells the writes.");
         FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
         FlagValue<string> space = flags.String("namespace", "default", "The object's namespace.");
         flags.Alias("n", "namespace");
@@ -29,27 +30,19 @@ internal static class WhyCommand
             return flags.HelpWanted ? 0 : 2;
         }
 
-        string[] named = flags.Arguments[0].Split('/');
-        KnownKind kind = (named.Length == 1 ? KnownKind.Pod : named.Length == 2 ? KnownKind.Find(named[0]) : null)
-            ?? throw new FlagException(
-                $"\"{flags.Arguments[0]}\" cannot be explained: say KIND/NAME, with one of "
-                    + $"{string.Join(", ", KnownKind.All.Select(static k => k.Words[0]))}");
-        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-why",
-            $"kubectl get {kind.Words[1]}{(kind.IsNamespaced ? " -n " + space.Value : "")}", time, async client =>
+        (string word, string name) = ClusterQuestion.Split(flags.Arguments[0], "pod");
+        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-why", $"kubectl get {word} -n {space.Value}", time,
+            async client =>
         {
-            if (kind == KnownKind.Pod)
-            {
-                await TellPodAsync(client, new ObjectKey(space.Value, named[^1]), time, output, stopping);
-            }
-
-            WhyAnswer answer = await new WhyAnswerer(client, new EnglishDiagnosis()).AskAsync(kind, space.Value, named[^1], stopping);
-            if (kind != KnownKind.Pod)
+            KnownKind kind = await ClusterQuestion.KindAsync(client, word, stopping);
+            bool isTold = kind == KnownKind.Pod && await TellPodAsync(client, new ObjectKey(space.Value, name), time, output, stopping);
+            WhyAnswer answer = await new WhyAnswerer(client, new EnglishDiagnosis()).AskAsync(kind, space.Value, name, stopping);
+            if (!isTold)
             {
                 output.WriteLine($"{answer.Kind}/{answer.Name}{(answer.Namespace.Length > 0 ? " in " + answer.Namespace : "")}: "
                     + $"{answer.Finding.Text}");
                 output.Write(answer.Finding.Detail.Length > 0 ? $"  {answer.Finding.Detail}\n" : "");
             }
-
             else if (answer.Finding.Health != Health.Well)
             {
                 output.WriteLine($"why: it {answer.Finding.Text}");
@@ -60,7 +53,7 @@ internal static class WhyCommand
                 output.WriteLine(line);
             }
 
-            if (kind != KnownKind.Pod && answer.Finding.Next.Length > 0)
+            if (!isTold && answer.Finding.Next.Length > 0)
             {
                 output.WriteLine("next: " + answer.Finding.Next);
             }
@@ -68,10 +61,20 @@ internal static class WhyCommand
         return 0;
     }
 
-    private static async Task TellPodAsync(KubeClient client, ObjectKey key, TimeProvider time, TextWriter output,
+    /// <returns>False if the pod is not there.</returns>
+    private static async Task<bool> TellPodAsync(KubeClient client, ObjectKey key, TimeProvider time, TextWriter output,
         CancellationToken stopping)
     {
-        KubeObject pod = await client.GetAsync(Resources.Pods, key, stopping);
+        KubeObject pod;
+        try
+        {
+            pod = await client.GetAsync(Resources.Pods, key, stopping);
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return false;
+        }
+
         KubeList events = await client.ListAsync(Resources.Events, key.Namespace,
             new ListOptions { FieldSelector = "involvedObject.uid=" + pod.Uid }, stopping);
         IReadOnlyList<NodeVerdict> nodes = pod.Spec.Text("nodeName").Length == 0 && !pod.IsDeleting
@@ -80,5 +83,7 @@ internal static class WhyCommand
         {
             output.WriteLine(line);
         }
+
+        return true;
     }
 }

@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json;
 using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.History;
@@ -146,6 +147,91 @@ public sealed class HistoryTests : IDisposable
         }
 
         Assert.Equal(TimeSpan.FromDays(8), _time.GetUtcNow() - HistoryFile.All(_folder.FullName)[0].Begin);
+    }
+
+    [Theory]
+    [InlineData(true, "1")]
+    [InlineData(false, "29")]
+    public void The_newest_write_has_its_earlier_state_however_many_blocks_lie_between(bool isNet, string from)
+    {
+        Write(RecordKind.Added, 1, 1);
+        _history.Flush(all: true);
+        DateTimeOffset begin = Later();
+        for (int revision = 2; revision <= 60; revision++)
+        {
+            Write(RecordKind.Modified, revision, revision, revision is < 30 or 60 ? "web" : "other");
+            _history.Flush(all: true);
+        }
+
+        ObjectWrite write = Assert.Single(new Historian(_history).Writes(Scope.All, begin, Later(), 1, isNet));
+        Assert.Equal([new FieldChange("spec.replicas", from, "60")], write.Changes);
+    }
+
+    [Fact]
+    public void Objects_that_came_and_went_do_not_use_up_the_limit()
+    {
+        DateTimeOffset begin = Later();
+        Write(RecordKind.Added, 1, 1);
+        for (int i = 1; i <= 20; i++)
+        {
+            Write(RecordKind.Added, 2 * i, 1, $"job{i}");
+            Write(RecordKind.Deleted, (2 * i) + 1, 1, $"job{i}");
+        }
+
+        Assert.Equal("web", Assert.Single(new Historian(_history).Writes(Scope.All, begin, Later(), 2, isNet: true)).Name);
+    }
+
+    [Fact]
+    public void The_write_of_a_person_is_found_behind_those_of_controllers()
+    {
+        DateTimeOffset begin = Later();
+        for (int revision = 1; revision <= 9; revision++)
+        {
+            Write(RecordKind.Modified, revision, revision);
+            _history.Name(static r => new Writer(r == 3 ? "alice" : "system:controller", "kubectl", "", 1));
+            _history.Flush(all: true);
+        }
+
+        ObjectWrite write = Assert.Single(new Historian(_history).Writes(Scope.All with { OnlyPeople = true }, begin, Later(), 1, false));
+        Assert.Equal([new FieldChange("spec.replicas", "2", "3")], write.Changes);
+    }
+
+    [Fact]
+    public void A_write_that_comes_just_before_a_flush_still_gets_its_writer()
+    {
+        DateTimeOffset begin = Later();
+        Write(RecordKind.Added, 5, 2);
+        _time.Advance(TimeSpan.FromMinutes(1));
+        Write(RecordKind.Modified, 6, 3);
+        _history.Flush(all: false);
+        _history.Name(static _ => new Writer("alice", "kubectl", "", 1));
+        Assert.Equal(["", "alice"], new Historian(_history).Writes(Scope.All, begin, Later(), 10, false).Select(static w => w.User));
+    }
+
+    [Fact]
+    public void An_object_larger_than_the_usual_block_is_read_whole()
+    {
+        string text = new('x', 1_500_000);
+        _recorder.Add(Deployments, new KubeObject(Encoding.UTF8.GetBytes($$"""{"metadata":{"name":"big"},"spec":"{{text}}"}""")),
+            RecordKind.Added);
+        _history.Flush(all: true);
+        Assert.Equal(text, new KubeObject(Assert.Single(new Historian(_history).At(Scope.All, Later())).Document.Span).Root.Text("spec"));
+    }
+
+    [Fact]
+    public void An_election_is_kept_also_without_a_new_revision()
+    {
+        void Look(string leader, int term) => _recorder.Add(StoreWatcher.Resource, StoreWatcher.StateOf(
+            [.. "abc".Select(name => JsonElement.Parse(
+                $$"""{"name":"{{name}}","answers":true,"leader":"{{leader}}","term":{{term}},"revision":7}"""))]), RecordKind.Modified);
+        Look("a", 2);
+        DateTimeOffset begin = Later();
+        Look("a", 2);
+        Look("b", 3);
+        _history.Name(static _ => new Writer("alice", "kubectl", "", 1));
+        ObjectWrite write = Assert.Single(new Historian(_history).Writes(Scope.All, begin, Later(), 10, isNet: false));
+        Assert.Equal([new FieldChange("leader", "a", "b"), new FieldChange("term", "2", "3")], write.Changes);
+        Assert.Equal("store", write.Author);
     }
 
     private DateTimeOffset Later()

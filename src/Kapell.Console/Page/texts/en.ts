@@ -1,7 +1,7 @@
 // All texts of the page in English. texts/ko.ts must have the same ones, or the build fails.
 
 const names = (all: readonly string[]): string => all.length < 2 ? all.join("") : `${all.slice(0, -1).join(", ")} and ${all.at(-1)}`;
-const count = (n: number, one: string, many: string): string => `${n} ${n === 1 ? one : many}`;
+const count = (n: number, one: string, many: string): string => `${n.toLocaleString("en")} ${n === 1 ? one : many}`;
 
 export const en = {
   tag: "en",
@@ -19,11 +19,14 @@ export const en = {
     counts: (pods: number, nodes: number) => `${count(pods, "pod", "pods")} on ${count(nodes, "node", "nodes")}.`,
     object: "Why does it not run?", namespace: "Namespace", ask: "Explain",
     nodes: "What the scheduler says of each node", fits: "fits",
-    written: "Who wrote what",
+    written: "Who wrote what", compare: "Compare two moments",
     noHistory: "This cluster keeps no history.",
   },
   changes: {
-    now: "now", from: "From", to: "until", all: "all",
+    now: "now", from: "From", to: "Until", all: "all", object: "Kind or object",
+    title: "What has changed?",
+    many: (n: number) => `${n.toLocaleString("en")} or more objects have changed.`,
+    cut: "These are the newest; for the others choose a shorter time, a namespace or a kind.",
     count: (n: number) => n === 0 ? "Nothing has changed." : n === 1 ? "One object has changed." : `${n.toLocaleString("en")} objects have changed.`,
     begins: (ago: string) => `The history begins ${ago}.`,
     quiet: (n: number) => `${count(n, "object has", "objects have")} another status only.`,
@@ -31,6 +34,7 @@ export const en = {
   },
   path: {
     none: "Nobody has changed anything in the last hour.",
+    unknown: "The history does not have this write.",
     first: (author: string, deed: string, object: string) => `${author} ${deed} ${object}`,
     result: (writes: number, authors: number, seconds: number) => writes === 0 ? "Nothing has followed yet."
       : `${count(writes, "write", "writes")} by ${count(authors, "component", "components")} followed within ${seconds.toFixed(1)} s. A line leads to each write from the one that woke its writer.`,
@@ -43,10 +47,13 @@ export const en = {
     allReady: (n: number) => n === 1 ? "The node is ready." : `All ${n.toLocaleString("en")} nodes are ready.`,
     ready: (ready: number, n: number) => `${ready.toLocaleString("en")} of ${n.toLocaleString("en")} nodes are ready.`,
     nodes: (n: number) => count(n, "node", "nodes"),
-    pods: (n: number, phase: string) => `${n.toLocaleString("en")} ${phase}`,
+    pods: (n: number, phase: string) => `${count(n, "pod", "pods")} ${phase.toLowerCase()}`,
     noPods: "There are no pods.",
     picture: (ready: number, n: number) => `${n} nodes as cells, ${ready} of them ready`,
-    legend: "The fuller of pods a node is, the darker its cell. Red: it does not answer. Press one for its story.",
+    hint: "Choose a node with the pointer or the arrow keys.",
+    legend: "empty to full",
+    full: (percent: number) => percent === 0 ? "has less than 10 % of the pods that it can take" : `has at least ${percent} % of the pods that it can take`,
+    states: { c: "cordoned", p: "under pressure", x: "not ready" },
   },
   leaders: {
     title: (n: number) => `${count(n, "part has", "parts have")} one leader each.`,

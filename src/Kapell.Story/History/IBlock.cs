@@ -1,0 +1,31 @@
+namespace Kapell.Story.History;
+
+/// <summary>Consecutive records of the history that are read together.</summary>
+internal interface IBlock
+{
+    /// <summary>Time of the newest record.</summary>
+    DateTimeOffset Last { get; }
+
+    /// <summary>The wanted records, in the order in which they came.</summary>
+    /// <param name="anyOf">Hashes of places: a block that holds none of them is not decompressed. Null: any block is.</param>
+    IReadOnlyList<StoryRecord> Read(IReadOnlySet<uint>? anyOf, Func<StoryRecord, bool> wants);
+}
+
+/// <summary>A block of a file. Only its position is held in memory: a week has tens of thousands of blocks.</summary>
+internal sealed record StoredBlock(HistoryFile File, long Position, DateTimeOffset Last) : IBlock
+{
+    public IReadOnlyList<StoryRecord> Read(IReadOnlySet<uint>? anyOf, Func<StoryRecord, bool> wants)
+    {
+        using FileStream file = File.Open();
+        file.Position = Position;
+        return BlockHead.Read(file) is { } head && (anyOf is null || head.Hashes.Any(anyOf.Contains)) ? head.Records(file, wants) : [];
+    }
+}
+
+/// <summary>The records that are not on disk yet.</summary>
+internal sealed record WaitingBlock(IReadOnlyList<StoryRecord> Records) : IBlock
+{
+    public DateTimeOffset Last => DateTimeOffset.MaxValue;
+
+    public IReadOnlyList<StoryRecord> Read(IReadOnlySet<uint>? anyOf, Func<StoryRecord, bool> wants) => [.. Records.Where(wants)];
+}
