@@ -10,6 +10,8 @@ internal static partial class ClusterChapters
     public static IReadOnlyList<Chapter> All { get; } =
     [
         new("path", Scene.Cluster, static t => t.Path, 2, PathAsync),
+        new("pod", Scene.Cluster, static t => t.Pod, 1, PodAsync),
+        new("calls", Scene.Cluster, static t => t.Calls, 0, CallsAsync),
         new("healing", Scene.Cluster, static t => t.Healing, 1, HealingAsync),
         new("reasons", Scene.Cluster, static t => t.Reasons, 1, ReasonsAsync),
         new("gates", Scene.Cluster, static t => t.Gates, 0, GatesAsync),
@@ -32,6 +34,50 @@ internal static partial class ClusterChapters
         stage.Check(writers.Length == 5, stage.Texts.EveryWriter, string.Join(" → ", writers));
     }
 
+    private static async Task PodAsync(Stage stage)
+    {
+        using SecondTerminal watching = await stage.BeginAsync(
+            $"{Apply} get pods -l tour=pod --field-selector=spec.nodeName=node1 --watch --output-watch-events");
+        foreach ((string pod, string node) in ((string, string)[])[("elsewhere", "server1"), ("here", "node1")])
+        {
+            await stage.RunAsync($"{Apply} run {pod} --image=nginx -l tour=pod {On(node)}");
+            await stage.RunQuietlyAsync($"{Apply} wait pod/{pod} --for=condition=PodScheduled --timeout=120s");
+        }
+
+        string seen = await stage.ShowAsync(watching, "Running");
+        stage.Check(seen.Contains(" here ", StringComparison.Ordinal) && !seen.Contains("elsewhere", StringComparison.Ordinal),
+            stage.Texts.OnlyOwnPod);
+        const string Writes = "kapell lab exec server1 kapell changes --all pod/here";
+        await stage.UntilAsync("history", async () =>
+            (await stage.RunQuietlyAsync(Writes)).Output.Contains("kubelet node1", StringComparison.Ordinal));
+        string writes = (await stage.RunAsync(Writes)).Output;
+        await stage.RunQuietlyAsync($"{Apply} delete pods -l tour=pod --wait=false");
+        stage.Check(PodSteps().IsMatch(writes), stage.Texts.ThreeSteps);
+    }
+
+    private static async Task CallsAsync(Stage stage)
+    {
+        // Servers listen on ports below those that Linux gives to outgoing connections.
+        await stage.RunAsync("kapell lab exec node1 nft 'add table inet closed; "
+            + "add chain inet closed calls { type filter hook input priority 0; }; "
+            + "add rule inet closed calls iifname != lo tcp dport 1-32767 reject with tcp reset'");
+        try
+        {
+            await stage.RunAsync($"{Apply} run unasked --image=nginx {On("node1")}");
+            stage.Check((await stage.RunAsync($"{Apply} wait pod/unasked --for=condition=Ready --timeout=120s")).IsGood,
+                stage.Texts.StartedUncalled);
+            stage.Check(!(await stage.RunAsync($"{Apply} logs unasked")).IsGood, stage.Texts.OnlyLogsCall);
+        }
+        finally
+        {
+            await stage.RunAsync("kapell lab exec node1 nft delete table inet closed");
+            await stage.RunQuietlyAsync($"{Apply} delete pod unasked --wait=false");
+        }
+    }
+
+    /// <summary>The flag of <c>kubectl run</c> that leaves the scheduler one node to choose.</summary>
+    public static string On(string node) => $$$$"""--overrides='{"spec":{"nodeSelector":{"kubernetes.io/hostname":"{{{{node}}}}"}}}'""";
+
     private static async Task HealingAsync(Stage stage)
     {
         await ThreePodsAsync(stage);
@@ -40,6 +86,7 @@ internal static partial class ClusterChapters
         string[] after = [];
         await stage.UntilAsync("pods", async () => (after = await PodsAsync(stage)).Length == 3 && !after.Intersect(before).Any());
         await stage.RunAsync($"{Apply} get pods -l app=web");
+        await stage.RunAsync($"{Apply} get deployment web -o custom-columns=SPEC:.spec.replicas,STATUS:.status.replicas");
         stage.Check(true, stage.Texts.PodsBack);
         await stage.RunAsync($"{Apply} delete deployment web");
         await stage.UntilAsync("pods", async () =>
@@ -100,9 +147,12 @@ internal static partial class ClusterChapters
         await ThreePodsAsync(stage);
         const string Containers = $"{Apply} get pods -l app=web -o jsonpath='{{.items[*].status.containerStatuses[0].containerID}}'";
         string before = (await stage.RunAsync(Containers)).Output.Trim();
-        await stage.RunAsync("kapell lab exec server2 sh -c 'kill -9 $(cat /var/lib/kapell/kapell.pid)'");
-        await stage.RunAsync("kapell lab exec server2 kapell up --detach");
-        await stage.UntilAsync("server2", async () => (await stage.RunQuietlyAsync("kapell lab exec server2 kapell status")).IsGood);
+        // A server that has one of the pods. The scheduler spreads them, so there is one.
+        string server = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath='{{.items[*].spec.nodeName}}'")).Output
+            .Split(' ', StringSplitOptions.TrimEntries).Where(static n => n != "node1").Max(StringComparer.Ordinal) ?? "server2";
+        await stage.RunAsync($"kapell lab exec {server} sh -c 'kill -9 $(cat /var/lib/kapell/kapell.pid)'");
+        await stage.RunAsync($"kapell lab exec {server} kapell up --detach");
+        await stage.UntilAsync(server, async () => (await stage.RunQuietlyAsync($"kapell lab exec {server} kapell status")).IsGood);
         string after = (await stage.RunAsync(Containers)).Output.Trim();
         stage.Check(before.Length > 0 && Sorted(before) == Sorted(after), stage.Texts.SameContainers, before.Split(' ').Length);
         static string Sorted(string names) => string.Join(' ', names.Split(' ').Order(StringComparer.Ordinal));
@@ -163,6 +213,9 @@ internal static partial class ClusterChapters
     private static async Task<string[]> PodsAsync(Stage stage) =>
         (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web --field-selector=status.phase=Running -o name")).Output
             .Split('\n', StringSplitOptions.RemoveEmptyEntries);
+
+    [GeneratedRegex(@"created pod/here.*kube-scheduler.*spec\.nodeName node1.*kubelet node1", RegexOptions.Singleline)]
+    private static partial Regex PodSteps();
 
     [GeneratedRegex("^([a-z0-9-]+)_")]
     private static partial Regex Holder();

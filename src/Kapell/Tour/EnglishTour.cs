@@ -15,6 +15,7 @@ internal static class EnglishTour
         Done = "{0} of {1} chapters showed what they promised.",
         NotShown = "this chapter could not show its claim: {0}",
         NeedsRoot = "The other chapters need machines of a lab, and so Linux and root: sudo kapell tour",
+        NeedsPrograms = "The chapter {0} was left out: this machine has no {1}.",
         LabStarts = "A lab starts; it ends with the tour.",
         InSecondTerminal = "in a second terminal",
         Copies = new(
@@ -131,6 +132,38 @@ internal static class EnglishTour
             "What has to be done to the store?",
             ["remove the old member, add a new one, copy the data", "nothing", "restore a backup"],
             "with etcd this is the dangerous hour: a wrong order of steps loses the quorum. Here the cluster replaces the member itself."),
+        Pod = new(
+            "A kubelet sees only its own pods",
+            "A watch asks the API server for the pods of node1, with the filter of that node's kubelet. Then two pods are created, and the "
+                + "scheduler puts one of them on node1.",
+            "When does the watch first hear of that pod?",
+            ["when the pod is created", "when the scheduler has bound it", "when its container runs"],
+            "a pod without a node is the scheduler's problem, a pod with a node the kubelet's. kubectl get pods -o wide tells which."),
+        Calls = new(
+            "Nobody calls a kubelet",
+            "The firewall of node1 now refuses every incoming connection. Then a pod is created for that node.",
+            "Does the pod start?",
+            ["yes", "no: the scheduler cannot reach the kubelet", "only after the firewall is open again"],
+            "the kubelet opens the connection, and finds its work at the API server. Only logs, exec and metrics need a way to the node."),
+        Restore = new(
+            "The store is lost",
+            "A backup is made while a pod runs on node1. Then the only server loses its store, and the backup is restored.",
+            "What happens to the pod's container?",
+            ["it starts anew", "it goes on, and belongs to the cluster again", "it goes on, unknown to the cluster"],
+            "containers outlive the store, but only a backup says whose they are. What was written after the backup is lost."),
+        Exchange = new(
+            "The store can be exchanged",
+            "The API server hides the store from everybody else. A second API server now starts on the etcd that this machine has "
+                + "installed.",
+            "What must change for kubectl?",
+            ["only the address", "a flag that names the store", "it needs etcd's certificate"],
+            "components and clients know only the API server. You can keep an etcd that you trust, and exchange one part at a time."),
+        Nodes = new(
+            "Two thousand nodes",
+            "Two thousand simulated nodes register at one server. Each then renews a lease every ten seconds, as a kubelet does.",
+            "How many writes a second does it take to know that they live?",
+            ["none", "two thousand", "two hundred"],
+            "idle nodes are a steady load on the store. kapell up --simulated-nodes 5000 lets you try a size before you pay for it."),
         Checks = new()
         {
             ReadEverywhere = "all {0} members return the new value",
@@ -160,6 +193,13 @@ internal static class EnglishTour
             AnotherHolder = "{0} held the lease, now {1} does",
             ExactlyTen = "there are exactly ten pods",
             JoinedAgain = "three members vote again",
+            OnlyOwnPod = "the watch saw the pod of node1, and not the other one",
+            ThreeSteps = "created without a node, bound by the scheduler, started by the kubelet: one revision after the other",
+            StartedUncalled = "the pod runs, and nobody could call its node",
+            OnlyLogsCall = "its logs cannot be read: for them the API server does call the kubelet",
+            LaterIsLost = "the cluster is back, without what was written after the backup",
+            InOtherStore = "the new namespace is a key in that etcd",
+            NodesReady = "{0} nodes are ready after {1} s",
         },
     };
 }

@@ -36,18 +36,32 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
     {
         await output.WriteLineAsync($"  $ {line}");
         Ran ran = await RunQuietlyAsync(line);
-        string[] lines = [.. ran.Output.TrimEnd().Split('\n')
+        await PrintAsync(ran.Output);
+        return ran;
+    }
+
+    /// <summary>Prints what a second terminal shows, once it has a text.</summary>
+    public async Task<string> ShowAsync(SecondTerminal terminal, string text)
+    {
+        await UntilAsync(text, () => Task.FromResult(terminal.Output.Contains(text, StringComparison.Ordinal)));
+        string shown = terminal.Output;
+        await output.WriteLineAsync($"  # {texts.InSecondTerminal}");
+        await PrintAsync(shown);
+        return shown;
+    }
+
+    private async Task PrintAsync(string said)
+    {
+        string[] lines = [.. said.TrimEnd().Split('\n')
             .Where(static l => l.Length > 0 && !l.StartsWith(ClientLog, StringComparison.Ordinal))];
         string[] shown = lines.Length <= LinesMax ? lines : [.. lines[..(LinesMax - 4)], "...", .. lines[^3..]];
         foreach (string one in shown)
         {
             await output.WriteLineAsync("    " + Clean(one));
         }
-
-        return ran;
     }
 
-    /// <summary>The same without a word: for questions that are asked again and again.</summary>
+    /// <summary>Runs a command without a word: for questions that are asked again and again.</summary>
     public async Task<Ran> RunQuietlyAsync(string line)
     {
         using Process process = Start(line);
@@ -58,10 +72,10 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
     }
 
     /// <summary>A command that goes on beside the others, as in a second terminal. The caller ends it.</summary>
-    public async Task<Process> BeginAsync(string line)
+    public async Task<SecondTerminal> BeginAsync(string line)
     {
         await output.WriteLineAsync($"  $ {line}   # {texts.InSecondTerminal}");
-        return Start(line);
+        return new SecondTerminal(Start(line));
     }
 
     public Task<LabFacts> FactsAsync() => new KeeperClient(lab).FactsAsync(Stopping);

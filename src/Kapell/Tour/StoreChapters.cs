@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 using Kapell.Etcd.Client;
 
@@ -105,34 +104,21 @@ internal static class StoreChapters
 
     private static async Task WatchAsync(Stage stage)
     {
-        using Process watching = await stage.BeginAsync("kapell lab exec d etcdctl watch city");
-        try
-        {
-            await using EtcdClient client = await stage.ClientAsync("e");
-            await using IEtcdWatch watch = client.Watch("city"u8.ToArray(), 0, progressNotify: false);
-            await using IAsyncEnumerator<EtcdWatchBatch> changes = watch.ReadAllAsync(stage.Stopping).GetAsyncEnumerator(stage.Stopping);
-            Task<bool> next = changes.MoveNextAsync().AsTask();
-            await Task.Delay(TimeSpan.FromSeconds(1), stage.Time, stage.Stopping); // both watches are open by then
-            await using EtcdClient writer = await stage.ClientAsync("a");
-            await writer.RangeAsync(new EtcdRange("city"u8.ToArray()), stage.Stopping); // connects
-            long began = stage.Time.GetTimestamp();
-            Task put = writer.TxnAsync(new EtcdTxn([], [new EtcdPut("city"u8.ToArray(), "Bruges"u8.ToArray())], []), stage.Stopping);
-            await next;
-            double milliseconds = stage.Time.GetElapsedTime(began).TotalMilliseconds;
-            await put;
-            await stage.RunAsync("kapell lab exec a etcdctl put city Antwerp");
-            string seen = "";
-            await stage.UntilAsync("watch", async () =>
-            {
-                seen += await watching.StandardOutput.ReadLineAsync(stage.Stopping) + " ";
-                return seen.Contains("Antwerp", StringComparison.Ordinal);
-            });
-            stage.Check(seen.Contains("PUT", StringComparison.Ordinal), stage.Texts.EventCame, Math.Round(milliseconds, 1));
-        }
-        finally
-        {
-            watching.Kill(entireProcessTree: true);
-        }
+        await using EtcdClient client = await stage.ClientAsync("e"), writer = await stage.ClientAsync("a");
+        // Both watches begin at the next revision, so that they miss nothing however late they open.
+        long from = (await writer.RangeAsync(new EtcdRange("city"u8.ToArray()), stage.Stopping)).Revision + 1;
+        using SecondTerminal watching = await stage.BeginAsync($"kapell lab exec d etcdctl watch city --rev={from}");
+        await using IEtcdWatch watch = client.Watch("city"u8.ToArray(), from, progressNotify: false);
+        await using IAsyncEnumerator<EtcdWatchBatch> changes = watch.ReadAllAsync(stage.Stopping).GetAsyncEnumerator(stage.Stopping);
+        await stage.RunAsync("kapell lab exec a etcdctl put city Antwerp");
+        await changes.MoveNextAsync();
+        long began = stage.Time.GetTimestamp();
+        Task put = writer.TxnAsync(new EtcdTxn([], [new EtcdPut("city"u8.ToArray(), "Bruges"u8.ToArray())], []), stage.Stopping);
+        await changes.MoveNextAsync();
+        double milliseconds = stage.Time.GetElapsedTime(began).TotalMilliseconds;
+        await put;
+        string seen = await stage.ShowAsync(watching, "Bruges");
+        stage.Check(seen.Contains("Antwerp", StringComparison.Ordinal), stage.Texts.EventCame, Math.Round(milliseconds, 1));
     }
 
     private static async Task LeaseAsync(Stage stage)

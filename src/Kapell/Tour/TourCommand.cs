@@ -11,7 +11,7 @@ internal static class TourCommand
 {
     public const int WidthMax = 100;
 
-    public static IReadOnlyList<Chapter> Chapters { get; } = [.. StoreChapters.All, .. ClusterChapters.All];
+    public static IReadOnlyList<Chapter> Chapters { get; } = [.. StoreChapters.All, .. ClusterChapters.All, .. ServerChapters.All];
 
     public static TourTexts TextsOf(string language) => language == "ko" ? KoreanTour.Texts : EnglishTour.Texts;
 
@@ -21,7 +21,8 @@ internal static class TourCommand
             "Shows what a replicated store and a control plane do when something breaks, on a lab of its own. Each chapter asks for your "
                 + "guess, "
                 + "runs real commands, and checks the result.\n"
-            + $"Chapters without root: {Names(Scene.Store)}\nChapters on Linux as root: {Names(Scene.Cluster)}");
+            + $"Chapters without root: {Names(Scene.Store)}\n"
+            + $"Chapters on Linux as root: {Names(Scene.Cluster)}, {Names(Scene.Server)}");
         FlagValue<string> language = flags.Choice("lang", DefaultLanguage(), ["en", "ko"], "Language of the texts; LANG by default.");
         FlagValue<bool> noQuestions = flags.Bool("no-questions", false, "Run through without asking, as it does without a terminal.");
         flags.Examples.Add("kapell tour leader partition");
@@ -69,7 +70,12 @@ internal static class TourCommand
         }
 
         output.WriteLine(string.Format(CultureInfo.InvariantCulture, texts.Done, shown, told));
-        output.Write(flags.Arguments.Count == 0 && wanted.Count < Chapters.Count ? texts.NeedsRoot + "\n" : "");
+        if (flags.Arguments.Count == 0)
+        {
+            output.Write(!HasMachines ? texts.NeedsRoot + "\n" : string.Concat(Chapters.Except(wanted).Select(c =>
+                string.Format(CultureInfo.InvariantCulture, texts.NeedsPrograms, c.Name, string.Join(", ", Missing(c))) + "\n")));
+        }
+
         return shown == told ? 0 : 1;
 
         async Task<bool> TellAsync(Chapter chapter, int number, int count)
@@ -109,6 +115,11 @@ internal static class TourCommand
         }
     }
 
+    private static bool HasMachines => Platform.IsLinux && Environment.IsPrivilegedProcess;
+
+    private static IEnumerable<string> Missing(Chapter chapter) => chapter.Needs.Where(static program =>
+        !(Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).Any(d => File.Exists(Path.Combine(d, program))));
+
     private static string DefaultLanguage() =>
         (Environment.GetEnvironmentVariable("LC_ALL") is { Length: > 0 } all ? all : Environment.GetEnvironmentVariable("LANG") ?? "")
             .StartsWith("ko", StringComparison.OrdinalIgnoreCase) ? "ko" : "en";
@@ -118,17 +129,22 @@ internal static class TourCommand
     /// <summary>The named chapters, or all that work here.</summary>
     private static IReadOnlyList<Chapter> Wanted(IReadOnlyList<string> names)
     {
-        bool hasMachines = Platform.IsLinux && Environment.IsPrivilegedProcess;
         if (names.Count == 0)
         {
-            return [.. Chapters.Where(c => c.Scene == Scene.Store || hasMachines)];
+            return [.. Chapters.Where(static c => (c.Scene == Scene.Store || HasMachines) && !Missing(c).Any())];
         }
 
         Chapter[] wanted = [.. names.Select(static n => Chapters.FirstOrDefault(c => c.Name == n)
             ?? throw new FlagException(
                 $"there is no chapter \"{n}\"; there are {string.Join(", ", Chapters.Select(static c => c.Name))}"))];
-        return hasMachines || wanted.All(static c => c.Scene == Scene.Store) ? wanted
-            : throw new LabException($"the chapter {wanted.First(static c => c.Scene == Scene.Cluster).Name} needs machines of a lab",
+        if (wanted.FirstOrDefault(static c => Missing(c).Any()) is { } lacking)
+        {
+            throw new LabException($"the chapter {lacking.Name} needs {string.Join(" and ", Missing(lacking))} on the PATH",
+                "install it; on Debian: apt-get install etcd-server etcd-client");
+        }
+
+        return HasMachines || wanted.All(static c => c.Scene == Scene.Store) ? wanted
+            : throw new LabException($"the chapter {wanted.First(static c => c.Scene != Scene.Store).Name} needs machines of a lab",
                 Platform.IsLinux ? "sudo kapell tour" : "it works on Linux only; the chapters about the store work here: kapell tour");
     }
 }

@@ -7,6 +7,8 @@ namespace Kapell.Cli.Tour;
 /// <summary>The lab of the tour: made when a chapter needs it, and mended between chapters.</summary>
 internal sealed class TourLab(Stage stage, string name)
 {
+    private Scene? _scene; // of the lab that runs
+
     public async Task PrepareAsync(Scene scene)
     {
         LabFacts? facts = null;
@@ -19,14 +21,18 @@ internal sealed class TourLab(Stage stage, string name)
             // There is none yet.
         }
 
-        if (facts is not null && facts.Kind == (scene == Scene.Store ? "store" : "cluster"))
+        if (facts is not null && _scene == scene)
         {
             await MendAsync(facts);
             return;
         }
 
         await new KeeperClient(name).DownAsync(stage.Time, stage.Stopping);
-        Ran up = await stage.RunAsync(scene == Scene.Store ? "kapell lab up --members 5" : "kapell lab up --servers 3 --nodes 1");
+        _scene = scene;
+        Ran up = await stage.RunAsync("kapell lab up " + scene switch
+        {
+            Scene.Store => "--members 5", Scene.Cluster => "--servers 3 --nodes 1", _ => "--nodes 1",
+        });
         if (!up.IsGood)
         {
             throw new TourException(up.Output.Trim());

@@ -33,6 +33,9 @@ internal sealed record TourTexts
 
     public required string NeedsRoot { get; init; }
 
+    /// <summary>{0}: a chapter that was left out; {1}: the programs that it lacks.</summary>
+    public required string NeedsPrograms { get; init; }
+
     public required string LabStarts { get; init; }
 
     public required string InSecondTerminal { get; init; }
@@ -70,6 +73,16 @@ internal sealed record TourTexts
     public required ChapterText Controllers { get; init; }
 
     public required ChapterText Growing { get; init; }
+
+    public required ChapterText Pod { get; init; }
+
+    public required ChapterText Calls { get; init; }
+
+    public required ChapterText Restore { get; init; }
+
+    public required ChapterText Exchange { get; init; }
+
+    public required ChapterText Nodes { get; init; }
 
     public required CheckTexts Checks { get; init; }
 }
@@ -130,4 +143,18 @@ internal sealed record CheckTexts
     public required string ExactlyTen { get; init; }
 
     public required string JoinedAgain { get; init; }
+
+    public required string OnlyOwnPod { get; init; }
+
+    public required string ThreeSteps { get; init; }
+
+    public required string StartedUncalled { get; init; }
+
+    public required string OnlyLogsCall { get; init; }
+
+    public required string LaterIsLost { get; init; }
+
+    public required string InOtherStore { get; init; }
+
+    public required string NodesReady { get; init; }
 }
