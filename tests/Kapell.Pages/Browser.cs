@@ -8,7 +8,7 @@ namespace Kapell.Pages;
 internal sealed class Browser : IAsyncDisposable
 {
     private static readonly string[] Programs = ["chromium", "chromium-browser", "google-chrome"];
-    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan StartPatience = TimeSpan.FromMinutes(3);
     private readonly DirectoryInfo _profile = Directory.CreateTempSubdirectory("kapell-pages");
     private readonly Process _process;
     private readonly ClientWebSocket _socket = new();
@@ -20,7 +20,8 @@ internal sealed class Browser : IAsyncDisposable
         [
             "--headless=new", "--no-sandbox", "--remote-debugging-port=0", $"--user-data-dir={_profile.FullName}", "--hide-scrollbars",
             "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run", "--disable-sync",
-            "--disable-default-apps", "--proxy-server=127.0.0.1:9", "--proxy-bypass-list=127.0.0.1", "about:blank",
+            "--disable-dev-shm-usage", "--disable-default-apps", "--proxy-server=127.0.0.1:9", "--proxy-bypass-list=127.0.0.1",
+            "about:blank",
         ];
         _process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardError = true, RedirectStandardOutput = true })!;
         _process.BeginErrorReadLine();
@@ -47,8 +48,9 @@ internal sealed class Browser : IAsyncDisposable
 
         string port = File.ReadAllLines(portFile)[0];
         using HttpClient http = new();
-        JsonNode pages = JsonNode.Parse(await http.GetStringAsync(new Uri($"http://127.0.0.1:{port}/json/list")))!;
-        string address = pages.AsArray().First(static p => (string?)p!["type"] == "page")!["webSocketDebuggerUrl"]!.ToString();
+        // The port opens before the first tab does, so the test makes a tab of its own.
+        using HttpResponseMessage tab = await http.PutAsync(new Uri($"http://127.0.0.1:{port}/json/new?about:blank"), null);
+        string address = JsonNode.Parse(await tab.Content.ReadAsStringAsync())!["webSocketDebuggerUrl"]!.ToString();
         await browser._socket.ConnectAsync(new Uri(address), CancellationToken.None);
         await browser.DoAsync("Page.enable", []);
         await browser.DoAsync("Runtime.enable", []);

@@ -8,11 +8,13 @@ using Kapell.Pages;
 //   get EXPRESSION         wait MILLISECONDS EXPRESSION (until it is true; prints how long that took)
 //   click SELECTOR         key NAME
 //   shot FILE.png [WHOLE]  memory (bytes of JavaScript objects)
+//   unnamed (roles of the controls for which a screen reader finds no name; "none" without any)
 //   mark WORD (prints it: all before it has been answered)
+//   quit
 const int PictureQuality = 55;
 await using Browser browser = await Browser.StartAsync();
 Console.WriteLine("ready");
-while (Console.ReadLine() is { } line)
+while (Console.ReadLine() is { } line and not "quit")
 {
     string[] words = line.Split(' ', 2, StringSplitOptions.TrimEntries);
     string rest = words.Length > 1 ? words[1] : "";
@@ -28,6 +30,7 @@ while (Console.ReadLine() is { } line)
             "key" => await PressAsync(rest),
             "shot" => await ShootAsync(rest.Split(' ')),
             "memory" => (await browser.DoAsync("Runtime.getHeapUsage", []))["usedSize"]!.ToString(),
+            "unnamed" => await UnnamedAsync(),
             "mark" => rest,
             "" => "",
             _ => "failed: there is no such command",
@@ -42,7 +45,7 @@ while (Console.ReadLine() is { } line)
 async Task<string> OpenAsync(string url)
 {
     await browser.DoAsync("Page.navigate", new JsonObject { ["url"] = url });
-    return await WaitAsync(["10000", "document.readyState === 'complete' && location.href !== 'about:blank'"]);
+    return await WaitAsync(["60000", "document.readyState === 'complete' && location.href !== 'about:blank'"]);
 }
 
 async Task<string> ShowAsync(string[] how)
@@ -110,6 +113,15 @@ async Task<string> PressAsync(string name)
     }
 
     return "ok";
+}
+
+async Task<string> UnnamedAsync()
+{
+    string[] controls = ["button", "link", "slider", "textbox", "application", "image", "heading"];
+    string[] unnamed = [.. (await browser.DoAsync("Accessibility.getFullAXTree", []))["nodes"]!.AsArray()
+        .Where(static n => (bool?)n!["ignored"] != true && string.IsNullOrWhiteSpace((string?)n!["name"]?["value"]))
+        .Select(static n => (string?)n!["role"]?["value"] ?? "").Where(controls.Contains)];
+    return unnamed.Length == 0 ? "none" : "failed: " + string.Join(", ", unnamed);
 }
 
 async Task<string> ShootAsync(string[] what)

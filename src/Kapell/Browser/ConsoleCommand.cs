@@ -68,7 +68,8 @@ internal static class ConsoleCommand
     private static async Task ServeAsync(KubeClient? client, KeeperClient? lab, int port, TimeProvider time, TextWriter output,
         CancellationToken stopping)
     {
-        IQuorum? quorum = lab is not null ? new LabQuorum(lab) : await HasStoreAsync(client!, stopping) ? new ClusterQuorum(client!) : null;
+        IQuorum? quorum = lab is not null ? new LabQuorum(lab, time)
+            : await HasStoreAsync(client!, stopping) ? new ClusterQuorum(client!) : null;
         ClusterWatch? watch = client is null ? null : new ClusterWatch(client, time);
         ConsoleParts parts = new()
         {

@@ -7,13 +7,19 @@ using Kapell.WebConsole.Quorum;
 namespace Kapell.Cli.Browser;
 
 /// <summary>The store of a lab, for the console.</summary>
-internal sealed class LabQuorum(KeeperClient lab) : IQuorum
+internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
 {
+    private static readonly TimeSpan AskAgainAfter = TimeSpan.FromMilliseconds(200);
+
     public async Task<QuorumFacts> FactsAsync(CancellationToken cancellation)
     {
         try
         {
-            return FactsOf(await lab.FactsAsync(cancellation));
+            // The lab waits a second for a member that is killed while it is asked, and the election is over by then. A second request
+            // leaves that member out.
+            Task<LabFacts> first = lab.FactsAsync(cancellation);
+            await Task.WhenAny(first, Task.Delay(AskAgainAfter, time, cancellation));
+            return FactsOf(await (first.IsCompleted ? first : await Task.WhenAny(first, lab.FactsAsync(cancellation))));
         }
         catch (LabException e)
         {
