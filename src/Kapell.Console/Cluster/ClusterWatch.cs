@@ -5,50 +5,57 @@ using Kapell.WebConsole.Live;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>Follows nodes, pods and leases while the console runs, and gives the page their live views.</summary>
+/// <summary>Follows nodes, pods, deployments and leases while the console runs, and gives the page their live views.</summary>
 internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
 {
     private const int IllMax = 50;
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(15);
     private readonly Follower<NodeSummary> _nodes = new(client, Resources.Nodes, NodeSummary.Of, time);
     private readonly Follower<PodSummary> _pods = new(client, Resources.Pods, PodSummary.Of, time);
+    private readonly Follower<IllView?> _deployments = new(client, Resources.Deployments, WithoutPods, time);
 
     public IReadOnlyList<ILiveView> Views =>
     [
         // Apart from their states: names of thousands of nodes are long, and seldom change.
-        new LiveAnswer("names", TimeSpan.FromSeconds(2), time, _ => ValueTask.FromResult(Names())),
-        new LiveAnswer("nodes", TimeSpan.FromSeconds(2), time, _ => ValueTask.FromResult(Nodes())),
-        new LiveAnswer("overview", TimeSpan.FromSeconds(2), time, _ => ValueTask.FromResult(Overview())),
+        new LiveAnswer("names", TimeSpan.FromSeconds(2), time, WhenListed(Names)),
+        new LiveAnswer("nodes", TimeSpan.FromSeconds(2), time, WhenListed(Nodes)),
+        new LiveAnswer("overview", TimeSpan.FromSeconds(2), time, WhenListed(Overview)),
         new LiveAnswer("leaders", TimeSpan.FromSeconds(2), time, LeadersAsync),
     ];
 
-    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(_nodes.RunAsync(stopping), _pods.RunAsync(stopping));
+    public Task RunAsync(CancellationToken stopping) =>
+        Task.WhenAll(_nodes.RunAsync(stopping), _pods.RunAsync(stopping), _deployments.RunAsync(stopping));
 
-    /// <summary>One letter for each node: 0 to 9 for how full of pods it is, c cordoned, p under pressure, x silent.</summary>
+    /// <summary>A deployment whose pods are refused, by a quota or by admission, has no pod that would show it.</summary>
+    private static IllView? WithoutPods(KubeObject deployment) => deployment.Status.Items("conditions")
+        .Where(static c => c.Text("type") == "ReplicaFailure" && c.Text("status") == "True")
+        .Select(c => new IllView("deployment", deployment.Namespace, deployment.Name, c.Text("reason"),
+            PodSummary.TimeOf(c.Text("lastTransitionTime"))))
+        .FirstOrDefault();
+
+    /// <summary>One letter for each node: ninths of its pods, rounded up, c cordoned, p under pressure, x silent.</summary>
     private byte[] Nodes()
     {
-        Check();
         Dictionary<string, int> pods = _pods.All.GroupBy(static p => p.Node).ToDictionary(static g => g.Key, static g => g.Count());
         IReadOnlyList<NodeSummary> nodes = _nodes.All;
         string cells = string.Concat(nodes.Select(n => n.State != ' ' ? n.State
-            : (char)('0' + Math.Min(9, pods.GetValueOrDefault(n.Name) * 10 / Math.Max(1, n.Capacity)))));
+            : (char)('0' + Math.Min(9, Math.Ceiling(pods.GetValueOrDefault(n.Name) * 9.0 / Math.Max(1, n.Capacity))))));
         return JsonSerializer.SerializeToUtf8Bytes(cells, ClusterJson.Default.String);
     }
 
     private byte[] Names()
     {
-        Check();
         return JsonSerializer.SerializeToUtf8Bytes([.. _nodes.All.Select(static n => n.Name)], ClusterJson.Default.IReadOnlyListString);
     }
 
     private byte[] Overview()
     {
-        Check();
         IReadOnlyList<PodSummary> pods = _pods.All;
         IReadOnlyList<NodeSummary> nodes = _nodes.All;
         IllView[] ill =
         [
             .. nodes.Where(static n => n.State == 'x').Select(static n => new IllView("node", "", n.Name, "NotReady", null)),
+            .. _deployments.All.OfType<IllView>(),
             .. pods.Where(p => p.Reason.Length > 0 && !(p.IsStarting && time.GetUtcNow() - p.Created < StartPatience))
                 .OrderByDescending(static p => p.Created)
                 .Select(static p => new IllView("pod", p.Namespace, p.Name, p.Reason, p.Created)),
@@ -77,11 +84,9 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
         }
     }
 
-    private void Check()
+    private Func<CancellationToken, ValueTask<byte[]>> WhenListed(Func<byte[]> view) => async cancellation =>
     {
-        if ((_nodes.Trouble ?? _pods.Trouble) is { Length: > 0 } trouble)
-        {
-            throw new RefusedException(trouble, "kapell status");
-        }
-    }
+        await Task.WhenAll(_nodes.Tried, _pods.Tried, _deployments.Tried).WaitAsync(cancellation);
+        return (_nodes.Trouble ?? _pods.Trouble) is { } trouble ? throw new RefusedException(trouble, "kapell status") : view();
+    };
 }

@@ -9,14 +9,15 @@ internal sealed class Follower<T>(KubeClient client, GroupVersionResource resour
 {
     private const int PageSize = 500;
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
+    private readonly TaskCompletionSource _tried = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _lock = new(); // guards the fields below
     private SortedDictionary<string, T> _objects = new(StringComparer.Ordinal); // by namespace/name
 
     /// <summary>Why nothing is known now; null when all is well.</summary>
-    public string? Trouble { get; private set; } = "";
+    public string? Trouble { get; private set; }
 
-    /// <summary>Grows with every change.</summary>
-    public long Version { get; private set; }
+    /// <summary>Ends when the first list has come or failed. Until then an empty <see cref="All"/> says nothing.</summary>
+    public Task Tried => _tried.Task;
 
     public IReadOnlyList<T> All
     {
@@ -37,6 +38,7 @@ internal sealed class Follower<T>(KubeClient client, GroupVersionResource resour
             {
                 string version = await ListAsync(stopping);
                 Trouble = null;
+                _tried.TrySetResult();
                 await foreach (WatchEvent change in client.WatchAsync(resource, "",
                     new ListOptions { ResourceVersion = version, Bookmarks = true },
                     stopping))
@@ -50,6 +52,7 @@ internal sealed class Follower<T>(KubeClient client, GroupVersionResource resour
             catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
             {
                 Trouble = e.GetBaseException().Message;
+                _tried.TrySetResult();
                 await time.DelayAsync(Pause, stopping);
             }
         }
@@ -72,7 +75,6 @@ internal sealed class Follower<T>(KubeClient client, GroupVersionResource resour
                 lock (_lock)
                 {
                     _objects = there;
-                    Version++;
                 }
 
                 return page.ResourceVersion;
@@ -87,7 +89,6 @@ internal sealed class Follower<T>(KubeClient client, GroupVersionResource resour
         string key = change.Object.Key.ToString();
         lock (_lock)
         {
-            Version++;
             if (change.Type == WatchEventType.Deleted)
             {
                 _objects.Remove(key);

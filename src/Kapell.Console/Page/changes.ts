@@ -9,6 +9,7 @@ const [second, week, steps] = [1000, 7 * 86400 * 1000, 1000];
 const toAgo = (step: number): number => step === 0 ? 0 : second * Math.pow(week / second, step / steps);
 const toStep = (ago: number): number => ago <= second ? 0 : Math.round(steps * Math.log(ago / second) / Math.log(week / second));
 
+const marks = [["week", 604800], ["day", 86400], ["hour", 3600], ["minute", 60], ["now", 0]] as const;
 /** A question is sent when slider or keys have rested for so many milliseconds. */
 const rest = 150;
 
@@ -34,15 +35,21 @@ export class ChangesView extends View {
     // A span that ends now moves with the time. Any other stays where it was chosen.
     const now = this.to === 0 ? Date.now() : this.askedAt;
     const moment = (step: number) => step === 0 ? texts.now : ago(new Date(now - toAgo(step)).toISOString());
-    const slider = (name: "from" | "to", label: string) => h("label", { class: "slider" }, h("span", {}, label, " ", h("b", {}, moment(this[name]))),
-      h("input", { type: "range", name, min: 0, max: steps, step: 5, value: steps - this[name], "aria-valuetext": moment(this[name]) }));
+    const slider = (name: "from" | "to") =>
+      h("input", { type: "range", name, min: 0, max: steps, step: 5, value: steps - this[name], "aria-label": texts[name], "aria-valuetext": moment(this[name]) });
+    const place = (step: number) => String(1 - step / steps);
     const filter = (name: "namespace" | "object", label: string, placeholder: string) =>
       h("label", {}, label, h("input", { name, placeholder, value: this[name], autocomplete: "off", spellcheck: "false" }));
     const [answer, trouble] = [stateOf("changes"), troubleOf("changes")];
     return [
       h("h1", { id: "count", class: answer === null && trouble === null ? "asking" : null },
         answer === null || trouble !== null ? texts.title : answer.isCut ? texts.many(answer.writes.length + answer.quiet) : texts.count(answer.writes.length)),
-      h("form", { id: "time", class: "time" }, slider("from", texts.from), slider("to", texts.to),
+      h("form", { id: "time", class: "time" },
+        h("div", { class: "slider" },
+          h("p", { "aria-hidden": "true" }, h("b", {}, moment(this.from)), " → ", h("b", {}, moment(this.to))),
+          h("div", { class: "span", style: { "--from": place(this.from), "--to": place(this.to) } }, slider("from"), slider("to")),
+          h("div", { class: "marks", "aria-hidden": "true" }, marks.map(([unit, seconds]) =>
+            h("span", { style: { "--at": place(toStep(seconds * second)) } }, texts.marks[unit])))),
         filter("namespace", t().why.namespace, texts.all), filter("object", texts.object, "deployment/web")),
       trouble !== null ? h("p", { id: "refusal", role: "alert", class: "trouble" }, trouble.refusal, ". ", t().next(""), h("code", {}, trouble.nextStep))
         : answer !== null && list(answer, now - toAgo(this.from)),

@@ -37,7 +37,7 @@ export class ClusterView extends View {
     if (this.nodes === null || overview === null) return asking();
     const { nodes, nodesReady, pods } = overview;
     const [name, cell] = [this.names[this.pointed], this.nodes[this.pointed]];
-    const state = (c: string) => c === "x" || c === "p" || c === "c" ? texts.states[c] : texts.full(10 * Number(c));
+    const state = (c: string) => c === "x" || c === "p" || c === "c" ? texts.states[c] : texts.full(Math.ceil(100 * Number(c) / 9));
     return [
       h("h1", {}, nodes === nodesReady ? texts.allReady(nodes) : texts.ready(nodesReady, nodes)),
       h("p", { class: "lead" }, Object.entries(pods).sort((a, b) => b[1] - a[1]).map(([phase, n]) => texts.pods(n, phase)).join(" · ") || texts.noPods),
@@ -54,18 +54,19 @@ export class ClusterView extends View {
     this.paint();
   }
 
-  /** Cells as large as the space allows, from 5 to 56 pixels. */
+  /** Cells as large as the space allows, from 5 to about 56 pixels. */
   private grid(): { readonly size: number; readonly columns: number } {
     const width = this.clientWidth, count = Math.max(1, this.nodes?.length ?? 0);
     const size = Math.max(5, Math.min(56, Math.floor(Math.sqrt(width * 460 / count))));
-    return { size, columns: Math.max(1, Math.floor(width / size)) };
+    const columns = Math.max(1, Math.floor(width / size));
+    return { size: width / columns, columns };
   }
 
   private paint(): void {
     const canvas = this.querySelector("canvas"), pen = canvas?.getContext("2d");
     if (!canvas || !pen || this.nodes === null) return;
     const { size, columns } = this.grid(), scale = devicePixelRatio;
-    const [width, height] = [columns * size, Math.ceil(this.nodes.length / columns) * size];
+    const [width, height] = [this.clientWidth, Math.ceil(Math.ceil(this.nodes.length / columns) * size)];
     canvas.width = width * scale;
     canvas.height = height * scale;
     canvas.style.width = `${width}px`;
@@ -75,16 +76,17 @@ export class ClusterView extends View {
     const color = (name: string) => colors.getPropertyValue(`--${name}-ink`);
     const inks: Record<string, string> = { x: color("bad"), p: color("warn"), c: color("quiet") }, ready = color("lead");
     const gap = size > 24 ? 4 : size > 8 ? 2 : 1;
-    const square = (i: number) => [i % columns * size, Math.floor(i / columns) * size, size - gap, size - gap] as const;
+    const edge = (n: number) => Math.round(n * size), side = (n: number) => edge(n + 1) - edge(n) - gap;
+    const square = (i: number, x = i % columns, y = Math.floor(i / columns)) => [edge(x), edge(y), side(x), side(y)] as const;
     [...this.nodes].forEach((cell, i) => {
-      pen.globalAlpha = cell in inks ? 1 : 0.22 + 0.78 * Number(cell) / 9;
+      pen.globalAlpha = cell in inks ? 1 : 0.22 + 0.78 * Math.sqrt(Number(cell) / 9);
       pen.fillStyle = inks[cell] ?? ready;
       pen.fillRect(...square(i));
     });
     if (this.names[this.pointed] === undefined) return;
-    const [x, y, side] = square(this.pointed);
+    const [x, y, across, down] = square(this.pointed);
     [pen.globalAlpha, pen.lineWidth, pen.strokeStyle] = [1, 2, colors.color];
-    pen.strokeRect(x + 1, y + 1, side - 2, side - 2);
+    pen.strokeRect(x + 1, y + 1, across - 2, down - 2);
   }
 
   private indexAt(event: MouseEvent): number {

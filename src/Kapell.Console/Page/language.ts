@@ -11,4 +11,8 @@ export function switchLanguage(): void {
   localStorage.setItem(key, chosen);
 }
 
-export const clock = (at: string): string => new Date(at).toLocaleTimeString("en-GB");
+/** The time of day; before today, with the day. */
+export function clock(at: string): string {
+  const moment = new Date(at), time = moment.toLocaleTimeString("en-GB");
+  return moment.toDateString() === new Date().toDateString() ? time : `${moment.toLocaleDateString(t().tag, { month: "short", day: "numeric" })} ${time}`;
+}

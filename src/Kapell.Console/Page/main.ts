@@ -13,14 +13,11 @@ type ViewName = keyof typeof views;
 
 /** The frame of the page: names of the views, the view that is open, and what is wrong with the connection. */
 class Console extends View {
+  private address: string | null = null;
+
   protected override start(): void {
-    listen(["about"], () => this.draw());
-    let wasLost = false;
-    listen(["lost"], () => {
-      if (wasLost !== (wasLost = stateOf("lost") === true)) this.draw();
-    });
+    listen(["about", "lost"], () => this.draw());
     addEventListener("hashchange", () => {
-      follow({});
       this.draw();
       scrollTo(0, 0);
       // The link that was pressed may be gone. Keyboard and screen reader go on at the new view.
@@ -31,6 +28,8 @@ class Console extends View {
 
   protected override content(): Child {
     document.documentElement.lang = t().tag;
+    if (this.address !== location.hash) follow({}); // before the next view asks
+    this.address = location.hash;
     const about = stateOf("about");
     const known = (Object.keys(views) as ViewName[]).filter(v => v === "quorum" ? about?.hasQuorum : about?.hasCluster);
     const [named, ...place] = location.hash.slice(1).split("/");
@@ -42,7 +41,7 @@ class Console extends View {
         h("nav", { "aria-label": t().navigation }, known.map(v => h("a", { href: `#${v}`, "aria-current": v === open ? "page" : null }, t().views[v]))),
         h("span", { class: "soft title" }, about?.title),
         h("button", { class: "plain", "data-do": "language", lang: t().tag === "en" ? "ko" : "en" }, t().otherLanguage)),
-      stateOf("lost") === true && h("p", { id: "lost", class: "trouble", role: "alert" }, t().lost),
+      h("p", { id: "lost", class: "trouble", role: "alert", hidden: stateOf("lost") !== true }, t().lost),
       h("main", { id: "main", tabindex: -1, "aria-label": open && t().views[open] },
         // Another id makes a new view, which asks anew.
         open !== undefined && h(`${open}-view`, { id: `view${location.hash}`, "data-place": place.join("/"), lang: t().tag })),

@@ -2,6 +2,9 @@ import { h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
 import type { Field, Refusal, Write } from "./model.js";
 
+/** A value with more characters is not set in bold. */
+const longValue = 48;
+
 /** The address of the story of an object. */
 export const whyLink = (kind: string, namespace: string, name: string): string =>
   "#why/" + [kind.toLowerCase(), namespace || "-", name].map(encodeURIComponent).join("/");
@@ -17,7 +20,7 @@ export const refused = ({ refusal, nextStep }: Refusal): Child =>
 /** A field and its two values: `spec.replicas 2 → 3`. */
 export const field = ({ path, from, to }: Field): Child =>
   h("span", { class: "field" }, h("span", { class: "path" }, path), " ",
-    from !== null && [h("del", {}, from), to !== null && " → "], to !== null && h("ins", {}, to));
+    from !== null && [h("del", {}, from), to !== null && " → "], to !== null && h("ins", { class: to.length > longValue ? "long" : null }, to));
 
 /** What a write did, in one line. */
 export function deed(write: Write, withObject: boolean, withNamespace = false): Child {

@@ -4,10 +4,14 @@ import { follow, listen, stateOf, troubleOf } from "./live.js";
 import type { Write } from "./model.js";
 import { asking, deed, pathLink, refused } from "./parts.js";
 
-const [row, lane] = [44, 20];
+const [row, lane] = [40, 16];
+/** Fields that say how far the work is. Other changes of a status are bookkeeping. */
+const progress = /^(spec\.|endpoints|status\.(phase|readyReplicas|numberReady|succeeded)$)|\.state\.(waiting|terminated)\.reason$/;
 
 /** What followed from one request: each component hears of a write through its watch, and writes next. */
 export class PathView extends View {
+  private showsAll = false;
+
   protected override start(): void {
     this.until(listen(["path"], () => this.draw()));
     follow({ path: { revision: this.place[0] ?? "0", at: this.place[1] ?? "" } });
@@ -21,26 +25,47 @@ export class PathView extends View {
     const { requests, steps, more } = answer;
     const [first, last] = [steps[0], steps.at(-1)];
     if (first === undefined || last === undefined) return [h("h1", {}, this.place.length > 0 ? texts.unknown : texts.none), h("p", { class: "lead" }, h("code", {}, "kubectl create deployment web --image=nginx"))];
+    const main = mainSteps(steps), shown = this.showsAll ? steps : main;
+    const role = /Role "([^"]+)" to /.exec(first.reason)?.[1];
     // Watches of different resources tell of writes a little late, and not in their order.
     let latest = 0;
-    const after = steps.map(s => latest = Math.max(latest, (Date.parse(s.at) - Date.parse(first.at)) / 1000));
+    const after = shown.map(s => latest = Math.max(latest, (Date.parse(s.at) - Date.parse(first.at)) / 1000));
     const others = requests.filter(r => r.revision !== first.revision);
     return [
       h("h1", { id: "first" }, texts.first(first.author, t().deeds[first.deed], `${first.kind.toLowerCase()}/${first.name}`)),
       h("p", { class: "lead", id: "result" }, texts.result(steps.length - 1, new Set(steps.slice(1).map(s => s.author)).size, (Date.parse(last.at) - Date.parse(first.at)) / 1000)),
       h("dl", { id: "gates" }, ([
-        [texts.who, first.author], [texts.may, first.reason.replace(/^RBAC: allowed by /, "") || texts.allowed], [texts.valid, texts.passed],
+        [texts.who, first.author], [texts.may, role === undefined ? first.reason || texts.allowed : h("span", { title: first.reason }, texts.role(role))], [texts.valid, texts.passed],
         [texts.stored, texts.storedAs(first.revision, first.milliseconds)],
       ] as const).map(([gate, result]) => h("div", {}, h("dt", {}, gate), h("dd", {}, result)))),
-      h("div", { class: "path", id: "path" }, graph(steps),
-        h("ol", {}, steps.map((s, i) => h("li", { id: `p${s.revision}` }, h("span", { class: "author" }, s.author), h("span", { class: "deed" }, deed(s, true)),
-          h("span", { class: "revision number" }, `r${s.revision}`), h("span", { class: "revision" }, s === first ? clock(s.at) : `+${after[i]!.toFixed(2)} s`))))),
-      more > 0 && h("p", { id: "more", class: "soft" }, t().more(more)),
+      h("div", { class: "path", id: "path" }, graph(shown),
+        h("ol", {}, shown.map((s, i) => h("li", { id: `p${s.revision}`, title: [s.author, s.message, ...s.fields.map(f => `${f.path} ${f.to ?? ""}`)].filter(Boolean).join("\n") },
+          h("span", { class: "author" }, s.author), h("span", { class: "deed" }, deed({ ...s, fields: s.fields.slice(0, 1), more: 0 }, true)),
+          h("span", { class: "revision number" }, `r${s.revision}`), h("span", { class: "revision" }, i === 0 ? clock(s.at) : `+${after[i]!.toFixed(2)} s`))))),
+      h("p", { id: "more", class: "tools" },
+        main.length < steps.length && h("button", { id: "all", "data-do": "all" }, this.showsAll ? texts.showMain : texts.showAll(steps.length)),
+        more > 0 && h("span", { class: "soft" }, t().more(more))),
       others.length > 0 && h("section", { id: "others" }, h("h2", {}, texts.others), h("ul", { class: "ill" }, others.map(r => h("li", { id: `o${r.revision}` },
         h("a", { href: pathLink(r) }, `${t().deeds[r.deed]} ${r.kind.toLowerCase()}/${r.name}`), h("span", { class: "soft" }, r.namespace),
         h("span", { class: "soft" }, r.author), h("span", { class: "soft" }, clock(r.at)))))),
     ];
   }
+
+  protected override act(): void {
+    this.showsAll = !this.showsAll;
+    this.draw();
+  }
+}
+
+/** The steps without events and bookkeeping. Each leads back to the nearest one that is left. */
+function mainSteps(steps: readonly Write[]): Write[] {
+  const nearest = new Map<number, number>();
+  return steps.flatMap((step, i) => {
+    const cause = nearest.get(step.cause) ?? 0;
+    const isMain = i === 0 || (step.message === "" && (step.deed !== "changed" || progress.test(step.fields[0]?.path ?? "")));
+    nearest.set(step.revision, isMain ? step.revision : cause);
+    return isMain ? [{ ...step, cause }] : [];
+  });
 }
 
 /** One column for each writer, and a line from each write to the one that woke its writer. */

@@ -157,10 +157,10 @@ function picture({ facts, sides }: Quorum, chosen: ReadonlySet<string>): Child {
   }
   const sideOf = (name: string) => sides.findIndex(s => s.members.includes(name));
   const cables = facts.members.flatMap((a, i) => facts.members.slice(i + 1)
-    .filter(b => a.answers && b.answers && sideOf(a.name) === sideOf(b.name)).map(b => {
+    .filter(b => a.answers && b.answers).map(b => {
       const [[x1, y1], [x2, y2]] = [places.get(a.name)!, places.get(b.name)!];
       const isUsed = facts.leader !== "" && (a.name === facts.leader || b.name === facts.leader);
-      return h("line", { x1, y1, x2, y2, class: isUsed ? "used" : "" });
+      return h("line", { x1, y1, x2, y2, class: sideOf(a.name) !== sideOf(b.name) ? "cut" : isUsed ? "used" : "" });
     }));
   const nodes = facts.members.map(m => {
     const [x, y] = places.get(m.name)!;

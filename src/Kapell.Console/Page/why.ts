@@ -55,7 +55,7 @@ function ill(overview: Overview): Child {
       h("label", {}, texts.namespace, h("input", { name: "namespace", placeholder: "default", autocomplete: "off", spellcheck: "false" })),
       h("button", { class: "main" }, texts.ask)),
     overview.ill.length > 0 && h("ul", { class: "ill" }, overview.ill.map(i => h("li", { id: `ill-${i.kind}-${i.namespace}-${i.name}` },
-      h("a", { href: whyLink(i.kind, i.namespace, i.name) }, i.name), h("span", { class: "soft" }, i.namespace || i.kind),
+      h("a", { href: whyLink(i.kind, i.namespace, i.name) }, h("span", { class: "kind" }, `${i.kind}/`), i.name), h("span", { class: "soft" }, i.namespace),
       h("span", { class: "bad" }, i.reason), h("span", { class: "soft" }, ago(i.since))))),
   ];
 }

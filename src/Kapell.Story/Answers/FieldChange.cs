@@ -73,12 +73,16 @@ internal sealed record FieldChange(string Path, string? From, string? To)
     {
         JsonElement[] items = [.. Items(before), .. Items(after)];
         return Keys.FirstOrDefault(k => items.Length > 0 && items.All(i => i.Has(k))
-            && Items(before).Select(i => i.Get(k).ToString()).Distinct().Count() == Items(before).Count()
-            && Items(after).Select(i => i.Get(k).ToString()).Distinct().Count() == Items(after).Count());
+            && Items(before).Select(i => NameOf(i, k)).Distinct().Count() == Items(before).Count()
+            && Items(after).Select(i => NameOf(i, k)).Distinct().Count() == Items(after).Count());
     }
 
     private static Dictionary<string, JsonElement> ByKey(JsonElement list, string key) =>
-        Items(list).ToDictionary(i => i.Get(key).ToString(), StringComparer.Ordinal);
+        Items(list).ToDictionary(i => NameOf(i, key), StringComparer.Ordinal);
+
+    /// <summary>Taints and tolerations may share a key; kubectl tells them apart as KEY:EFFECT.</summary>
+    private static string NameOf(JsonElement item, string key) =>
+        key == "key" && item.Has("effect") ? $"{item.Get(key)}:{item.Get("effect")}" : item.Get(key).ToString();
 
     private static string? Text(JsonElement value)
     {

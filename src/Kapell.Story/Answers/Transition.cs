@@ -1,10 +1,12 @@
+using System.Text.Json;
+using Kapell.Machinery;
 using Kapell.Story.History;
 
 namespace Kapell.Story.Answers;
 
 /// <summary>Two states of an object.</summary>
 /// <param name="Before">Null: the object was not there, or nobody knows.</param>
-/// <param name="Author">The write that counts: of several ones the newest that changed more than the status.</param>
+/// <param name="Author">The write that counts: of several ones the creation, or the newest that changed more than the status.</param>
 internal sealed record Transition(StoryRecord? Before, StoryRecord Now, StoryRecord Author)
 {
     /// <summary>One transition for each object, without those that came and went, in the order of their revisions.</summary>
@@ -13,15 +15,25 @@ internal sealed record Transition(StoryRecord? Before, StoryRecord Now, StoryRec
         Dictionary<ObjectPlace, Transition> net = [];
         foreach (Transition next in all)
         {
-            net[next.Now.Place] = net.TryGetValue(next.Now.Place, out Transition? first)
-                ? first with { Now = next.Now, Author = next.ChangesStatusOnly ? first.Author : next.Author } : next;
+            net[next.Now.Place] = !net.TryGetValue(next.Now.Place, out Transition? first) ? next : first with
+            {
+                Now = next.Now, Author = first.IsCreationOf(next.Now) || next.ChangesStatusOnly ? first.Author : next.Author,
+            };
         }
 
         return net.Values.Where(static t => t.Before is not null || t.Now.Kind != RecordKind.Deleted)
             .OrderBy(static t => t.Author.Revision);
     }
 
-    /// <summary>The API server counts generations of a spec. Kinds without one have no status either.</summary>
-    private bool ChangesStatusOnly =>
-        Before is not null && Now.Kind == RecordKind.Modified && Now.Generation > 0 && Now.Generation == Before.Generation;
+    private bool IsCreationOf(StoryRecord later) =>
+        Author.Kind == RecordKind.Added && later.Kind != RecordKind.Deleted && later.Uid == Author.Uid;
+
+    /// <summary>The API server counts generations of a spec. Nodes and services have a status and no generation.</summary>
+    private bool ChangesStatusOnly => Before is not null && Now.Kind == RecordKind.Modified
+        && (Now.Generation > 0 ? Now.Generation == Before.Generation
+            : IsSameBesideStatus(new KubeObject(Before.Document.Span), new KubeObject(Now.Document.Span)));
+
+    private static bool IsSameBesideStatus(KubeObject before, KubeObject now) =>
+        now.Root.Has("status") && now.Root.Has("spec") && before.Root.Has("spec")
+        && JsonElement.DeepEquals(before.Spec, now.Spec) && JsonElement.DeepEquals(before.Metadata, now.Metadata);
 }

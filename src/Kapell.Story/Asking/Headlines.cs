@@ -19,7 +19,7 @@ internal static class Headlines
     private static readonly string[] Quiet =
         ["].type", "].name", "].key", "].observedGeneration", ".lastProbeTime", ".containerID", ".imageID", ".message", ".startedAt",
             ".finishedAt", "spec.acquireTime",
-            "status.images"];
+            "status.images", "].ip", "].timeAdded"];
 
     /// <summary>All that tell something.</summary>
     public static IReadOnlyList<FieldChange> Of(ObjectWrite write) =>

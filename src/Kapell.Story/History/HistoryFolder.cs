@@ -100,6 +100,16 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
     }
 
+    /// <summary>The lowest revision of the waiting writes without a writer that came after a moment; null without any.</summary>
+    public long? FirstUnnamed(DateTimeOffset after)
+    {
+        lock (_lock)
+        {
+            return _waiting.Where(r => r is { Writer.User.Length: 0, OwnsRevision: true, Kind: not RecordKind.Present } && r.At > after)
+                .Min(static r => (long?)r.Revision);
+        }
+    }
+
     /// <summary>Fills in who wrote the records that are not on disk yet.</summary>
     public void Name(Func<long, Writer?> writerOf)
     {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Kapell.Machinery;
@@ -43,7 +44,7 @@ internal static class CleanObject
                         WriteWithout(writer, field, "renewTime");
                         break;
                     default:
-                        field.WriteTo(writer);
+                        Copy(writer, field);
                         break;
                 }
             }
@@ -70,11 +71,25 @@ internal static class CleanObject
             }
             else
             {
-                field.WriteTo(writer);
+                Copy(writer, field);
             }
         }
 
         writer.WriteEndObject();
+    }
+
+    /// <summary>Copies the bytes of a field. An indented one is written anew, because a record's document is one line.</summary>
+    private static void Copy(Utf8JsonWriter writer, JsonProperty field)
+    {
+        ReadOnlySpan<byte> value = JsonMarshal.GetRawUtf8Value(field.Value);
+        if (value.IndexOfAny("\r\n"u8) >= 0)
+        {
+            field.WriteTo(writer);
+            return;
+        }
+
+        writer.WritePropertyName(field.Name);
+        writer.WriteRawValue(value, skipInputValidation: true);
     }
 
     /// <summary>Leaves a field out wherever it stands below this one.</summary>
@@ -90,7 +105,7 @@ internal static class CleanObject
         {
             case JsonValueKind.Object:
                 writer.WriteStartObject();
-                foreach (JsonProperty field in value.EnumerateObject().Where(f => f.Name != name))
+                foreach (JsonProperty field in value.EnumerateObject().Where(f => !f.NameEquals(name)))
                 {
                     WriteWithout(writer, field, name);
                 }

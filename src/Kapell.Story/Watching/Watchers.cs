@@ -14,8 +14,13 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
     private static readonly TimeSpan RestAfterFailure = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan LookForNewEvery = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan LookAtStoreEvery = TimeSpan.FromSeconds(15);
+
+    /// <summary>A watch can report a write before its API server has noted the writer. Some writes never get one.</summary>
+    private static readonly TimeSpan WriterKnownWithin = TimeSpan.FromSeconds(2);
+
     private readonly Recorder _recorder = new(history, time);
     private readonly Dictionary<GroupVersionResource, (ResourceWatcher Watcher, Task Running)> _running = [];
+    private DateTimeOffset _namedAt = time.GetUtcNow();
 
     /// <summary>Runs until it is stopped.</summary>
     public async Task RunAsync(CancellationToken stopping)
@@ -87,8 +92,14 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
     /// <summary>Fills in who wrote what is not on disk yet.</summary>
     private async Task NameAsync(CancellationToken cancellation)
     {
-        await writers.ReadAsync(cancellation);
-        history.Name(writers.Find);
+        DateTimeOffset now = time.GetUtcNow();
+        if (history.FirstUnnamed(_namedAt - WriterKnownWithin) is { } first)
+        {
+            await writers.ReadAsync(first, cancellation);
+            history.Name(writers.Find);
+        }
+
+        _namedAt = now;
     }
 
     private async Task WatchNewAsync(CancellationToken stopping)

@@ -11,18 +11,15 @@ namespace Kapell.Story.Watching;
 /// </summary>
 internal sealed class WriterBook(KubeClient client)
 {
-    private const int EntriesMax = 8192; // as many as the API server keeps
     private const int TextsMax = 1000;
     private readonly Dictionary<string, string> _texts = new(StringComparer.Ordinal); // few users write most of all
     private Dictionary<long, Writer> _writers = [];
-    private Dictionary<long, Writer> _earlier = [];
-    private long _newest;
     private bool _isSilent; // the server has no such path
 
-    public Writer? Find(long revision) => _writers.TryGetValue(revision, out Writer writer)
-        || _earlier.TryGetValue(revision, out writer) ? writer : null;
+    public Writer? Find(long revision) => _writers.TryGetValue(revision, out Writer writer) ? writer : null;
 
-    public async Task ReadAsync(CancellationToken cancellation)
+    /// <summary>Replaces the known writers by those from a revision on.</summary>
+    public async Task ReadAsync(long first, CancellationToken cancellation)
     {
         if (_isSilent)
         {
@@ -31,17 +28,11 @@ internal sealed class WriterBook(KubeClient client)
 
         try
         {
-            KubeObject answer = await client.GetPathAsync($"/kapell/writers?after={_newest}", cancellation);
-            if (_writers.Count > EntriesMax)
-            {
-                (_earlier, _writers) = (_writers, []); // the records that the earliest belong to are on disk
-            }
-
+            KubeObject answer = await client.GetPathAsync($"/kapell/writers?after={first - 1}", cancellation);
+            _writers = [];
             foreach (JsonElement write in answer.Root.Items("writes"))
             {
-                long revision = write.Long("revision");
-                _newest = Math.Max(_newest, revision);
-                _writers[revision] = new Writer(Shared(write.Text("user")), Shared(AgentOf(write.Text("agent"))),
+                _writers[write.Long("revision")] = new Writer(Shared(write.Text("user")), Shared(AgentOf(write.Text("agent"))),
                     Shared(write.Text("reason")),
                     (int)write.Long("milliseconds"));
             }

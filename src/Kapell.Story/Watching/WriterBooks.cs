@@ -20,9 +20,9 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
     public Writer? Find(long revision) =>
         _own.Find(revision) ?? _others.Values.Select(o => o.Book.Find(revision)).FirstOrDefault(static w => w is not null);
 
-    public async Task ReadAsync(CancellationToken cancellation)
+    public async Task ReadAsync(long first, CancellationToken cancellation)
     {
-        await _own.ReadAsync(cancellation);
+        await _own.ReadAsync(first, cancellation);
         string[] servers = File.Exists(serversFile) ? await File.ReadAllLinesAsync(serversFile, cancellation) : [];
         foreach (string server in servers.Length > 1 ? servers.Where(static s => s.Length > 0) : [])
         {
@@ -34,7 +34,7 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
                 _others[server] = other = new Other(client, new WriterBook(client));
             }
 
-            await ReadAsync(other, cancellation);
+            await ReadAsync(other, first, cancellation);
         }
     }
 
@@ -46,7 +46,7 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
         }
     }
 
-    private async Task ReadAsync(Other other, CancellationToken cancellation)
+    private async Task ReadAsync(Other other, long first, CancellationToken cancellation)
     {
         if (other.FailedAt is { } at && time.GetElapsedTime(at) < RestAfterFailure)
         {
@@ -55,7 +55,7 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
 
         try
         {
-            await other.Book.ReadAsync(cancellation);
+            await other.Book.ReadAsync(first, cancellation);
             other.FailedAt = null;
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)

@@ -41,12 +41,12 @@ internal static class ChangesCommand
                 question = question.About(await ClusterQuestion.KindAsync(client, one.Kind, stopping), one.Name);
             }
 
-            Print(await new HistoryClient(client).AskAsync(question, stopping), question, output);
+            Print(await new HistoryClient(client).AskAsync(question, stopping), question, time.GetUtcNow(), output);
         });
         return 0;
     }
 
-    private static void Print(HistoryAnswer answer, HistoryQuestion question, TextWriter output)
+    private static void Print(HistoryAnswer answer, HistoryQuestion question, DateTimeOffset now, TextWriter output)
     {
         if (answer.Begin is { } begin && begin > question.Since)
         {
@@ -60,7 +60,7 @@ internal static class ChangesCommand
 
         ObjectWrite[] shown = question.IsNet && question.Name.Length == 0 ? [.. answer.Writes.Where(static w => w.IsWanted)]
             : [.. answer.Writes];
-        foreach (string line in shown.Length > 0 ? WriteLines.Of(shown) : ["nothing has changed"])
+        foreach (string line in shown.Length > 0 ? WriteLines.Of(shown, now) : ["nothing has changed"])
         {
             output.WriteLine(line);
         }

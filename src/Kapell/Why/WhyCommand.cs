@@ -48,7 +48,7 @@ internal static class WhyCommand
                 output.WriteLine($"why: it {answer.Finding.Text}");
             }
 
-            foreach (string line in WriteLines.Of(answer))
+            foreach (string line in WriteLines.Of(answer, time.GetUtcNow()))
             {
                 output.WriteLine(line);
             }

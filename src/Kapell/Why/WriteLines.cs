@@ -11,14 +11,17 @@ internal static class WriteLines
     private const int FieldsMax = 3;
 
     /// <summary>The newest writes of an answer, below a heading; nothing without a history.</summary>
-    public static IEnumerable<string> Of(WhyAnswer answer) => answer.Writes.Count == 0 ? [] :
-        [answer.Writes.Count > LinesMax ? $"the newest {LinesMax} writes:" : "written:", .. Of([.. answer.Writes.TakeLast(LinesMax)])];
+    public static IEnumerable<string> Of(WhyAnswer answer, DateTimeOffset now) => answer.Writes.Count == 0 ? [] :
+        [answer.Writes.Count > LinesMax ? $"the newest {LinesMax} writes:" : "written:",
+            .. Of([.. answer.Writes.TakeLast(LinesMax)], now)];
 
-    public static IEnumerable<string> Of(IReadOnlyList<ObjectWrite> writes)
+    /// <summary>Times are UTC. All lines have the date if one is not of today.</summary>
+    public static IEnumerable<string> Of(IReadOnlyList<ObjectWrite> writes, DateTimeOffset now)
     {
+        string format = writes.All(w => w.At.UtcDateTime.Date == now.UtcDateTime.Date) ? "HH:mm:ss" : "yyyy-MM-dd HH:mm:ss";
         int revision = writes.Max(static w => $"r{w.Revision}".Length), author = writes.Max(static w => w.Author.Length);
-        return writes.Select(w => string.Create(CultureInfo.InvariantCulture,
-            $"  {w.At.UtcDateTime:HH:mm:ss}  {("r" + w.Revision).PadRight(revision)}  {w.Author.PadRight(author)}  {Deed(w)}"));
+        return writes.Select(w => $"  {w.At.UtcDateTime.ToString(format, CultureInfo.InvariantCulture)}  "
+            + $"{("r" + w.Revision).PadRight(revision)}  {w.Author.PadRight(author)}  {Deed(w)}");
     }
 
     /// <summary>Such as <c>created deployment/web</c>.</summary>

@@ -234,6 +234,29 @@ public sealed class HistoryTests : IDisposable
         Assert.Equal("store", write.Author);
     }
 
+    [Fact]
+    public void Taints_with_one_key_are_told_apart_by_their_effect() => Assert.Equal(
+        ["taints[k:NoExecute].key", "taints[k:NoExecute].effect"],
+        FieldChange.Between(JsonElement.Parse("""{"taints":[{"key":"k","effect":"NoSchedule"}]}"""),
+            JsonElement.Parse("""{"taints":[{"key":"k","effect":"NoSchedule"},{"key":"k","effect":"NoExecute"}]}"""))
+            .Select(static c => c.Path));
+
+    [Fact]
+    public void The_difference_of_two_moments_names_the_creator_or_who_changed_more_than_a_status()
+    {
+        void Node(RecordKind kind, int revision, int spec, int status) => _recorder.Add(new(KubeResources.Nodes, "Node"), new KubeObject(
+            Encoding.UTF8.GetBytes($$"""
+                {"metadata":{"name":"n","uid":"n","resourceVersion":"{{revision}}"},"spec":{"a":{{spec}} },"status":{"a":{{status}} } }
+                """)), kind);
+        DateTimeOffset beforeIt = Later();
+        Node(RecordKind.Added, 1, 1, 1);
+        DateTimeOffset afterIt = Later();
+        Node(RecordKind.Modified, 2, 2, 1);
+        Node(RecordKind.Modified, 3, 2, 2);
+        Assert.Equal(1, Assert.Single(new Historian(_history).Writes(Scope.All, beforeIt, Later(), 10, isNet: true)).Revision);
+        Assert.Equal(2, Assert.Single(new Historian(_history).Writes(Scope.All, afterIt, Later(), 10, isNet: true)).Revision);
+    }
+
     private DateTimeOffset Later()
     {
         DateTimeOffset now = _time.GetUtcNow();

@@ -24,6 +24,7 @@ export const en = {
   },
   changes: {
     now: "now", from: "From", to: "Until", all: "all", object: "Kind or object",
+    marks: { week: "week", day: "day", hour: "hour", minute: "minute", now: "now" },
     title: "What has changed?",
     many: (n: number) => `${n.toLocaleString("en")} or more objects have changed.`,
     cut: "These are the newest; for the others choose a shorter time, a namespace or a kind.",
@@ -39,8 +40,10 @@ export const en = {
     result: (writes: number, authors: number, seconds: number) => writes === 0 ? "Nothing has followed yet."
       : `${count(writes, "write", "writes")} by ${count(authors, "component", "components")} followed within ${seconds.toFixed(1)} s. A line leads to each write from the one that woke its writer.`,
     who: "Who is it?", may: "May they?", valid: "Is it valid?", stored: "Stored",
-    allowed: "Yes.", passed: "It has passed admission and validation.",
-    storedAs: (revision: number, ms: number) => `As revision ${revision}, ${ms} ms after the request came.`,
+    allowed: "Yes.", passed: "Yes, by admission and validation.",
+    storedAs: (revision: number, ms: number) => `As revision ${revision}, after ${ms} ms.`,
+    role: (role: string) => `Yes, by the role ${role}.`,
+    showAll: (n: number) => `Show all ${n} writes`, showMain: "Show the main steps only",
     others: "Other requests of the last hour",
   },
   cluster: {
@@ -52,7 +55,7 @@ export const en = {
     picture: (ready: number, n: number) => `${n} nodes as cells, ${ready} of them ready`,
     hint: "Choose a node with the pointer or the arrow keys.",
     legend: "empty to full",
-    full: (percent: number) => percent === 0 ? "has less than 10 % of the pods that it can take" : `has at least ${percent} % of the pods that it can take`,
+    full: (percent: number) => percent === 0 ? "has no pods" : `has up to ${percent} % of the pods that it can take`,
     states: { c: "cordoned", p: "under pressure", x: "not ready" },
   },
   leaders: {

@@ -22,6 +22,7 @@ export const ko: Texts = {
   },
   changes: {
     now: "지금", from: "시작", to: "끝", all: "전체", object: "종류 또는 객체",
+    marks: { week: "1주", day: "1일", hour: "1시간", minute: "1분", now: "지금" },
     title: "무엇이 바뀌었나요?",
     many: n => `객체 ${n.toLocaleString("ko")}개 이상이 바뀌었습니다.`,
     cut: "가장 최근 것만 보여 줍니다. 나머지를 보려면 기간을 줄이거나 네임스페이스 또는 종류를 고르세요.",
@@ -39,6 +40,8 @@ export const ko: Texts = {
     who: "누구인가?", may: "허용되는가?", valid: "올바른가?", stored: "저장",
     allowed: "예.", passed: "어드미션과 검증을 통과했습니다.",
     storedAs: (revision, ms) => `리비전 ${revision}, 요청이 온 지 ${ms}ms 뒤.`,
+    role: role => `예, ${role} 역할로.`,
+    showAll: n => `쓰기 ${n}개 모두 보기`, showMain: "주요 단계만 보기",
     others: "지난 한 시간의 다른 요청",
   },
   cluster: {
@@ -50,7 +53,7 @@ export const ko: Texts = {
     picture: (ready, n) => `칸으로 그린 노드 ${n}개, 준비된 노드 ${ready}개`,
     hint: "포인터나 화살표 키로 노드를 고르세요.",
     legend: "비어 있음 → 가득 참",
-    full: percent => percent === 0 ? "파드 수용량의 10% 미만 사용" : `파드 수용량의 ${percent}% 이상 사용`,
+    full: percent => percent === 0 ? "파드 없음" : `파드 수용량의 ${percent}% 이하 사용`,
     states: { c: "스케줄 중지", p: "자원 부족", x: "준비되지 않음" },
   },
   leaders: {
