@@ -33,6 +33,12 @@ internal static class Headlines
 
     private static int Rank(string path)
     {
+        // A status repeats the image of the spec, under its full name.
+        if (path.StartsWith("status", StringComparison.Ordinal) && path.EndsWith(".image", StringComparison.Ordinal))
+        {
+            return Telling.Length;
+        }
+
         int rank = Array.FindIndex(Telling, t => path.EndsWith(t, StringComparison.Ordinal));
         return rank < 0 ? Telling.Length : rank;
     }
