@@ -40,7 +40,10 @@ internal static class ChangePath
 
     private static long CauseOf(List<PathStep> steps, ObjectWrite write)
     {
-        PathStep? cause = steps.FindLast(s => s.Write.Author != write.Author && s.Write.Message.Length == 0 && IsNear(s.Write, write))
+        // Scheduler and kubelets watch pods, not their owners.
+        bool isOfPod = write is { Resource: "pods", Deed: "changed" };
+        PathStep? cause = steps.FindLast(s => s.Write.Author != write.Author && s.Write.Message.Length == 0
+                && (isOfPod ? s.Write.Uid == write.Uid : IsNear(s.Write, write)))
             ?? steps.FindLast(s => s.Write.Message.Length == 0 && IsNear(s.Write, write)) ?? steps.LastOrDefault();
         return cause?.Write.Revision ?? 0;
     }

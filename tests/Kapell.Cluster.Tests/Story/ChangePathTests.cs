@@ -20,6 +20,17 @@ public sealed class ChangePathTests
             ChangePath.Of(writes, 5).Select(static s => $"{s.Write.Revision}<{s.Cause}"));
     }
 
+    [Fact]
+    public void The_scheduler_is_woken_by_the_pod_and_not_by_a_later_write_of_its_owner()
+    {
+        ObjectWrite[] writes =
+        [
+            Write(5, "alice", "set"), Write(6, "replicaset-controller", "pod", "set"), Write(7, "replicaset-controller", "set"),
+            Write(8, "kube-scheduler", "pod", "set"),
+        ];
+        Assert.Equal(6, ChangePath.Of(writes, 5)[^1].Cause);
+    }
+
     private static ObjectWrite Write(long revision, string user, string uid, params string[] owners) => new()
     {
         Group = "", Resource = uid + "s", Namespace = "default", Name = uid, Uid = uid, Related = owners, Revision = revision, At = Begin,
