@@ -19,7 +19,7 @@ internal static class Headlines
     private static readonly string[] Quiet =
         ["].type", "].name", "].key", "].observedGeneration", ".lastProbeTime", ".containerID", ".imageID", ".message", ".startedAt",
             ".finishedAt", "spec.acquireTime",
-            "status.images"];
+            "status.images", "].ip", "].timeAdded"];
 
     /// <summary>All that tell something.</summary>
     public static IReadOnlyList<FieldChange> Of(ObjectWrite write) =>
@@ -33,6 +33,12 @@ internal static class Headlines
 
     private static int Rank(string path)
     {
+        // A status repeats the image of the spec, under its full name.
+        if (path.StartsWith("status", StringComparison.Ordinal) && path.EndsWith(".image", StringComparison.Ordinal))
+        {
+            return Telling.Length;
+        }
+
         int rank = Array.FindIndex(Telling, t => path.EndsWith(t, StringComparison.Ordinal));
         return rank < 0 ? Telling.Length : rank;
     }
