@@ -18,6 +18,7 @@ internal sealed partial class Component(
     private readonly StringWriter _said = new(new StringBuilder());
     private Task<int>? _running;
     private FileLogs? _logs;
+    private long _began;
 
     public string Name => name;
 
@@ -29,12 +30,16 @@ internal sealed partial class Component(
     /// <summary>Ends when the component does.</summary>
     public Task<int> Completion => _running!;
 
+    /// <summary>The time since its start.</summary>
+    public TimeSpan Age => time.GetElapsedTime(_began);
+
     /// <summary>It would get other flags by now.</summary>
     public bool IsOutdated => !_args.SequenceEqual(args());
 
     public void Start(ulong seed)
     {
         _args = args();
+        _began = time.GetTimestamp();
         _logs = new FileLogs(LogFile, level, time);
         _running = Task.Run(() => main(_args, time, seed, _logs, TextWriter.Synchronized(_said), _stopping.Token));
     }

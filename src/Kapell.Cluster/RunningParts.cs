@@ -12,6 +12,9 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
     private static readonly TimeSpan RenewalPeriod = TimeSpan.FromHours(1);
     private static readonly TimeSpan LookPeriod = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan BusyLookPeriod = TimeSpan.FromSeconds(1);
+
+    /// <summary>The renew deadline of leader election. A component that ends sooner has another fault, such as a wrong flag.</summary>
+    private static readonly TimeSpan LeaseLostAfter = TimeSpan.FromSeconds(10);
     private readonly List<Component> _components = [];
 
     /// <param name="args">Its flags, asked for at each start: the machine's address may be another one then.</param>
@@ -31,9 +34,10 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
         output.WriteLine($"  {what,-34} {time.GetElapsedTime(began).TotalSeconds,6:0.00} s  {detail}");
     }
 
+    /// <summary>For the start. A component that loses its lease on a busy machine is left to <see cref="WaitAsync"/>.</summary>
     public void ThrowIfEnded()
     {
-        if (_components.FirstOrDefault(c => c.Completion.IsCompleted) is { } ended)
+        if (_components.FirstOrDefault(static c => c.Completion.IsCompleted && !(c.StartsAgain && c.Age > LeaseLostAfter)) is { } ended)
         {
             throw ended.Failure();
         }
