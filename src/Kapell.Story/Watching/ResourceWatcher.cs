@@ -62,7 +62,12 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
             catch (StatusException e) when (e.IsGone)
             {
                 // Too long without a connection: what changed meanwhile is known as it is now.
-                version = await ListAgainAsync(cancellation);
+                if (await ListAgainAsync(cancellation) is not { } listed)
+                {
+                    return;
+                }
+
+                version = listed;
             }
             catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
             {
@@ -72,13 +77,18 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
         }
     }
 
-    private async Task<string> ListAgainAsync(CancellationToken cancellation)
+    /// <returns>The revision of the list; null when the resource is gone.</returns>
+    private async Task<string?> ListAgainAsync(CancellationToken cancellation)
     {
         while (true)
         {
             try
             {
                 return await ListAsync(cancellation);
+            }
+            catch (StatusException e) when (e.IsNotFound)
+            {
+                return null;
             }
             catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
             {

@@ -105,12 +105,24 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
     private async Task WatchNewAsync(CancellationToken stopping)
     {
         IReadOnlyList<WatchedResource> there = await WatchedResource.FindAsync(client, stopping);
-        foreach (WatchedResource resource in there
-            .Where(r => !_running.TryGetValue(r.Resource, out var known) || known.Running.IsCompleted))
+        foreach (GroupVersionResource ended in _running.Where(static r => r.Value.Running.IsCompleted).Select(static r => r.Key).ToArray())
+        {
+            _running.Remove(ended);
+        }
+
+        foreach (WatchedResource resource in there.Where(r => !_running.ContainsKey(r.Resource)))
         {
             ResourceWatcher watcher = new(resource, client, _recorder, time, log);
-            string version = await watcher.ListAsync(stopping);
-            _running[resource.Resource] = (watcher, watcher.FollowAsync(version, stopping));
+            try
+            {
+                string version = await watcher.ListAsync(stopping);
+                _running[resource.Resource] = (watcher, watcher.FollowAsync(version, stopping));
+            }
+            catch (StatusException e) when (e.IsNotFound || e.Code == 500)
+            {
+                // A deleted definition or a broken conversion webhook must not keep the other resources from being watched.
+                Log.WatchBroke(log, resource.Resource.Resource, e.Message);
+            }
         }
     }
 }
