@@ -225,8 +225,10 @@ internal sealed class RecoveryRun : IDisposable
     /// <summary>After the last fault there is one store with all its acknowledged writes, or <c>kapell status</c> says why not.</summary>
     private void CheckEnd()
     {
-        EpochStore[] left = [.. _servers.Select(static s => s.Store).Distinct()];
-        if (left.Length > 1)
+        // A server that knows only learners of the newer epoch has stopped its member, and ends with an error.
+        SimServer[] acting = [.. _servers.Where(static s => !s.IsJoining
+            || s.Answering.Any(o => o.Epoch.Number > s.Epoch.Number && Serves(o)))];
+        if (acting.DistinctBy(static s => s.Store).Count() > 1)
         {
             if (!_servers.Any(static s => s.Former.Except(s.Known).Any(f => s.Epoch.IsApartFrom(f.Store.Epoch))))
             {
@@ -237,7 +239,7 @@ internal sealed class RecoveryRun : IDisposable
             return;
         }
 
-        foreach (SimServer server in _servers)
+        foreach (SimServer server in acting)
         {
             HashSet<string> keys = HasLeader(server) ? server.Store.KeysOf(server.Process!)
                 : throw First.Fail($"server {server.Number} has no leader in epoch {server.Epoch}: {server.Store.Raft.Describe()}");
