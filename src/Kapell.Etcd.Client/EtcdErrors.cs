@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Grpc.Core;
 
 namespace Kapell.Etcd.Client;
@@ -40,5 +41,8 @@ internal static class EtcdErrors
         {
             HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError
                 or HttpRequestError.SecureConnectionError,
-        };
+        }
+        // Grpc.Net.Client connects by itself before it sends the first call.
+        || (e.Status.DebugException is SocketException
+            && e.Status.Detail.StartsWith("Error connecting to subchannel", StringComparison.Ordinal));
 }

@@ -36,6 +36,15 @@ public class StoreMemberTests
     }
 
     [Fact]
+    public async Task A_write_that_found_no_connection_goes_elsewhere()
+    {
+        await using FakeMember whole = await FakeMember.StartAsync();
+        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = ["http://127.0.0.1:1", whole.Url] }, TimeProvider.System);
+        Assert.True((await client.TxnAsync(Write, TestContext.Current.CancellationToken)).Succeeded);
+        Assert.Equal(1, whole.Calls);
+    }
+
+    [Fact]
     public async Task A_watch_moves_to_another_member_when_its_own_loses_the_leader()
     {
         await using FakeMember first = await FakeMember.StartAsync();
