@@ -118,19 +118,20 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         }
 
         await _parts.StepAsync("containerd and image registry", () => runtime);
+        ClusterAddOns addOns = new(options, _layout, _parts, Server, () => _plan!);
         if (nodes.Gateway(podRange) is { } gateway)
         {
-            await _parts.StepAsync("services and their names", () => StartNetworkAsync(gateway, stopping));
+            await _parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
         }
 
         foreach (NodeSeat node in nodes.Seats)
         {
-            _parts.Start(PartOf(node, "kubelet"), node.Kubelet, () => _plan!.Kubelet(node));
+            _parts.Start(addOns.PartOf(node, "kubelet"), node.Kubelet, () => _plan!.Kubelet(node));
         }
 
         if (Platform.IsLinux && options.Runs("local-path") && nodes.Seats.Count > 0)
         {
-            await _parts.StepAsync("storage class local-path", () => StartStorageAsync(stopping));
+            await _parts.StepAsync("storage class local-path", () => addOns.StartStorageAsync(nodes.Seats, stopping));
         }
 
         foreach (NodeSeat node in nodes.Seats)
@@ -142,7 +143,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         {
             string number = options.SimulatedNodesMax > 0 ? $"{options.SimulatedNodes} to {options.SimulatedNodesMax} simulated nodes"
                 : CountedNoun.Of(options.SimulatedNodes, "simulated node");
-            await _parts.StepAsync(number, () => StartSimulatedNodesAsync(stopping));
+            await _parts.StepAsync(number, () => addOns.StartSimulatedNodesAsync(nodes.Seats, stopping));
         }
 
         if (nodes.Later is { } later)
@@ -465,80 +466,6 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
 
         await node.RegisterAsync(client, address, stopping);
     }
-
-    private async Task<string> StartNetworkAsync(string gateway, CancellationToken stopping)
-    {
-        if (options.Runs("proxy"))
-        {
-            // What upstream's role for a proxy does not hold.
-            string[] rights = ["read networking.k8s.io networkpolicies", "read core pods,namespaces"];
-            await Server.EnsureAsync(c => ComponentRights.EnsureAsync(c, "system:kube-proxy", rights, stopping), stopping);
-            _parts.Start("proxy", Components.Proxy, () => _plan!.Proxy(), startsAgain: true);
-        }
-
-        if (options.Runs("routes"))
-        {
-            _parts.Start("routes", Components.Routes, () => _plan!.Routes(), startsAgain: true);
-        }
-
-        if (options.Runs("loadbalancer"))
-        {
-            string[] rights = ["read core services", "read discovery.k8s.io endpointslices", "update core services/status",
-                "create,patch,update core,events.k8s.io events"];
-            await Server.EnsureAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
-            _parts.Start("loadbalancer", Components.LoadBalancer, () => _plan!.LoadBalancer(), startsAgain: true);
-        }
-
-        if (options.VirtualIp.Length > 0)
-        {
-            string[] rights = ["get,create,update coordination.k8s.io leases"];
-            await Server.EnsureAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
-            _parts.Start("virtual-ip", Components.VirtualIp, () => _plan!.VirtualIp(), startsAgain: true);
-        }
-
-        if (options.Runs("ingress"))
-        {
-            await Server.EnsureAsync(c => ClusterIngress.EnsureAsync(c, stopping), stopping);
-            _parts.Start("ingress", Components.Ingress, () => _plan!.Ingress(), startsAgain: true);
-        }
-
-        if (!options.Runs("dns"))
-        {
-            return "no DNS server, as you asked";
-        }
-
-        await Server.EnsureAsync(async c => await ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping)
-            ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
-        _parts.Start("dns", Components.Dns, () => _plan!.Dns("dns"), startsAgain: true);
-        return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
-    }
-
-    private async Task<string> StartStorageAsync(CancellationToken stopping)
-    {
-        await Server.EnsureAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
-        foreach (NodeSeat node in nodes.Seats)
-        {
-            _parts.Start(PartOf(node, "local-path"), Components.LocalPath, () => _plan!.LocalPath(node), startsAgain: true);
-        }
-
-        return _layout.Volumes;
-    }
-
-    private async Task<string> StartSimulatedNodesAsync(CancellationToken stopping)
-    {
-        await Server.EnsureAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
-        _parts.Start("simulated-nodes", Components.SimulatedNodes, () => _plan!.SimulatedNodes(), startsAgain: true);
-        if (options.SimulatedNodesMax > 0)
-        {
-            PrivateFile.Write(_layout.ConfFile("machines.yaml"), Encoding.UTF8.GetBytes($"address: {_layout.MachinesAddress}\n"));
-            _parts.Start("cluster-autoscaler", Components.Autoscaler, () => _plan!.Autoscaler(), startsAgain: true);
-        }
-
-        await Server.NodesAsync(options.SimulatedNodes + nodes.Seats.Count, stopping);
-        return "for the pods of namespace simulated, which only seem to run";
-    }
-
-    private string PartOf(NodeSeat node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
 
     private byte[] ReadyFacts() => System.Text.Encoding.UTF8.GetBytes(new JsonObject
     {

@@ -88,4 +88,21 @@ internal sealed record ClusterOptions
     public IEnumerable<(string Flag, int Port)> NodePorts => [("--kubelet-port", KubeletPort), ("--mirror-port", MirrorPort)];
 
     public bool Runs(string part) => !Disabled.Contains(part);
+
+    /// <summary>A store and an API server on free ports of the loopback, in which a backup is read.</summary>
+    public static ClusterOptions OnLoopback(string dataDir, string name)
+    {
+        HashSet<int> free = [];
+        while (free.Count < 4)
+        {
+            free.Add(MachineCheck.FreePort(0));
+        }
+
+        int[] ports = [.. free];
+        return new ClusterOptions
+        {
+            DataDir = dataDir, NodeName = name, NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", ApiServerOnly = true, Offline = true,
+            Disabled = Parts, EtcdPort = ports[0], EtcdPeerPort = ports[1], SecurePort = ports[2], KubeletPort = ports[3],
+        };
+    }
 }

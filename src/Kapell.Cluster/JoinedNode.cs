@@ -126,15 +126,17 @@ internal sealed class JoinedNode(
         }
     }
 
-    /// <summary>As it was when the machine joined, or by the invitation where that is new.</summary>
+    /// <summary>
+    /// The cluster in the data folder, or that of an invitation with another address. An upgrade and a service repeat the first command,
+    /// whose invitation is outdated once the servers have moved.
+    /// </summary>
     private async Task<string> FindClusterAsync(CancellationToken stopping)
     {
         ClusterFacts? before = new JoinedFile(_layout).Read();
-        if (before is not null && (invitation is null || invitation.Server.Authority == new Uri(before.Server).Authority)
-            && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem))
+        _cluster = before is not null && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem) ? before : null;
+        if (_cluster is not null && (invitation is null || invitation.Server.Authority == new Uri(_cluster.Server).Authority))
         {
-            _cluster = before;
-            return before.Server;
+            return _cluster.Server;
         }
 
         if (invitation is null)
@@ -149,8 +151,15 @@ internal sealed class JoinedNode(
             throw Renamed(earlier);
         }
 
-        _cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, time, stopping);
-        return _cluster.Server;
+        try
+        {
+            _cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, time, stopping);
+            return _cluster.Server;
+        }
+        catch (UpException e) when (_cluster is not null)
+        {
+            return $"{_cluster.Server}, as before: the invitation does not work ({e.Why})";
+        }
     }
 
     private UpException Outdated(ClusterFacts before) =>

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using System.Threading.Channels;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
@@ -18,18 +19,37 @@ internal sealed class ServerDuties : IAsyncDisposable
     private static readonly TimeSpan Settled = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Unsettled = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan LostAfter = TimeSpan.FromSeconds(5);
+
+    /// <summary>How long a machine that got the keys may take to become a member (see <see cref="ServerJoin"/>).</summary>
+    private static readonly TimeSpan JoinsWithin = TimeSpan.FromMinutes(1);
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
+
+    /// <summary>Has an item when a machine has just got the keys.</summary>
+    private readonly Channel<bool> _admitted = Channel.CreateUnbounded<bool>();
 
     public ServerDuties(ClusterLayout layout, ClusterOptions options, Func<string> peerUrl, Func<string, Task> say, TimeProvider time)
     {
         // Broadcasts reach only a socket on all addresses. A server that is bound to one address must keep it anyway.
         bool answersBroadcasts = options.Durable && options.BindAddress == IPAddress.Any.ToString();
+        async Task MarkMachineAsync()
+        {
+            if (MachineMark.Of(layout, options.Durable)?.TryWrite(options.NodeName) is { } warning)
+            {
+                await say(warning);
+            }
+        }
+
         _running = Task.WhenAll(
+            new MemberFiles(layout).Known.Count > 1 ? MarkMachineAsync() : Task.CompletedTask,
             AnnounceAsync(layout, options, peerUrl, say, time, _ending.Token),
             answersBroadcasts ? new ServerAnswers(layout, options.SecurePort, () => new ServerNotice(options.NodeName,
                 $"{new Uri(peerUrl()).Host}:{options.SecurePort}", peerUrl()), time).RunAsync(say, _ending.Token) : Task.CompletedTask,
-            new ServerDoor(layout, () => Connect(layout, options.SecurePort, time), time, say).RunAsync(_ending.Token),
+            new ServerDoor(layout, () => Connect(layout, options.SecurePort, time), time, say, async () =>
+            {
+                await MarkMachineAsync();
+                await _admitted.Writer.WriteAsync(true);
+            }).RunAsync(_ending.Token),
             options.Durable ? new BackupKeeper(layout, options.NodeName, options.EtcdPort, say, time)
                 { WithVolumes = options.BackupVolumes }.RunAsync(_ending.Token) : Task.CompletedTask);
     }
@@ -51,12 +71,14 @@ internal sealed class ServerDuties : IAsyncDisposable
         _ending.Dispose();
     }
 
-    private static async Task AnnounceAsync(ClusterLayout layout, ClusterOptions options, Func<string> peerUrl, Func<string, Task> say,
+    private async Task AnnounceAsync(ClusterLayout layout, ClusterOptions options, Func<string> peerUrl, Func<string, Task> say,
         TimeProvider time, CancellationToken stopping)
     {
         StoreMembers members = new(layout, options.EtcdPort, time);
         ApiServers servers = new(layout);
         ServerSearch search = new(options.SecurePort, HostFacts.BroadcastAddresses, time);
+        Task<bool> admitted = _admitted.Reader.ReadAsync(stopping).AsTask();
+        long? admittedAt = null;
         for (long lastKnown = time.GetTimestamp(); ;)
         {
             bool isKnown = false;
@@ -79,7 +101,13 @@ internal sealed class ServerDuties : IAsyncDisposable
                 isKnown = true; // at the slower pace
             }
 
-            await time.DelayAsync(isKnown ? Settled : Unsettled, stopping);
+            bool awaitsMember = admittedAt is { } at && time.GetElapsedTime(at) < JoinsWithin;
+            await await Task.WhenAny(time.DelayAsync(isKnown && !awaitsMember ? Settled : Unsettled, stopping), admitted);
+            if (admitted.IsCompleted)
+            {
+                admittedAt = time.GetTimestamp();
+                admitted = _admitted.Reader.ReadAsync(stopping).AsTask();
+            }
         }
     }
 

@@ -4,7 +4,6 @@ using System.Text;
 using Grpc.Core;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Joining;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 
@@ -28,9 +27,6 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     /// <summary>The <see cref="StartMarks"/> of this disk, the latest first.</summary>
     private string StartsFile => layout.ConfFile("starts");
 
-    /// <summary>Outside of the data folder, so that a server whose disk is empty or not mounted founds no second cluster.</summary>
-    private string MachineFile => Path.Combine("/etc/kapell/servers", layout.Id);
-
     /// <summary>Before the store starts. Joins the others anew where this disk may not act.</summary>
     /// <returns>What was done; null when there was nothing to do.</returns>
     /// <exception cref="UpException">This machine must not run the server.</exception>
@@ -38,11 +34,11 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     {
         if (!Directory.Exists(layout.Etcd))
         {
-            return _files.Seed is not null || !File.Exists(MachineFile) ? null : throw new UpException(
-                $"this machine was a server of a cluster ({(await File.ReadAllTextAsync(MachineFile, stopping)).Trim()}), and "
-                    + $"{layout.DataDir} is empty",
-                $"is its disk mounted? If it is lost: kapell invite --control-plane, on another server, prints the command that brings "
-                    + $"this one back. For a new cluster: rm {MachineFile}");
+            return _files.Seed is not null || MachineMark.Of(layout, options.Durable) is not { Text: { } was } mark ? null
+                : throw new UpException(
+                    $"this machine was a server of a cluster ({was}), and {layout.DataDir} is empty",
+                    "is its disk mounted? If it is lost: kapell invite --control-plane, on another server, prints the command that brings "
+                        + $"this one back. For a new cluster: rm {mark.File}");
         }
 
         if (_files.Known.Count < 2)
@@ -96,7 +92,6 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             Encoding.UTF8.GetBytes(string.Concat(StartMarks.With(now, Starts()).Select(static m => m + "\n"))));
         await _members.WriteAsync(StartKey, now, stopping);
         _claimedTerm = term;
-        MarkMachine();
     }
 
     /// <summary>While the server runs.</summary>
@@ -110,7 +105,6 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             return false;
         }
 
-        MarkMachine(); // the first server gets others while it runs
         if (await _members.ReadFromOthersAsync(StartKey, plan.ClientUrl, stopping) is { } stored
             && StartMarks.IsOlderCopy(stored, Starts()))
         {
@@ -136,23 +130,6 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         }
 
         return false;
-    }
-
-    /// <summary>Writes <see cref="MachineFile"/> from the second server on. The hash of the authority is the cluster's id.</summary>
-    private void MarkMachine()
-    {
-        if (_files.Known.Count < 2 || !Environment.IsPrivilegedProcess || !Base.Platform.IsLinux)
-        {
-            return;
-        }
-
-        string text = $"{options.NodeName} of {string.Join(", ", _files.KnownServers.Select(static s => s.Name))}; "
-            + $"{AuthorityHash.Of(JoinedFile.Authorities(File.ReadAllText(layout.PkiFile("ca.crt")))[0])}\n";
-        if (!File.Exists(MachineFile) || File.ReadAllText(MachineFile) != text)
-        {
-            Directory.CreateDirectory(Path.GetDirectoryName(MachineFile)!);
-            PrivateFile.WritePublic(MachineFile, Encoding.UTF8.GetBytes(text));
-        }
     }
 
     private string[] Starts() => File.Exists(StartsFile) ? [.. File.ReadAllLines(StartsFile).Where(static l => l.Length > 0)] : [];

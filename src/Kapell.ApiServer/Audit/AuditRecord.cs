@@ -49,7 +49,7 @@ internal sealed class AuditRecord
             ["auditID"] = _context.Response.Headers["Audit-Id"].ToString(),
             ["stage"] = stage, ["requestURI"] = _context.Request.Path.ToUriComponent() + _context.Request.QueryString.ToUriComponent(),
             ["verb"] = _info.Verb,
-            ["user"] = UserJson.Of(caller ?? _user), ["sourceIPs"] = new JsonArray(_context.Connection.RemoteIpAddress?.ToString() ?? ""),
+            ["user"] = UserJson.Of(caller ?? _user), ["sourceIPs"] = new JsonArray(ClientAddress.Of(_context)),
             ["userAgent"] = _context.Request.Headers.UserAgent.ToString(),
         };
         if (caller is not null)

@@ -22,7 +22,7 @@ internal sealed class TokenAuthenticator(BearerTokens tokens) : IAuthenticator
     /// </summary>
     private static UserInfo WithAddress(UserInfo user, HttpContext context) => user with
     {
-        Extra = new Dictionary<string, IReadOnlyList<string>> { [AddressKey] = [context.Connection.RemoteIpAddress?.ToString() ?? ""] },
+        Extra = new Dictionary<string, IReadOnlyList<string>> { [AddressKey] = [ClientAddress.Of(context)] },
     };
 
     private static string? FromHeader(HttpRequest request)

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Net.Sockets;
 using System.Text;
+using Kapell.ApiServer.Http;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -115,7 +116,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
             // The back end hears how its client got here (upstream: httputil.ReverseProxy and util/proxy/transport.go).
             request.Headers.Host = context.Request.Host.Value;
             request.Headers.TryAddWithoutValidation("X-Forwarded-Uri", links.Prefix + pathAndQuery.Split('?')[0]);
-            request.Headers.TryAddWithoutValidation("X-Forwarded-For", context.Connection.RemoteIpAddress?.ToString());
+            request.Headers.TryAddWithoutValidation("X-Forwarded-For", ClientAddress.Of(context));
         }
 
         using HttpResponseMessage response = await transport.SendAsync(request, target, cancellation);

@@ -44,24 +44,28 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
 
     public void End() => System.IO.File.Delete(File);
 
-    /// <summary>Copies a backup, and deletes copies that are not kept any more.</summary>
-    /// <param name="kept">Names of the backups that this server has.</param>
+    /// <summary>Copies backups and logs that the bucket lacks or has with another size, and deletes copies that are not kept.</summary>
+    /// <param name="kept">Names of the backups and logs that this server has.</param>
     /// <exception cref="IOException">The bucket's server refuses.</exception>
     /// <exception cref="HttpRequestException">It does not answer.</exception>
-    public async Task CopyAsync(FileInfo backup, string server, IReadOnlyList<string> kept, CancellationToken stopping)
+    public async Task CopyAsync(IReadOnlyList<FileInfo> files, string server, IReadOnlyList<string> kept, CancellationToken stopping)
     {
         (Uri place, S3Credentials credentials) = Read();
         using S3Bucket bucket = Open(place, credentials);
         string prefix = server + "-";
-        await using (FileStream content = backup.OpenRead())
+        IReadOnlyList<(string Name, long Bytes)> there = await bucket.ListAsync(stopping);
+        foreach (FileInfo file in files.Where(f => !there.Contains((prefix + f.Name, f.Length))))
         {
-            await bucket.PutAsync(prefix + backup.Name, content, stopping);
+            await using FileStream source = new(file.FullName, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+            await using FixedLengthStream content = new(source.SafeFileHandle, source.Length); // a log grows meanwhile
+            await bucket.PutAsync(prefix + file.Name, content, stopping);
         }
 
-        foreach ((string old, _) in (await bucket.ListAsync(stopping)).Where(c => c.Name.StartsWith(prefix, StringComparison.Ordinal)
-            && c.Name.EndsWith(ClusterBackup.Ending, StringComparison.Ordinal) && !kept.Contains(c.Name[prefix.Length..])))
+        // The time in the name tells this server's copies from those of a server whose name begins with the same prefix.
+        foreach (string old in there.Where(c => c.Name.StartsWith(prefix, StringComparison.Ordinal)).Select(c => c.Name[prefix.Length..])
+            .Where(name => ClusterBackup.TimeOf(name.Replace(BackupLog.Ending, "", StringComparison.Ordinal)) is not null).Except(kept))
         {
-            await bucket.DeleteAsync(old, stopping);
+            await bucket.DeleteAsync(prefix + old, stopping);
         }
     }
 

@@ -3,29 +3,46 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>Saves the cluster every six hours into the folder <c>backups</c> of each server, and keeps a week.</summary>
+/// <summary>
+/// Saves the cluster every six hours into the folder <c>backups</c> of each server, appends the store's changes to the log of the newest
+/// backup every ten seconds, and keeps a week of both.
+/// </summary>
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Func<string, Task> say, TimeProvider time)
 {
     private const int KeptMin = 4; // also when the server was off for weeks
     private static readonly TimeSpan Every = TimeSpan.FromHours(6);
-    private static readonly TimeSpan Kept = TimeSpan.FromDays(7);
-    private static readonly TimeSpan LookEvery = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan Kept = TimeSpan.FromDays(7) + Every; // a moment needs the backup before it
+    private static readonly TimeSpan LogEvery = TimeSpan.FromSeconds(10);
+
+    /// <summary>Before the first backup of a new cluster, after a failure, and between two copies of the log.</summary>
+    private static readonly TimeSpan LongPause = TimeSpan.FromMinutes(10);
+
+    /// <summary>The least time between a start or a backup and the next backup.</summary>
+    private static readonly TimeSpan ShortPause = TimeSpan.FromMinutes(1);
+
+    private (long Since, TimeSpan Length) _pause = (time.GetTimestamp(), List(layout).Count == 0 ? LongPause : ShortPause);
+    private long _copied = time.GetTimestamp();
+    private BackupLogWriter? _log;
+    private string? _ended; // the backup whose log cannot go on
 
     /// <summary>Each backup also holds the folders of this machine's local claims.</summary>
     public bool WithVolumes { get; init; }
 
-    /// <summary>The newest first.</summary>
-    public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => !Directory.Exists(layout.Backups) ? []
-        : [.. new DirectoryInfo(layout.Backups).GetFiles("*" + ClusterBackup.Ending).OrderByDescending(static f => f.Name,
-            StringComparer.Ordinal)];
+    /// <summary>All logs together; the oldest are deleted first. A log with a quarter of it begins a new backup.</summary>
+    public long LogBytesMax { get; init; } = 1L << 30;
 
-    /// <summary>Copies the newest backup into the bucket, if there is one.</summary>
+    /// <summary>The newest first.</summary>
+    public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => ClusterBackup.List(layout.Backups);
+
+    /// <summary>Copies the two newest backups with their logs into the bucket, if there is one.</summary>
     public static async Task CopyAsync(ClusterLayout layout, string server, TimeProvider time, CancellationToken stopping)
     {
         BackupCopies copies = new(layout, time);
-        if (copies.Place is not null && List(layout) is [{ } newest, ..] all)
+        if (copies.Place is not null && List(layout) is [_, ..] all)
         {
-            await copies.CopyAsync(newest, server, [.. all.Select(static f => f.Name)], stopping);
+            // The log of the backup before has grown since its last copy.
+            await copies.CopyAsync([.. all.Take(2).SelectMany(WithLog)], server, [.. all.SelectMany(WithLog).Select(static f => f.Name)],
+                stopping);
         }
     }
 
@@ -33,36 +50,102 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     {
         while (true)
         {
-            await time.DelayAsync(LookEvery, stopping);
-            IReadOnlyList<FileInfo> all = List(layout);
-            if (all.Count > 0 && time.GetUtcNow() - all[0].LastWriteTimeUtc < Every)
-            {
-                continue;
-            }
+            await time.DelayAsync(LogEvery, stopping);
+            await LookAsync(stopping);
+        }
+    }
 
-            try
-            {
-                Directory.CreateDirectory(layout.Backups);
-                PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-                BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(
-                    Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())), etcdPort, WithVolumes, stopping);
-                if (saved.LeftOut.Length > 0)
-                {
-                    await say(saved.LeftOut);
-                }
+    /// <summary>Does what is due now.</summary>
+    public async Task LookAsync(CancellationToken stopping)
+    {
+        // A file that a user has named, or one from a clock that was ahead, must not pass for the newest for ever.
+        FileInfo? newest = List(layout).FirstOrDefault(f => ClusterBackup.TimeOf(f.Name) <= time.GetUtcNow());
+        bool isLogged = newest is not null && await ExtendLogAsync(newest, stopping);
+        bool isDue = !isLogged || time.GetUtcNow() - ClusterBackup.TimeOf(newest!.Name) >= Every
+            || LogOf(newest) is { Exists: true } log && log.Length > LogBytesMax / 4;
+        bool saves = isDue && time.GetElapsedTime(_pause.Since) >= _pause.Length;
+        if (saves)
+        {
+            bool isSaved = await TryAsync("saved", () => SaveAsync(stopping), stopping);
+            _pause = (time.GetTimestamp(), isSaved ? ShortPause : LongPause);
+        }
 
-                foreach (FileInfo old in List(layout).Skip(KeptMin).Where(f => time.GetUtcNow() - f.LastWriteTimeUtc > Kept))
-                {
-                    old.Delete();
-                }
+        if (saves || time.GetElapsedTime(_copied) >= LongPause)
+        {
+            await TryAsync("copied into the bucket", () => CopyAsync(layout, server, time, stopping), stopping);
+            _copied = time.GetTimestamp();
+        }
+    }
 
-                await CopyAsync(layout, server, time, stopping);
-            }
-            catch (Exception e) when (e is UpException or IOException or UnauthorizedAccessException or Grpc.Core.RpcException
-                or HttpRequestException)
+    private static FileInfo LogOf(FileInfo backup) => new(backup.FullName + BackupLog.Ending);
+
+    private static IEnumerable<FileInfo> WithLog(FileInfo backup) => ((FileInfo[])[backup, LogOf(backup)]).Where(static f => f.Exists);
+
+    /// <returns>False when a new backup is needed to log further changes.</returns>
+    private async Task<bool> ExtendLogAsync(FileInfo backup, CancellationToken stopping)
+    {
+        if (_ended == backup.FullName)
+        {
+            return false;
+        }
+
+        try
+        {
+            _log = _log?.Backup == backup.FullName ? _log : new BackupLogWriter(layout, backup.FullName, etcdPort, time);
+            if (await _log.ExtendAsync(stopping))
             {
-                await say($"the cluster could not be saved, and it is tried again in {LookEvery.TotalMinutes:0} minutes: {e.Message}");
+                return true;
             }
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            await say($"the log of {backup.Name} ends, and a new backup follows: {e.Message}");
+        }
+
+        _ended = backup.FullName;
+        return false;
+    }
+
+    private async Task SaveAsync(CancellationToken stopping)
+    {
+        Directory.CreateDirectory(layout.Backups);
+        PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(
+            Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())), etcdPort, WithVolumes, stopping);
+        if (saved.LeftOut.Length > 0)
+        {
+            await say(saved.LeftOut);
+        }
+
+        foreach (FileInfo old in List(layout).Skip(KeptMin).Where(f => time.GetUtcNow() - ClusterBackup.TimeOf(f.Name) > Kept)
+            .SelectMany(WithLog).ToList())
+        {
+            old.Delete();
+        }
+
+        long bytes = 0;
+        foreach (FileInfo log in List(layout).Select(LogOf).Where(static f => f.Exists))
+        {
+            bytes += log.Length;
+            if (bytes > LogBytesMax)
+            {
+                log.Delete();
+            }
+        }
+    }
+
+    /// <summary>No failure ends the backups.</summary>
+    private async Task<bool> TryAsync(string what, Func<Task> work, CancellationToken stopping)
+    {
+        try
+        {
+            await work();
+            return true;
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            await say($"the cluster could not be {what}, and it is tried again in {LongPause.TotalMinutes:0} minutes: {e.Message}");
+            return false;
         }
     }
 }

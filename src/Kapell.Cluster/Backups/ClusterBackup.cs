@@ -30,12 +30,53 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
     private const string About = "about.json", State = "state.json", Store = "store.db";
+    private const string NameFormat = "yyyyMMdd'T'HHmmss'Z'";
 
     /// <summary>The end of the names of backups.</summary>
     public const string Ending = ".backup";
 
-    public static string NameAt(DateTimeOffset at) =>
-        at.UtcDateTime.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture) + Ending;
+    public static string NameAt(DateTimeOffset at) => at.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture) + Ending;
+
+    /// <summary>The time in a name of <see cref="NameAt"/>; null for other names.</summary>
+    public static DateTimeOffset? TimeOf(string name) => DateTimeOffset.TryParseExact(Path.GetFileNameWithoutExtension(name), NameFormat,
+        CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset at) ? at : null;
+
+    /// <summary>The backups in a folder, the newest first.</summary>
+    public static IReadOnlyList<FileInfo> List(string folder) => !Directory.Exists(folder) ? []
+        : [.. new DirectoryInfo(folder).GetFiles("*" + Ending).OrderByDescending(static f => f.Name, StringComparer.Ordinal)];
+
+    /// <summary>The newest backup of a folder that was made until a moment and that the phrase opens.</summary>
+    /// <exception cref="InvalidDataException">There is none.</exception>
+    public static string Choose(string folder, string phrase, DateTimeOffset at)
+    {
+        List<(DateTimeOffset Time, string File)> earlier = [];
+        string fault = "";
+        foreach (FileInfo backup in List(folder))
+        {
+            try
+            {
+                earlier.Add((ReadHead(backup.FullName, phrase).Facts.Time, backup.FullName));
+            }
+            catch (InvalidDataException e)
+            {
+                fault = fault.Length > 0 ? fault : $"; {backup.Name}: {e.Message}";
+            }
+        }
+
+        return earlier.Where(b => b.Time <= at).OrderByDescending(static b => b.Time).Select(static b => b.File).FirstOrDefault()
+            ?? throw new InvalidDataException($"it has no backup from {KubeTime.Format(at)} or before{fault}");
+    }
+
+    /// <summary>Reads what precedes the store in a backup.</summary>
+    /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
+    public static (BackupFacts Facts, ClusterState State) ReadHead(string file, string phrase)
+    {
+        using FileStream source = File.OpenRead(file);
+        using TarReader tar = new(new GZipStream(SealedFile.Read(source, phrase), CompressionMode.Decompress));
+        string Next(string name) => tar.GetNextEntry() is { } entry && entry.Name == name ? TextOf(entry)
+            : throw new InvalidDataException("the backup is not whole");
+        return (ReadFacts(Next(About)), ClusterState.FromJson(Encoding.UTF8.GetBytes(Next(State))));
+    }
 
     /// <param name="etcdPort">The store's client port on this machine.</param>
     /// <param name="withVolumes">The folders of local claims too. Pods may write to them meanwhile.</param>
@@ -47,11 +88,13 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         {
             EtcdStatus status = await EtcdStatus.ReadAsync(store, time, stopping)
                 ?? throw new UpException("this server's store does not answer", "kapell status shows why");
+            DateTimeOffset began = time.GetUtcNow();
             await StoreSnapshot.SaveAsync(store, snapshot, stopping);
-            BackupFacts facts = new(time.GetUtcNow(), status.Revision,
+            BackupFacts facts = new(began, status.Revision,
                 File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "",
                 withVolumes);
             IReadOnlyList<string> leftOut = await Task.Run(() => Write(partial, snapshot, facts), stopping);
+            File.Delete(file + BackupLog.Ending); // of a former backup with this name
             File.Move(partial, file, overwrite: true);
             return leftOut.Count == 0 ? facts : facts with
             {
@@ -67,13 +110,30 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <summary>Fills an empty data folder.</summary>
-    /// <param name="restoreStore">Is given the file with the store's snapshot.</param>
+    /// <param name="at">The changes in the backup's log up to this moment count; null: none.</param>
+    /// <param name="restoreStore">Is given the file with the store's snapshot, and the changes to apply to it.</param>
+    /// <returns>The facts, with the time and the revision of the last change that was applied.</returns>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
-    public async Task<BackupFacts> RestoreAsync(string file, string phrase, IReadOnlyDictionary<string, string> flags,
-        Func<string, Task> restoreStore)
+    public async Task<BackupFacts> RestoreAsync(string file, string phrase, DateTimeOffset? at, IReadOnlyDictionary<string, string> flags,
+        Func<string, IReadOnlyDictionary<string, byte[]?>, Task> restoreStore)
     {
         string snapshot = Path.Combine(layout.DataDir, Store);
-        BackupFacts? facts = null;
+        BackupFacts facts = ReadHead(file, phrase).Facts;
+        Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
+        if (at < facts.Time)
+        {
+            throw new InvalidDataException($"the backup is from {KubeTime.Format(facts.Time)}, which is after the wanted moment");
+        }
+
+        foreach (BackupLogRecord record in at is null ? [] : new BackupLog(file, phrase).Read(facts.Revision).TakeWhile(r => r.Time <= at))
+        {
+            facts = facts with { Time = record.Time, Revision = record.Revision };
+            foreach ((string key, byte[]? value) in record.Changes)
+            {
+                changes[key] = value;
+            }
+        }
+
         await using FileStream source = File.OpenRead(file);
         await using Stream plain = SealedFile.Read(source, phrase);
         await using GZipStream unpacked = new(plain, CompressionMode.Decompress);
@@ -84,10 +144,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             switch (entry.Name)
             {
                 case About:
-                    facts = ReadFacts(await TextOf(entry));
                     break;
                 case State:
-                    ClusterState.FromJson(Encoding.UTF8.GetBytes(await TextOf(entry))).Write(layout, flags);
+                    ClusterState.FromJson(Encoding.UTF8.GetBytes(TextOf(entry))).Write(layout, flags);
                     break;
                 case Store:
                     await entry.ExtractToFileAsync(snapshot, overwrite: true);
@@ -98,7 +157,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             }
         }
 
-        if (facts is null || !File.Exists(snapshot))
+        if (!File.Exists(snapshot))
         {
             throw new InvalidDataException("the backup is not whole");
         }
@@ -108,7 +167,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             volumes!.Complete();
         }
 
-        await restoreStore(snapshot);
+        await restoreStore(snapshot, changes);
         File.Delete(snapshot);
         return facts;
     }
@@ -143,10 +202,10 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     private static void Add(TarWriter tar, string name, byte[] content) =>
         tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name) { DataStream = new MemoryStream(content) });
 
-    private static async Task<string> TextOf(TarEntry entry)
+    private static string TextOf(TarEntry entry)
     {
         using StreamReader reader = new(entry.DataStream ?? Stream.Null);
-        return await reader.ReadToEndAsync();
+        return reader.ReadToEnd();
     }
 
     private static BackupFacts ReadFacts(string json)

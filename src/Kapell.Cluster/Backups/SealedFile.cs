@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
@@ -55,7 +56,7 @@ internal static class SealedFile
 
     private sealed class Writer(Stream to, AesGcm key) : OneWayStream
     {
-        private readonly byte[] _piece = new byte[PieceBytes];
+        private readonly byte[] _piece = ArrayPool<byte>.Shared.Rent(PieceBytes);
         private int _filled;
         private ulong _number;
         private bool _closed;
@@ -84,6 +85,7 @@ internal static class SealedFile
             {
                 _closed = true;
                 Seal(Last);
+                ArrayPool<byte>.Shared.Return(_piece); // holds ciphertext only
                 key.Dispose();
             }
 

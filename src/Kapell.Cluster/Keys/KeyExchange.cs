@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Keys;
@@ -19,6 +20,12 @@ internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeySte
 
     /// <summary>The name of a server that was removed and knew the keys. It stays until an exchange is complete.</summary>
     public const string Due = "/due";
+
+    /// <summary>The revision of the note <see cref="Due"/> when the new keys were made; 0 without one.</summary>
+    public long DueRevision { get; init; }
+
+    /// <summary>True when a server was removed after the new keys were made: it may know them, so another exchange is needed.</summary>
+    public bool IsOutdatedBy(StoreNote? due) => due is not null && due.Revision != DueRevision;
 
     /// <summary>The step that a server has taken, as <c>ID STEP</c>.</summary>
     public static string DoneBy(string server) => $"/done/{server}";
@@ -39,7 +46,7 @@ internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeySte
     public override string ToString() => new JsonObject
     {
         ["id"] = Id, ["steps"] = new JsonObject(Steps.Select(static s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value.ToString()))),
-        ["usedSince"] = UsedSince?.ToString("O", CultureInfo.InvariantCulture) ?? "", ["told"] = Told.ToString(),
+        ["usedSince"] = UsedSince?.ToString("O", CultureInfo.InvariantCulture) ?? "", ["told"] = Told.ToString(), ["due"] = DueRevision,
     }.ToJsonString();
 
     /// <exception cref="JsonException">The text is something else.</exception>
@@ -50,6 +57,6 @@ internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeySte
         return new KeyExchange(root.Text("id"),
             root.TextMap("steps").ToDictionary(static s => s.Key, static s => Enum.Parse<KeyStep>(s.Value), StringComparer.Ordinal),
             root.Text("usedSince") is { Length: > 0 } since ? DateTimeOffset.Parse(since, CultureInfo.InvariantCulture) : null,
-            Enum.Parse<KeyStep>(root.Text("told")));
+            Enum.Parse<KeyStep>(root.Text("told"))) { DueRevision = root.Long("due") };
     }
 }

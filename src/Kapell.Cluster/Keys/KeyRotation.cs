@@ -38,7 +38,10 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         if (exchange.UsedSince is null)
         {
             output.WriteLine($"{await AskAsync((u, t) => u.RenewSecretsAsync(t), stopping)} secrets are encrypted with the new key");
-            exchange = await WriteAsync(exchange with { UsedSince = time.GetUtcNow() }, stopping);
+            // Start times of pods are whole seconds. A pod that starts after this command must not seem older than the keys.
+            DateTimeOffset now = time.GetUtcNow(), next = DateTimeOffset.FromUnixTimeSeconds(now.ToUnixTimeSeconds() + 1);
+            await time.DelayAsync(next - now, stopping);
+            exchange = await WriteAsync(exchange with { UsedSince = next }, stopping);
         }
 
         IReadOnlyList<string> pods = await AskAsync((u, t) => u.OlderPodsAsync(exchange.UsedSince!.Value, t), stopping);
@@ -50,11 +53,19 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
         exchange = await ServersAsync(exchange, KeyStep.Retire, stopping);
         await NodesAsync(exchange, KeyStep.Retire, stopping);
-        await RetryAsync(async t =>
+        string? removed = await RetryAsync(async t =>
         {
-            await _notes.DeleteAsync((await _notes.ReadAsync(isFresh: true, t)).Keys, t);
-            return true;
+            IReadOnlyDictionary<string, StoreNote> notes = await _notes.ReadAsync(isFresh: true, t);
+            bool isOutdated = exchange.IsOutdatedBy(notes.GetValueOrDefault(KeyExchange.Due));
+            await _notes.DeleteAsync(notes.Keys.Where(n => !(isOutdated && n == KeyExchange.Due)), t);
+            return isOutdated ? notes[KeyExchange.Due].Text : null;
         }, stopping);
+        if (removed is not null)
+        {
+            output.WriteLine($"{removed} was removed during this exchange and may know its keys, so they are exchanged once more");
+            return await RunAsync(mustFinish, stopping);
+        }
+
         output.WriteLine("the former keys are worth nothing any more. Kubeconfigs that were copied elsewhere: kapell kubeconfig prints new "
             + "ones");
         return true;
@@ -115,7 +126,10 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         }
 
         string id = RandomNumberGenerator.GetHexString(8, lowercase: true);
-        KeyExchange fresh = new(id, new Dictionary<string, KeyStep>(), null, KeyStep.None);
+        KeyExchange fresh = new(id, new Dictionary<string, KeyStep>(), null, KeyStep.None)
+        {
+            DueRevision = notes.GetValueOrDefault(KeyExchange.Due)?.Revision ?? 0,
+        };
         keys.Make(fresh.Id, notes.ContainsKey(KeyExchange.Due) ? BackupPhrase.New() : ""); // a removed server knew the phrase too
         return await _notes.WriteAsync("", fresh.ToString(), note?.Revision ?? 0, t) ? fresh
             : throw new UpException("another command has just begun an exchange of the keys", Again);

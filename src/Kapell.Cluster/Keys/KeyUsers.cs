@@ -71,13 +71,13 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
 
     /// <summary>
     /// Pods that may hold a former authority or token in memory: they have run since before, and get them in a file that some programs
-    /// read only when they start.
+    /// read only when they start. Terminating pods do not count: a rollout is complete while they still run.
     /// </summary>
     /// <returns>Who can start them again, as <c>NAMESPACE KIND/NAME</c>.</returns>
     public async Task<IReadOnlyList<string>> OlderPodsAsync(DateTimeOffset since, CancellationToken stopping)
     {
         KubeList pods = await client.ListAsync(Resources.Pods, "", stopping);
-        return [.. pods.Items.Where(p => p.Status.Text("phase") == "Running" && HasToken(p) && StartOf(p) < since)
+        return [.. pods.Items.Where(p => p.Status.Text("phase") == "Running" && !p.IsDeleting && HasToken(p) && StartOf(p) < since)
             .Select(static p => $"{p.Namespace} {OwnerOf(p)}").Distinct().Order(StringComparer.Ordinal)];
     }
 

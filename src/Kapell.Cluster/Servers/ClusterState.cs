@@ -62,6 +62,11 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             Flags.Concat(own).GroupBy(static f => f.Key).ToDictionary(static g => g.Key, static g => g.Last().Value));
     }
 
+    /// <summary>True when both have the same authorities, encryption keys, recovery phrase and epoch.</summary>
+    public bool HasKeysAndEpochOf(ClusterState other) => Files.Keys.Union(other.Files.Keys)
+        .Where(static path => Path.GetFileName(path) is var name && (name == "epoch" || KeyFiles.Contains(name)))
+        .All(path => Files.GetValueOrDefault(path) == other.Files.GetValueOrDefault(path));
+
     /// <summary>The port that all servers use, as the shared flags say.</summary>
     public int PortOf(string flag, int usual) =>
         Flags.TryGetValue(flag, out string? text) ? int.Parse(text, System.Globalization.CultureInfo.InvariantCulture) : usual;

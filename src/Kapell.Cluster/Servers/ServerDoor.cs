@@ -9,7 +9,9 @@ namespace Kapell.Cluster.Servers;
 /// <summary>
 /// Runs on every server: gives the cluster's keys to machines that were invited as servers. See <see cref="ServerInvitation"/>.
 /// </summary>
-internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Func<string, Task> say)
+/// <param name="admitting">Called before a machine gets the keys.</param>
+internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Func<string, Task> say,
+    Func<Task> admitting)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
 
@@ -82,6 +84,7 @@ internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect,
 
         if (refusal is null)
         {
+            await admitting();
             await client.PatchAsync(Resources.CertificateSigningRequests, request.Key, PatchKind.Merge,
                 new JsonObject { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [ServerInvitation.Sealed] = box } } },
                 stopping);

@@ -46,13 +46,16 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
         }
 
         string seconds = Lifetime.TotalSeconds.ToString(CultureInfo.InvariantCulture);
-        string[] own = [$"{address}/32", "dev", card.Name];
+        bool isIpv6 = address.AddressFamily == AddressFamily.InterNetworkV6;
+        string[] own = [$"{address}/{(isIpv6 ? 128 : 32)}", "dev", card.Name];
+        // IPv6: duplicate address detection would take half of the lifetime, and a deprecated address is no source of own connections.
+        string[] lifetime = ["valid_lft", seconds, "preferred_lft", .. isIpv6 ? (string[])["0", "nodad"] : [seconds]];
         long announced = 0;
         try
         {
             while (true)
             {
-                await IpAsync(["address", "replace", .. own, "valid_lft", seconds, "preferred_lft", seconds], leading);
+                await IpAsync(["address", "replace", .. own, .. lifetime], leading);
                 if (announced == 0 || time.GetElapsedTime(announced) > AnnounceEvery)
                 {
                     announced = time.GetTimestamp();
@@ -71,13 +74,14 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
     /// <summary>The interface in whose network an address lies.</summary>
     internal static NetworkInterface? CardFor(IPAddress address) => NetworkInterface.GetAllNetworkInterfaces()
         .Where(static n => n.OperationalStatus == OperationalStatus.Up && n.NetworkInterfaceType != NetworkInterfaceType.Loopback)
-        .FirstOrDefault(n => n.GetIPProperties().UnicastAddresses.Any(a => a.Address.AddressFamily == AddressFamily.InterNetwork
+        .FirstOrDefault(n => n.GetIPProperties().UnicastAddresses.Any(a => a.Address.AddressFamily == address.AddressFamily
             && !a.Address.Equals(address) && Network(a).Contains(address)));
 
     private static IPNetwork Network(UnicastIPAddressInformation own)
     {
-        byte[] bytes = own.Address.GetAddressBytes(), mask = own.IPv4Mask.GetAddressBytes();
-        return new IPNetwork(new IPAddress([.. bytes.Zip(mask, static (b, m) => (byte)(b & m))]), own.PrefixLength);
+        IEnumerable<byte> masked = own.Address.GetAddressBytes()
+            .Select((b, i) => (byte)(b & (0xff00 >> Math.Clamp(own.PrefixLength - (8 * i), 0, 8))));
+        return new IPNetwork(new IPAddress([.. masked]), own.PrefixLength);
     }
 
     private async Task IpAsync(string[] arguments, CancellationToken cancellation)
@@ -94,6 +98,12 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
     {
         try
         {
+            if (address.AddressFamily == AddressFamily.InterNetworkV6)
+            {
+                NeighborAdvertisement.Send(card, address);
+                return;
+            }
+
             using Socket socket = new(AddressFamily.Packet, SocketType.Raw, ArpAnnouncement.Protocol);
             socket.SendTo(ArpAnnouncement.Frame(card.GetPhysicalAddress().GetAddressBytes(), address),
                 new ArpAnnouncement.CardEndPoint(card.GetIPProperties().GetIPv4Properties().Index));

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Election;
@@ -16,7 +15,7 @@ public static class VirtualIpCommand
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell virtual-ip",
-            "Holds an IPv4 address for clients outside the cluster. It runs on each server, and the one with the lease "
+            "Holds an IP address for clients outside the cluster. It runs on each server, and the one with the lease "
                 + "kube-system/kapell-virtual-ip has the address.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server of this machine.");
         FlagValue<string> address = flags.String("address", "",
@@ -25,10 +24,9 @@ public static class VirtualIpCommand
         flags.Examples.Add("kapell virtual-ip --kubeconfig=/etc/kubernetes/admin.conf --address=192.0.2.100 --identity=server1");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
-            if (kubeconfig.Value.Length == 0 || identity.Value.Length == 0
-                || !IPAddress.TryParse(address.Value, out IPAddress? ip) || ip.AddressFamily != AddressFamily.InterNetwork)
+            if (kubeconfig.Value.Length == 0 || identity.Value.Length == 0 || !IPAddress.TryParse(address.Value, out IPAddress? ip))
             {
-                throw new FlagException("--kubeconfig, --identity and --address, an IPv4 address, are needed");
+                throw new FlagException("--kubeconfig, --identity and --address, an IP address, are needed");
             }
 
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-virtual-ip"), time, logs);

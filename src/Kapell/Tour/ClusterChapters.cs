@@ -165,7 +165,10 @@ internal static partial class ClusterChapters
         string witness = holder == "server1" ? "server2" : "server1";
         await stage.RunAsync($"kapell lab exec {witness} kubectl get lease kube-controller-manager -n kube-system");
         await stage.RunAsync("kapell lab kill " + holder);
-        await stage.RunAsync($"kapell lab exec {witness} kubectl create deployment ten --image=nginx --replicas=10");
+        // The machine may have led the store too. A write on its way to a dead leader fails, and may have been stored all the same.
+        await stage.UntilAsync("deployment", async () =>
+            await stage.RunAsync($"kapell lab exec {witness} kubectl create deployment ten --image=nginx --replicas=10") is var created
+            && (created.IsGood || created.Output.Contains("already exists", StringComparison.Ordinal)));
         string next = holder;
         await stage.UntilAsync("lease", async () => (next = await HolderAsync(stage, witness)).Length > 0 && next != holder);
         stage.Check(true, stage.Texts.AnotherHolder, holder, next);

@@ -20,27 +20,31 @@ internal sealed class AsideCluster : IAsyncDisposable
 
     public KubeClient Client { get; }
 
+    /// <summary>The moment whose objects this cluster has.</summary>
+    public DateTimeOffset Time { get; private init; }
+
     /// <param name="folder">An empty folder, which is deleted at the end.</param>
+    /// <param name="at">See <see cref="ClusterBackup.RestoreAsync"/>.</param>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
-    public static async Task<AsideCluster> OpenAsync(string folder, string backup, string phrase, TimeProvider time,
+    public static async Task<AsideCluster> OpenAsync(string folder, string backup, string phrase, DateTimeOffset? at, TimeProvider time,
         CancellationToken stopping)
     {
         ClusterLayout layout = new(folder);
         MachineCheck.Prepare(layout);
-        int[] ports = [.. Enumerable.Range(0, 4).Select(static _ => MachineCheck.FreePort(0))];
-        ClusterOptions options = new()
-        {
-            DataDir = folder, NodeName = Name, NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", ApiServerOnly = true, Offline = true,
-            Disabled = ClusterOptions.Parts, EtcdPort = ports[0], EtcdPeerPort = ports[1], SecurePort = ports[2], KubeletPort = ports[3],
-        };
-        await new ClusterBackup(layout, time).RestoreAsync(backup, phrase, new Dictionary<string, string> { ["node-name"] = Name },
-            snapshot => StoreRestore.RunAsync(snapshot, layout.Etcd, Name, $"https://127.0.0.1:{options.EtcdPeerPort}"));
+        ClusterOptions options = ClusterOptions.OnLoopback(folder, Name);
+        BackupFacts facts = await new ClusterBackup(layout, time).RestoreAsync(
+            backup, phrase, at, new Dictionary<string, string> { ["node-name"] = Name },
+            async (snapshot, changes) =>
+            {
+                await BackupReplay.RunAsync(snapshot, changes, time);
+                await StoreRestore.RunAsync(snapshot, layout.Etcd, Name, $"https://127.0.0.1:{options.EtcdPeerPort}");
+            });
         new MemberFiles(layout).ForgetOthers();
         (string services, _) = ServiceRange.Choose(layout, "", []);
         options = options with { ServiceCidr = services };
         ClusterHost host = new(options, new NoNodes(), time, TextWriter.Null);
         await host.StartAsync(stopping);
-        return new AsideCluster(layout, host, ServerDuties.Connect(layout, options.SecurePort, time));
+        return new AsideCluster(layout, host, ServerDuties.Connect(layout, options.SecurePort, time)) { Time = facts.Time };
     }
 
     public async ValueTask DisposeAsync()
@@ -50,7 +54,7 @@ internal sealed class AsideCluster : IAsyncDisposable
         Directory.Delete(_layout.DataDir, recursive: true);
     }
 
-    private sealed class NoNodes : IClusterNodes
+    internal sealed class NoNodes : IClusterNodes
     {
         public IReadOnlyList<NodeSeat> Seats => [];
 

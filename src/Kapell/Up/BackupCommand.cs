@@ -12,7 +12,7 @@ internal static class BackupCommand
     {
         FlagSet flags = new("kapell backup save|list|copy-to|phrase",
             "Every server saves the cluster every six hours into DIR/backups, and keeps a week: store, authorities, encryption keys and "
-                + "settings, encrypted.\n" +
+                + "settings, and a log of the changes in between, all encrypted.\n" +
             "  save [FILE]   save it now, into a file of your choice\n  list          the backups of this server, and the copies\n"
                 + "  copy-to URL   copy each backup of this server into a bucket of S3 or MinIO, https://HOST/BUCKET/FOLDER. The variables "
                 + "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION say who you are; \"none\" ends it\n"
@@ -52,6 +52,10 @@ internal static class BackupCommand
                 foreach (FileInfo backup in BackupKeeper.List(layout))
                 {
                     output.WriteLine($"{backup.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z  {backup.Length >> 10,8} KiB  {backup.FullName}");
+                    if (new FileInfo(backup.FullName + BackupLog.Ending) is { Exists: true } log)
+                    {
+                        output.WriteLine($"{"",-17}  {log.Length >> 10,8} KiB  log until {log.LastWriteTimeUtc:yyyy-MM-dd HH:mm:ss}Z");
+                    }
                 }
 
                 await ListCopiesAsync(new BackupCopies(layout, time), output, stopping);
@@ -89,7 +93,7 @@ internal static class BackupCommand
         }
         catch (Exception e) when (e is IOException or HttpRequestException)
         {
-            output.WriteLine($"it was not copied: {e.Message}\n  next: kapell backup save tries again, as the server does every six hours");
+            output.WriteLine($"it was not copied: {e.Message}\n  next: kapell backup save tries again, or the server in ten minutes");
         }
     }
 

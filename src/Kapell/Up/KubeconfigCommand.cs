@@ -105,7 +105,7 @@ internal static class KubeconfigCommand
             string name = (members.Count == 1 && shared.Length == 0) || member.Name.Length == 0 ? "kapell" : "kapell-" + member.Name;
             return (name, $"https://{host}:{port}", (await client.TryGetAsync("/readyz", stopping)).Good);
         }));
-        return [.. shared.Select(a => ("kapell", $"https://{a}:{port}")),
+        return [.. shared.Select(a => ("kapell", $"https://{new System.Net.IPEndPoint(System.Net.IPAddress.Parse(a), port)}")),
             .. all.OrderByDescending(static s => s.IsReady).Select(static s => (s.Name, s.Url))];
     }
 }

@@ -18,7 +18,7 @@ internal static partial class ProgramExchange
     public static int Run(ClusterLayout layout, NextProgram next, TextWriter output)
     {
         string own = Environment.ProcessPath!; // on Linux there is one
-        string[] command = WithoutInvitation(File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0'));
+        string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         try
         {
             File.Copy(own, FormerOf(own), overwrite: true);
@@ -37,15 +37,6 @@ internal static partial class ProgramExchange
         output.Flush();
         _ = execv(own, [own, .. command.Skip(1), null]);
         throw new UpException($"{own} cannot be started: error {Marshal.GetLastPInvokeError()}", $"{FormerOf(own)} is the former program");
-    }
-
-    /// <summary>A worker node starts again from its data folder: the server of its invitation may have another address by now.</summary>
-    internal static string[] WithoutInvitation(string[] command)
-    {
-        static bool IsInvitationFlag(string word) => word.Split('=')[0] is "--token" or "--ca-hash";
-        return command is not [var program, "join", var server, .. var flags] || server.StartsWith('-')
-            || flags.Any(static f => f.StartsWith("--control-plane", StringComparison.Ordinal)) ? command
-            : [program, "join", .. flags.Where((f, i) => !IsInvitationFlag(f) && !(i > 0 && flags[i - 1] is "--token" or "--ca-hash"))];
     }
 
     public static string FormerOf(string program) => program + ".former";

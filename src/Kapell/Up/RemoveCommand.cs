@@ -49,13 +49,18 @@ internal static class RemoveCommand
         try
         {
             // Written down first: whatever fails from here on, the same command still knows it.
-            if (!keep.Value && (await members.ReportAsync(stopping)).Servers.Any(s => s.Name == name))
+            bool knowsKeys = !keep.Value && (await members.ReportAsync(stopping)).Servers.Any(s => s.Name == name);
+            if (knowsKeys)
             {
                 await notes.WriteAsync(KeyExchange.Due, name, null, stopping);
             }
 
             using KubeClient client = ServerDuties.Connect(layout, (int)facts["securePort"]!, time);
             await new NodeRemoval(client, members, time, output).RunAsync(name, timeout.Value, stopping);
+            if (knowsKeys)
+            {
+                await notes.WriteAsync(KeyExchange.Due, name, null, stopping); // an exchange that began meanwhile gave it the new keys
+            }
         }
         catch (Exception e) when (e is RpcException or EtcdException)
         {

@@ -8,6 +8,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Machinery;
+using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Up;
 
@@ -22,6 +23,7 @@ internal static class RestoreCommand
         FlagSet flags = new("kapell restore FILE",
             "Makes the first server of a cluster out of a backup, on any machine with any address, in an empty data folder. kapell up then "
                 + "starts it.\n" +
+            "With --at, FILE may be a folder of backups; without FILE it is this server's.\n" +
             $"Asks for the recovery phrase; scripts put it into the variable {PhraseVariable}.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, "The folder to fill.");
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
@@ -29,8 +31,11 @@ internal static class RestoreCommand
         FlagValue<string> address = flags.String("node-ip", "", "The machine's IPv4 address; empty: the first that is no container's.");
         FlagValue<string> only = flags.String("only", "",
             "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. What is there stays.");
+        FlagValue<string> moment = flags.String("at", "",
+            $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
-        flags.Examples.Add("kapell restore /var/lib/kapell/backups/20261224T120000Z.backup --only shop/deployment");
+        flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
+        flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
         flags.Examples.Add("kapell restore https://s3.example.org/backups/server1-20261224T120000Z.backup && kapell up");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -39,15 +44,13 @@ internal static class RestoreCommand
             return 0;
         }
 
-        if (flags.Arguments.Count != 1)
-        {
-            throw new FlagException("name the one backup");
-        }
-
         ClusterLayout layout = new(dataDir.Value);
+        DateTimeOffset? at = moment.Value.Length > 0 ? PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
+        string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
+            : throw new FlagException("name the one backup, or a moment with --at");
         if (only.Value.Length > 0)
         {
-            return await RestoreObjectsAsync(layout, flags.Arguments[0], only.Value, time, output, input);
+            return await RestoreObjectsAsync(layout, source, at, only.Value, time, output, input);
         }
 
         if (Directory.Exists(layout.Etcd) || File.Exists(layout.JoinedFile))
@@ -58,11 +61,16 @@ internal static class RestoreCommand
 
         string phrase = Phrase(output, input);
         MachineCheck.Prepare(layout);
-        string file = flags.Arguments[0];
+        string file = source;
         if (Uri.TryCreate(file, UriKind.Absolute, out Uri? copy) && copy.Scheme is "https" or "http")
         {
             file = Path.Combine(layout.DataDir, "copy" + ClusterBackup.Ending);
             await new BackupCopies(layout, time).FetchAsync(copy!, file, CancellationToken.None);
+            if (at is not null)
+            {
+                await new BackupCopies(layout, time).FetchAsync(new Uri(copy + BackupLog.Ending), file + BackupLog.Ending,
+                    CancellationToken.None);
+            }
         }
 
         Dictionary<string, string> own = new() { ["node-name"] = node.Value };
@@ -73,29 +81,41 @@ internal static class RestoreCommand
 
         try
         {
-            BackupFacts facts = await new ClusterBackup(layout, time).RestoreAsync(file, phrase, own, snapshot =>
+            file = Chosen(file, phrase, at);
+            BackupFacts facts = await new ClusterBackup(layout, time).RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
             {
+                await BackupReplay.RunAsync(snapshot, changes, time);
                 ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
                 string host = new MachineNode(options, false, layout, time, output).Address(
                     Cluster.Objects.Cidr.FirstNodeRange(PodRangeBook.Kept(layout)));
-                return StoreRestore.RunAsync(snapshot, layout.Etcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
+                await StoreRestore.RunAsync(snapshot, layout.Etcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
             });
             ClusterEpoch epoch = StoreRestore.BeginEpoch(layout);
             new MemberFiles(layout).ForgetOthers();
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {epoch.Number}\n  next: kapell up --data-dir "
                 + $"{layout.DataDir}");
+            if (at is null && File.Exists(file + BackupLog.Ending))
+            {
+                output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");
+            }
+
             return 0;
         }
         catch (InvalidDataException e)
         {
-            throw new UpException($"{flags.Arguments[0]} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+            throw new UpException($"{source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
         }
     }
 
+    private static string Chosen(string source, string phrase, DateTimeOffset? at) =>
+        File.Exists(source) ? source
+        : !Directory.Exists(source) ? throw new UpException($"there is no {source}", "kapell backup list, on a server, shows its backups")
+        : ClusterBackup.Choose(source, phrase, at ?? throw new FlagException($"{source} is a folder: name a backup in it, or add --at"));
+
     /// <summary>This server knows the phrase of its own backups.</summary>
-    private static async Task<int> RestoreObjectsAsync(ClusterLayout layout, string file, string only, TimeProvider time, TextWriter output,
-        TextReader input)
+    private static async Task<int> RestoreObjectsAsync(ClusterLayout layout, string file, DateTimeOffset? at, string only,
+        TimeProvider time, TextWriter output, TextReader input)
     {
         string[] words = only.Split('/');
         if (words.Length > 3 || words.Any(static w => w.Length == 0))
@@ -114,11 +134,12 @@ internal static class RestoreCommand
         {
             string phrase = Environment.GetEnvironmentVariable(PhraseVariable) is null ? BackupPhrase.Ensure(layout)
                 : Phrase(output, input);
-            await using AsideCluster aside = await AsideCluster.OpenAsync(folder, file, phrase, time, CancellationToken.None);
+            await using AsideCluster aside =
+                await AsideCluster.OpenAsync(folder, Chosen(file, phrase, at), phrase, at, time, CancellationToken.None);
             using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // a server has written it
             int made = await new ObjectRestore(aside.Client, present, output).RunAsync(words[0], words.ElementAtOrDefault(1) ?? "",
                 words.ElementAtOrDefault(2) ?? "", CancellationToken.None);
-            output.WriteLine($"{CountedNoun.Of(made, "object")} restored");
+            output.WriteLine($"{CountedNoun.Of(made, "object")} restored, as of {aside.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z");
             return 0;
         }
         catch (StatusException e) when (e.IsNotFound)

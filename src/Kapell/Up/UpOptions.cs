@@ -42,8 +42,8 @@ internal sealed record UpOptions
             "How many servers vote in the store once there are so many, 3 or 5. The others hold a copy, and one of them takes the place of "
                 + "a server that is lost.");
         FlagValue<string> virtualIp = flags.String("virtual-ip", "",
-            "With several servers: an IPv4 address in their network that nobody has. One server that is well holds it, for kubectl on "
-                + "other machines. Each server needs the flag.");
+            "With several servers: an IPv4 or IPv6 address in their network that nobody has. One server that is well holds it, for "
+                + "kubectl on other machines. Each server needs the flag.");
         FlagValue<bool> backupVolumes = flags.Bool("backup-volumes", false,
             "The backups of every six hours also hold the folders of this machine's local claims. Each of the week's 28 is a full copy.");
         FlagValue<string> simulated = flags.String("simulated-nodes", "0",
@@ -97,10 +97,10 @@ internal sealed record UpOptions
             throw new FlagException($"--voters={voters.Value}: must be 3 or 5; with fewer than three servers one votes");
         }
 
-        if (virtualIp.Value.Length > 0 && !(System.Net.IPAddress.TryParse(virtualIp.Value, out System.Net.IPAddress? ip)
-            && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
+        System.Net.IPAddress? ip = null;
+        if (virtualIp.Value.Length > 0 && !System.Net.IPAddress.TryParse(virtualIp.Value, out ip))
         {
-            throw new FlagException($"--virtual-ip=\"{virtualIp.Value}\": must be an IPv4 address");
+            throw new FlagException($"--virtual-ip=\"{virtualIp.Value}\": must be an IP address");
         }
 
         (int nodes, int nodesMax) = Range(simulated.Value);
@@ -112,7 +112,7 @@ internal sealed record UpOptions
             Detach = common.Detach.Value, Install = common.Install.Value, TakenOver = takenOver,
             Cluster = node with
             {
-                KeptFlags = keep, VirtualIp = virtualIp.Value, BackupVolumes = backupVolumes.Value,
+                KeptFlags = keep, VirtualIp = ip?.ToString() ?? "", BackupVolumes = backupVolumes.Value,
                 Voters = voters.Value, EtcdPort = etcd.Value, EtcdPeerPort = peer.Value, SecurePort = secure.Value,
                 ClusterCidr = cluster.Value, ServiceCidr = service.Value,
                 Disabled = disabled, AdmissionPlugins = plugins.Value, RuntimeConfig = runtime.Value, SeccompDefault = seccomp.Value,

@@ -45,6 +45,22 @@ public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<Clus
     }
 
     [Fact]
+    public async Task A_node_whose_invitation_is_outdated_stays_in_its_cluster()
+    {
+        JoinRequest invited = await InviteAsync();
+        await using (JoinedNode node = Node("repeated", invited, "192.0.2.69"))
+        {
+            await node.StartAsync(None);
+        }
+
+        using Kapell.Testing.Ports unused = new(1);
+        await using JoinedNode again =
+            Node("repeated", invited with { Server = new Uri($"https://127.0.0.1:{unused.Numbers[0]}") }, "192.0.2.69");
+        await again.StartAsync(None);
+        Assert.Equal(invited.Server, new Uri(new JoinedFile(new ClusterLayout(_folder.FullName)).Read()!.Server));
+    }
+
+    [Fact]
     public async Task A_name_that_a_ready_node_has_is_refused_and_nothing_of_it_stays()
     {
         JoinRequest invited = await InviteAsync();

@@ -1,5 +1,6 @@
 using Kapell.Cluster.Keys;
 using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -15,6 +16,16 @@ public sealed class KeyExchangeTests
         KeyExchange read = KeyExchange.Parse(Exchange.ToString());
         Assert.Equal(Exchange.ToString(), read.ToString());
         Assert.Equal((KeyStep.Use, DateTimeOffset.UnixEpoch, KeyStep.Trust), (read.Steps["one"], read.UsedSince, read.Told));
+    }
+
+    [Fact]
+    public void A_server_that_is_removed_after_the_keys_were_made_needs_another_exchange()
+    {
+        KeyExchange afterRemoval = KeyExchange.Parse((Exchange with { DueRevision = 7 }).ToString());
+        Assert.False(Exchange.IsOutdatedBy(null));
+        Assert.True(Exchange.IsOutdatedBy(new StoreNote("two", 7)));
+        Assert.False(afterRemoval.IsOutdatedBy(new StoreNote("two", 7)));
+        Assert.True(afterRemoval.IsOutdatedBy(new StoreNote("three", 9)));
     }
 
     [Theory]

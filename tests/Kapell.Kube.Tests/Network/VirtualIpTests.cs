@@ -14,4 +14,9 @@ public sealed class VirtualIpTests
     public void The_announcement_names_the_address_as_sender_and_target() => Assert.Equal(
         "FFFFFFFFFFFF02000000000108060001080006040001020000000001C0000264000000000000C0000264",
         Convert.ToHexString(ArpAnnouncement.Frame([2, 0, 0, 0, 0, 1], IPAddress.Parse("192.0.2.100"))));
+
+    [Fact]
+    public void The_neighbor_advertisement_overrides_the_former_holder() => Assert.Equal(
+        "8800000020000000" + "20010DB8000000000000000000000100" + "0201020000000001",
+        Convert.ToHexString(NeighborAdvertisement.Message([2, 0, 0, 0, 0, 1], IPAddress.Parse("2001:db8::100"))));
 }

@@ -1,0 +1,84 @@
+using System.Text;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
+using Kapell.Etcd.Client.Members;
+
+namespace Kapell.Cluster;
+
+/// <summary>Applies the changes of a <see cref="BackupLog"/> to a snapshot, in a temporary store with an authority of its own.</summary>
+internal static class BackupReplay
+{
+    private const string Name = "replay";
+    private const int OperationsMax = 128; // --max-txn-ops
+    private const int BytesMax = 1 << 20; // below --max-request-bytes
+
+    /// <param name="snapshot">Replaced by a snapshot with the changes.</param>
+    /// <param name="changes">See <see cref="BackupLogRecord.Changes"/>.</param>
+    /// <exception cref="UpException">The temporary store does not start, or refuses a change.</exception>
+    public static async Task RunAsync(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, TimeProvider time)
+    {
+        if (changes.Count == 0)
+        {
+            return;
+        }
+
+        ClusterLayout layout = new(snapshot + ".replay");
+        if (Directory.Exists(layout.DataDir))
+        {
+            Directory.Delete(layout.DataDir, recursive: true); // of a restore that was cut off
+        }
+
+        try
+        {
+            MachineCheck.Prepare(layout);
+            ClusterOptions options = ClusterOptions.OnLoopback(layout.DataDir, Name) with { Durable = false };
+            new ClusterCertificates(options, layout, options.NodeIp, [], time).Ensure();
+            ComponentPlan plan = new(options, layout, options.NodeIp, "", "");
+            await StoreRestore.RunAsync(snapshot, layout.Etcd, Name, plan.PeerUrl);
+            await using RunningParts parts = new(layout, options.LogLevel, time, TextWriter.Null);
+            parts.Start("etcd", Components.Etcd, plan.Etcd);
+            StoreMembers members = new(layout, options.EtcdPort, time);
+            while (await members.OwnStatusAsync(CancellationToken.None) is not { Leader: not 0 })
+            {
+                parts.ThrowIfEnded();
+                await Task.Delay(ApiServerWait.LookEvery(options), time);
+            }
+
+            EtcdClientOptions store = members.Options([plan.ClientUrl]) with { CallTimeout = options.ReadyTimeout };
+            await WriteAsync(store, changes, time);
+            await StoreSnapshot.SaveAsync(store, snapshot, CancellationToken.None);
+        }
+        catch (EtcdException e)
+        {
+            throw new UpException($"the log of the backup cannot be replayed: {e.Message}", "without --at the backup alone is restored");
+        }
+        finally
+        {
+            Directory.Delete(layout.DataDir, recursive: true);
+        }
+    }
+
+    private static async Task WriteAsync(EtcdClientOptions options, IReadOnlyDictionary<string, byte[]?> changes, TimeProvider time)
+    {
+        await using EtcdClient store = new(options, time);
+        List<EtcdOp> batch = [];
+        int bytes = 0;
+        foreach ((string name, byte[]? value) in changes)
+        {
+            byte[] key = Encoding.Latin1.GetBytes(name);
+            int size = key.Length + (value?.Length ?? 0);
+            if (batch.Count == OperationsMax || (batch.Count > 0 && bytes + size > BytesMax))
+            {
+                await store.TxnAsync(new EtcdTxn([], batch, []), CancellationToken.None);
+                (batch, bytes) = ([], 0);
+            }
+
+            batch.Add(value is null ? new EtcdDelete(key) : new EtcdPut(key, value));
+            bytes += size;
+        }
+
+        await store.TxnAsync(new EtcdTxn([], batch, []), CancellationToken.None);
+    }
+}

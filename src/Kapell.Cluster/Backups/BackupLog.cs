@@ -1,0 +1,160 @@
+using System.Buffers.Binary;
+using System.IO.Compression;
+using System.Text;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>The keys that changed in the revisions after <paramref name="After"/>, up to <paramref name="Revision"/>.</summary>
+/// <param name="Time">When the store had reached <paramref name="Revision"/>.</param>
+/// <param name="Changes">The last value of each key; null for a deleted key. One character of a key is one byte (Latin-1).</param>
+internal sealed record BackupLogRecord(DateTimeOffset Time, long After, long Revision, IReadOnlyDictionary<string, byte[]?> Changes);
+
+/// <summary>
+/// The encrypted, append-only file beside a backup that holds the store's changes since that backup. Format 1: each record is its length
+/// (four bytes, little-endian) and a <see cref="SealedFile"/> with gzip'd content: the format (one byte), the time in Unix milliseconds,
+/// <see cref="BackupLogRecord.After"/> and <see cref="BackupLogRecord.Revision"/> (eight bytes each), the number of keys (four), and each
+/// key and value with its length (four; -1 for the value of a deleted key).
+/// </summary>
+/// <param name="backup">Path of the backup.</param>
+internal sealed class BackupLog(string backup, string phrase)
+{
+    /// <summary>Appended to the name of the backup.</summary>
+    public const string Ending = ".log";
+
+    private const byte Format = 1;
+
+    public string File { get; } = backup + Ending;
+
+    public void Append(BackupLogRecord record)
+    {
+        using MemoryStream bytes = new();
+        bytes.Write(new byte[sizeof(int)]);
+        using (Stream closed = SealedFile.Write(bytes, phrase))
+        using (BinaryWriter writer = new(new GZipStream(closed, CompressionLevel.Fastest)))
+        {
+            writer.Write(Format);
+            writer.Write(record.Time.ToUnixTimeMilliseconds());
+            writer.Write(record.After);
+            writer.Write(record.Revision);
+            writer.Write(record.Changes.Count);
+            foreach ((string key, byte[]? value) in record.Changes)
+            {
+                writer.Write(key.Length);
+                writer.Write(Encoding.Latin1.GetBytes(key));
+                writer.Write(value?.Length ?? -1);
+                writer.Write(value ?? []);
+            }
+        }
+
+        BinaryPrimitives.WriteInt32LittleEndian(bytes.GetBuffer(), (int)bytes.Length - sizeof(int));
+        using FileStream file = new(File,
+            Base.OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Append, Access = FileAccess.Write }));
+        bytes.WriteTo(file);
+        file.Flush(flushToDisk: record.Changes.Count > 0);
+    }
+
+    /// <summary>All records in order. A last record that a crash has torn is left out.</summary>
+    /// <param name="after">The revision of the backup.</param>
+    /// <exception cref="InvalidDataException">An earlier record is damaged or missing, or the log belongs to another backup.</exception>
+    public IEnumerable<BackupLogRecord> Read(long after)
+    {
+        if (!System.IO.File.Exists(File))
+        {
+            yield break;
+        }
+
+        using FileStream file = new(File, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        List<(long Start, int Length)> places = Places(file);
+        string where = "at its start";
+        for (int i = 0; i < places.Count; i++)
+        {
+            BackupLogRecord? record = TryRead(file, places[i]);
+            if (record is null && i == places.Count - 1)
+            {
+                yield break;
+            }
+
+            if (record?.After != after)
+            {
+                throw new InvalidDataException($"its log {File} is damaged {where}");
+            }
+
+            yield return record;
+            (after, where) = (record.Revision, $"after {record.Time.UtcDateTime:yyyy-MM-dd'T'HH:mm:ss}Z");
+        }
+    }
+
+    /// <summary>Removes what a crash has torn at the end, so that records can be appended.</summary>
+    /// <returns>The last whole record; null for an empty log.</returns>
+    public BackupLogRecord? Repair()
+    {
+        if (!System.IO.File.Exists(File))
+        {
+            return null;
+        }
+
+        using FileStream file = new(File, FileMode.Open, FileAccess.ReadWrite, FileShare.Read);
+        foreach ((long Start, int Length) place in Enumerable.Reverse(Places(file)))
+        {
+            if (TryRead(file, place) is { } last)
+            {
+                file.SetLength(place.Start + place.Length);
+                return last;
+            }
+        }
+
+        file.SetLength(0);
+        return null;
+    }
+
+    private static List<(long Start, int Length)> Places(FileStream file)
+    {
+        List<(long, int)> places = [];
+        Span<byte> head = stackalloc byte[sizeof(int)];
+        long end = file.Length;
+        while (file.ReadAtLeast(head, head.Length, throwOnEndOfStream: false) == head.Length
+            && BinaryPrimitives.ReadInt32LittleEndian(head) is > 0 and var length && length <= end - file.Position)
+        {
+            places.Add((file.Position, length));
+            file.Position += length;
+        }
+
+        return places;
+    }
+
+    /// <returns>Null for a damaged record.</returns>
+    private BackupLogRecord? TryRead(FileStream file, (long Start, int Length) place)
+    {
+        byte[] bytes = new byte[place.Length];
+        file.Position = place.Start;
+        file.ReadExactly(bytes);
+        using MemoryStream plain = new();
+        try
+        {
+            using GZipStream unpacked = new(SealedFile.Read(new MemoryStream(bytes), phrase), CompressionMode.Decompress);
+            unpacked.CopyTo(plain);
+        }
+        catch (InvalidDataException)
+        {
+            return null;
+        }
+
+        plain.Position = 0;
+        using BinaryReader reader = new(plain);
+        if (reader.ReadByte() is not Format and var format)
+        {
+            throw new InvalidDataException($"its log {File} has format {format}; a newer kapell wrote it");
+        }
+
+        DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(reader.ReadInt64());
+        (long after, long revision) = (reader.ReadInt64(), reader.ReadInt64());
+        Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            string key = Encoding.Latin1.GetString(reader.ReadBytes(reader.ReadInt32()));
+            changes[key] = reader.ReadInt32() is >= 0 and var length ? reader.ReadBytes(length) : null;
+        }
+
+        return new BackupLogRecord(time, after, revision, changes);
+    }
+}

@@ -1,0 +1,87 @@
+using System.Text;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
+
+namespace Kapell.Cluster;
+
+/// <summary>Starts the components beside the control plane on a server, each after its rights and objects exist.</summary>
+/// <param name="plan">The flags of the components as of now.</param>
+internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout, RunningParts parts, ApiServerWait server,
+    Func<ComponentPlan> plan)
+{
+    public async Task<string> StartNetworkAsync(string gateway, CancellationToken stopping)
+    {
+        if (options.Runs("proxy"))
+        {
+            // What upstream's role for a proxy does not hold.
+            string[] rights = ["read networking.k8s.io networkpolicies", "read core pods,namespaces"];
+            await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, "system:kube-proxy", rights, stopping), stopping);
+            parts.Start("proxy", Components.Proxy, () => plan().Proxy(), startsAgain: true);
+        }
+
+        if (options.Runs("routes"))
+        {
+            parts.Start("routes", Components.Routes, () => plan().Routes(), startsAgain: true);
+        }
+
+        if (options.Runs("loadbalancer"))
+        {
+            string[] rights = ["read core services", "read discovery.k8s.io endpointslices", "update core services/status",
+                "create,patch,update core,events.k8s.io events"];
+            await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
+            parts.Start("loadbalancer", Components.LoadBalancer, () => plan().LoadBalancer(), startsAgain: true);
+        }
+
+        if (options.VirtualIp.Length > 0)
+        {
+            string[] rights = ["get,create,update coordination.k8s.io leases"];
+            await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
+            parts.Start("virtual-ip", Components.VirtualIp, () => plan().VirtualIp(), startsAgain: true);
+        }
+
+        if (options.Runs("ingress"))
+        {
+            await server.EnsureAsync(c => ClusterIngress.EnsureAsync(c, stopping), stopping);
+            parts.Start("ingress", Components.Ingress, () => plan().Ingress(), startsAgain: true);
+        }
+
+        if (!options.Runs("dns"))
+        {
+            return "no DNS server, as you asked";
+        }
+
+        await server.EnsureAsync(async c => await ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping)
+            ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+        parts.Start("dns", Components.Dns, () => plan().Dns("dns"), startsAgain: true);
+        return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
+    }
+
+    public async Task<string> StartStorageAsync(IReadOnlyList<NodeSeat> seats, CancellationToken stopping)
+    {
+        await server.EnsureAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
+        foreach (NodeSeat node in seats)
+        {
+            parts.Start(PartOf(node, "local-path"), Components.LocalPath, () => plan().LocalPath(node), startsAgain: true);
+        }
+
+        return layout.Volumes;
+    }
+
+    public async Task<string> StartSimulatedNodesAsync(IReadOnlyList<NodeSeat> seats, CancellationToken stopping)
+    {
+        await server.EnsureAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
+        parts.Start("simulated-nodes", Components.SimulatedNodes, () => plan().SimulatedNodes(), startsAgain: true);
+        if (options.SimulatedNodesMax > 0)
+        {
+            PrivateFile.Write(layout.ConfFile("machines.yaml"), Encoding.UTF8.GetBytes($"address: {layout.MachinesAddress}\n"));
+            parts.Start("cluster-autoscaler", Components.Autoscaler, () => plan().Autoscaler(), startsAgain: true);
+        }
+
+        await server.NodesAsync(options.SimulatedNodes + seats.Count, stopping);
+        return "for the pods of namespace simulated, which only seem to run";
+    }
+
+    /// <summary>The name of a part of one of this machine's nodes.</summary>
+    public string PartOf(NodeSeat node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
+}

@@ -1,0 +1,43 @@
+using System.Text;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
+
+namespace Kapell.Cluster.Servers;
+
+/// <summary>
+/// A file outside of the data folder that says that this machine is one of several servers, so that it founds no second cluster when its
+/// disk is empty or not mounted.
+/// </summary>
+/// <param name="folder">Of the marks of all data folders on this machine.</param>
+internal sealed class MachineMark(ClusterLayout layout, string folder)
+{
+    public string File => Path.Combine(folder, layout.Id);
+
+    /// <summary>Null on a machine without the mark.</summary>
+    public string? Text => System.IO.File.Exists(File) ? System.IO.File.ReadAllText(File).Trim() : null;
+
+    /// <summary>Null for the clusters of tests, and where <c>/etc</c> is not Kapell's to write.</summary>
+    public static MachineMark? Of(ClusterLayout layout, bool isDurable) =>
+        isDurable && Environment.IsPrivilegedProcess && Base.Platform.IsLinux ? new MachineMark(layout, "/etc/kapell/servers") : null;
+
+    /// <summary>Writes the server's name and the cluster's id, which is the hash of its authority.</summary>
+    /// <returns>A warning when the file cannot be written, as on a read-only <c>/etc</c>; the server works without it.</returns>
+    public string? TryWrite(string server)
+    {
+        try
+        {
+            string text = $"{server}; {AuthorityHash.Of(JoinedFile.Authorities(System.IO.File.ReadAllText(layout.PkiFile("ca.crt")))[0])}";
+            if (Text != text)
+            {
+                Directory.CreateDirectory(folder);
+                PrivateFile.WritePublic(File, Encoding.UTF8.GetBytes(text + "\n"));
+            }
+
+            return null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return $"{File} cannot be written, so kapell up with an empty data folder would found a second cluster here: {e.Message}";
+        }
+    }
+}

@@ -1,0 +1,157 @@
+using System.Text.Json.Nodes;
+using Kapell.Cli.Up;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Core.Pods;
+using Kapell.Etcd.Client;
+using Kapell.Machinery;
+using Kapell.Testing;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>The backups of a running store and API server. Only the keeper's clock jumps.</summary>
+public sealed class BackupKeeperTests : IAsyncLifetime
+{
+    private static readonly CancellationToken None = TestContext.Current.CancellationToken;
+    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-keeper-");
+    private readonly TestClock _clock = new();
+    private readonly List<string> _said = [];
+    private readonly Ports _ports = new(4);
+    private readonly ClusterLayout _layout;
+    private readonly ClusterOptions _options;
+    private readonly ClusterHost _host;
+    private KubeClient _client = null!; // InitializeAsync sets it
+
+    public BackupKeeperTests()
+    {
+        _layout = new ClusterLayout(Path.Combine(_folder.FullName, "a"));
+        _options = ClusterOptions.OnLoopback(_layout.DataDir, "one") with
+        {
+            Durable = false, SecurePort = _ports.Numbers[0], EtcdPort = _ports.Numbers[1], EtcdPeerPort = _ports.Numbers[2],
+            KubeletPort = _ports.Numbers[3],
+        };
+        _host = new ClusterHost(_options, new AsideCluster.NoNodes(), TimeProvider.System, TextWriter.Null);
+    }
+
+    public async ValueTask InitializeAsync()
+    {
+        await _host.StartAsync(None);
+        _client = ServerDuties.Connect(_layout, _options.SecurePort, TimeProvider.System);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _client.Dispose();
+        await _host.DisposeAsync();
+        _ports.Dispose();
+        _folder.Delete(recursive: true);
+    }
+
+    [Fact]
+    public async Task A_restore_reaches_any_moment_between_two_backups_also_across_a_restart()
+    {
+        BackupKeeper keeper = Keeper();
+        await CreateAsync("early");
+        await LookAsync(keeper, TimeSpan.FromMinutes(10));
+        for (int i = 0; i < 12; i++)
+        {
+            await CreateAsync($"large-{i:00}", 400_000); // more than one record, and more than one transaction
+        }
+
+        await LookAsync(keeper, TimeSpan.FromSeconds(10));
+        DateTimeOffset between = _clock.GetUtcNow();
+        await _client.DeleteAsync(Resources.Secrets, new ObjectKey("default", "early"), DeleteOptions.None, None);
+        await CreateAsync("late");
+        await LookAsync(Keeper(), TimeSpan.FromSeconds(10));
+
+        string backup = Assert.Single(BackupKeeper.List(_layout)).FullName;
+        string large = string.Join(' ', Enumerable.Range(0, 12).Select(static i => $"large-{i:00}"));
+        Assert.Equal("early", await RestoredAsync(backup, null));
+        Assert.Equal($"early {large}", await RestoredAsync(backup, between));
+        Assert.Equal($"{large} late", await RestoredAsync(backup, _clock.GetUtcNow()));
+        await Assert.ThrowsAsync<InvalidDataException>(() => RestoredAsync(backup, between.AddMinutes(-1)));
+        Assert.Empty(_said);
+    }
+
+    [Fact]
+    public async Task A_new_backup_follows_when_the_log_cannot_go_on()
+    {
+        BackupKeeper keeper = Keeper();
+        await LookAsync(keeper, TimeSpan.FromMinutes(9));
+        Assert.Empty(BackupKeeper.List(_layout));
+        Assert.Equal(1, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
+        Assert.Equal(1, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
+
+        await File.AppendAllTextAsync(_layout.PkiFile("encryption.yaml"), "# another key\n", None);
+        Assert.Equal(2, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
+
+        await CreateAsync("first");
+        await CreateAsync("second");
+        StoreMembers members = new(_layout, _options.EtcdPort, TimeProvider.System);
+        await using (EtcdClient store = new(members.Options([$"https://127.0.0.1:{_options.EtcdPort}"]), TimeProvider.System))
+        {
+            await store.CompactAsync((await members.OwnStatusAsync(None))!.Revision, None);
+        }
+
+        Assert.Equal(3, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
+        Assert.Equal(3, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
+
+        string phrase = BackupPhrase.Ensure(_layout);
+        Assert.Equal(BackupKeeper.List(_layout)[1].FullName,
+            ClusterBackup.Choose(_layout.Backups, phrase, _clock.GetUtcNow().AddSeconds(-90)));
+        Assert.Throws<InvalidDataException>(() => ClusterBackup.Choose(_layout.Backups, phrase, _clock.GetUtcNow().AddHours(-1)));
+    }
+
+    [Fact]
+    public async Task A_week_is_kept_with_volumes_and_logs_stay_within_their_limit()
+    {
+        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, SayAsync, _clock) { WithVolumes = true, LogBytesMax = 20_000 };
+        Directory.CreateDirectory(_layout.Volumes);
+        Directory.CreateDirectory(_layout.Backups);
+        await File.WriteAllTextAsync(Path.Combine(_layout.Backups, "mine.backup"), "a user's file", None);
+        for (int day = 0; day < 10; day++)
+        {
+            await CreateAsync($"day-{day}", 3000);
+            await LookAsync(keeper, TimeSpan.FromDays(1));
+        }
+
+        IReadOnlyList<FileInfo> kept = BackupKeeper.List(_layout);
+        Assert.Equal((9, "mine.backup"), (kept.Count, kept[0].Name));
+        Assert.True(ClusterBackup.ReadHead(kept[1].FullName, BackupPhrase.Ensure(_layout)).Facts.HasVolumes);
+        Assert.InRange(new DirectoryInfo(_layout.Backups).GetFiles("*.log").Sum(static f => f.Length), 10_000, 20_000);
+        Assert.True(File.Exists(kept[2].FullName + BackupLog.Ending));
+        Assert.Empty(_said);
+    }
+
+    private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, SayAsync, _clock);
+
+    private Task SayAsync(string line)
+    {
+        _said.Add(line);
+        return Task.CompletedTask;
+    }
+
+    /// <returns>The number of backups afterwards.</returns>
+    private async Task<int> LookAsync(BackupKeeper keeper, TimeSpan after)
+    {
+        _clock.Jump(after);
+        await keeper.LookAsync(None);
+        return BackupKeeper.List(_layout).Count;
+    }
+
+    private async Task CreateAsync(string name, int bytes = 10) => await _client.CreateAsync(Resources.Secrets, "default", new JsonObject
+    {
+        ["apiVersion"] = "v1", ["kind"] = "Secret", ["metadata"] = new JsonObject { ["name"] = name },
+        ["data"] = new JsonObject { ["a"] = Convert.ToBase64String(new byte[bytes]) },
+    }, None);
+
+    private async Task<string> RestoredAsync(string backup, DateTimeOffset? at)
+    {
+        await using AsideCluster aside = await AsideCluster.OpenAsync(Path.Combine(_folder.FullName, "b"), backup,
+            BackupPhrase.Ensure(_layout), at, TimeProvider.System, None);
+        return string.Join(' ', (await aside.Client.ListAsync(Resources.Secrets, "default", None)).Items.Select(static s => s.Name));
+    }
+}
