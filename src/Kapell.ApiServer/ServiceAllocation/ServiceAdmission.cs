@@ -27,6 +27,13 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         JsonObject spec = request.Object!.ObjectOrNew("spec");
         JsonObject? old = request.OldObject.Object("spec");
         AlignAddresses(spec, old);
+        if (old is null && NeedsAddress(spec) && spec.Array("clusterIPs") is [var first, ..] all
+            && first.AsText() != spec.Text("clusterIP"))
+        {
+            throw Invalid(request, FieldError.Invalid(FieldPath.New("spec", "clusterIPs"), all, spec.Text("clusterIP").Length > 0
+                ? "first value must match `clusterIP`" : "must be empty when `clusterIP` is not specified"));
+        }
+
         if (old is not null)
         {
             KeepOld(spec, old);
@@ -267,6 +274,23 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         bool selectorless = headless && spec.Object("selector") is not { Count: > 0 };
         string primary = allocator.Addresses[0].Range.Family;
         string other = primary == "IPv4" ? "IPv6" : "IPv4";
+        if (policy.Length == 0)
+        {
+            spec["ipFamilyPolicy"] = policy = selectorless ? "RequireDualStack" : "SingleStack";
+        }
+
+        FieldError[] tooMany =
+        [
+            .. (((string List, string Name)[])[("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")])
+                .Where(l => policy == "SingleStack" && spec.Array(l.List) is { Count: 2 })
+                .Select(l => FieldError.Invalid(FieldPath.New("spec", "ipFamilyPolicy"), policy,
+                    $"must be 'RequireDualStack' or 'PreferDualStack' when multiple {l.Name} are specified")),
+        ];
+        if (tooMany.Length > 0)
+        {
+            throw Invalid(request, tooMany);
+        }
+
         if (!selectorless && families.FirstOrDefault(f => allocator.AddressesOf(f).Count == 0) is { } missing)
         {
             throw Invalid(request, FieldError.Invalid(
@@ -277,12 +301,6 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         {
             throw Invalid(request, FieldError.Invalid(
                 FieldPath.New("spec", "ipFamilyPolicy"), policy, "this cluster is not configured for dual-stack services"));
-        }
-
-        if (policy.Length == 0)
-        {
-            policy = selectorless || families.Length > 1 || spec.Array("clusterIPs") is { Count: > 1 } ? "RequireDualStack" : "SingleStack";
-            spec["ipFamilyPolicy"] = policy;
         }
 
         if (families.Length == 0)
@@ -400,8 +418,8 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         }
     }
 
-    private static StatusException Invalid(AdmissionRequest request, FieldError error) =>
-        new(Status.Invalid(new GroupKind("", "Service"), request.Object.Object("metadata").Text("name"), [error]));
+    private static StatusException Invalid(AdmissionRequest request, params FieldError[] errors) =>
+        new(Status.Invalid(new GroupKind("", "Service"), request.Object.Object("metadata").Text("name"), errors));
 
     private static bool NeedsAddress(JsonObject spec) => spec.Text("type") is "ClusterIP" or "NodePort" or "LoadBalancer" or "";
 

@@ -26,4 +26,9 @@ public static class VolumeAnnotations
 
     /// <summary>The storage class of old claims and volumes.</summary>
     public const string OldClass = "volume.beta.kubernetes.io/storage-class";
+
+    /// <summary>True for a storage class with <see cref="DefaultClass"/> or its beta form.</summary>
+    public static bool IsDefaultClass(IReadOnlyDictionary<string, string> annotations) =>
+        annotations.GetValueOrDefault(DefaultClass) == "true"
+        || annotations.GetValueOrDefault("storageclass.beta.kubernetes.io/is-default-class") == "true";
 }

@@ -112,6 +112,7 @@ internal static class DeviceResources
             ["spec.driver"] = static o => o.Get("spec").Text("driver"),
         },
         Validate = ValidateSlice,
+        ValidateUpdate = ValidateSliceUpdate,
         Columns =
         [
             Columns.Name, Columns.Text("Node", "The node that has the devices."), Columns.Text("Driver", "The driver that has them."),
@@ -298,6 +299,19 @@ internal static class DeviceResources
                 errors.Add(FieldError.Invalid(at.Child("expression"), expression, "compilation failed: " + e.Message));
             }
         }
+    }
+
+    private static List<FieldError> ValidateSliceUpdate(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = [];
+        Validating.Immutable(errors, Spec.Child("pool", "name"), updated.Object("spec", "pool").Text("name"),
+            old.Object("spec", "pool").Text("name"));
+        foreach (string field in (string[])["driver", "nodeName"])
+        {
+            Validating.Immutable(errors, Spec.Child(field), updated.Object("spec").Text(field), old.Object("spec").Text(field));
+        }
+
+        return errors;
     }
 
     private static List<FieldError> ValidateSlice(JsonObject o)

@@ -82,7 +82,7 @@ internal sealed class RuleValidation
     }
 
     /// <param name="times">How many such values one object can have; null without a limit.</param>
-    /// <param name="broken">The outermost list or map whose content cannot be told to be the same as before a change.</param>
+    /// <param name="broken">The outermost list whose content cannot be told to be the same as before a change.</param>
     private void Check(StructuralSchema schema, FieldPath path, bool isObject, ulong? times, FieldPath? broken)
     {
         if (schema.Json[Rules] is JsonArray { Count: > 0 })
@@ -90,10 +90,9 @@ internal sealed class RuleValidation
             RulesOf(isObject || schema.IsEmbedded ? schema.AsObject() : schema, path, times, broken);
         }
 
-        FieldPath? brokenMap = broken ?? (schema.MapType == "atomic" ? path : null);
         foreach ((string name, StructuralSchema property) in schema.Properties)
         {
-            Check(property, path.Child("properties").Key(name), false, times, brokenMap);
+            Check(property, path.Child("properties").Key(name), false, times, broken);
         }
 
         if (schema.AdditionalProperties is { } values)

@@ -56,6 +56,12 @@ internal static class ServiceValidation
         }
 
         bool balanced = before.Text("type") == LoadBalancer && now.Text("type") == LoadBalancer;
+        if (balanced && before.Text("externalTrafficPolicy") == "Local" && now.Text("externalTrafficPolicy") == "Local"
+            && now.Long("healthCheckNodePort") != before.Long("healthCheckNodePort"))
+        {
+            errors.Add(FieldError.Forbidden(Spec.Child("healthCheckNodePort"), Validating.FieldIsImmutable));
+        }
+
         if (balanced && now.Text("loadBalancerClass") != before.Text("loadBalancerClass"))
         {
             errors.Add(FieldError.Invalid(Spec.Child("loadBalancerClass"), now?["loadBalancerClass"], "may not change once set"));

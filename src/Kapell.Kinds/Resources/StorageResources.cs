@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
+using Kapell.Core.Volumes;
 using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
@@ -15,7 +16,6 @@ internal static class StorageResources
     private const string Group = "storage.k8s.io";
     private const string Unset = "<unset>";
     private const string ClassAnnotation = "volume.beta.kubernetes.io/storage-class";
-    private const string DefaultClass = "storageclass.kubernetes.io/is-default-class";
 
     public static ResourceDefinition PersistentVolumeClaim { get; } = new()
     {
@@ -137,7 +137,7 @@ internal static class StorageResources
         ],
         Row = static (o, now) =>
         [
-            Columns.NameOf(o) + (o.Get("metadata").TextMap("annotations").GetValueOrDefault(DefaultClass) == "true" ? " (default)" : ""),
+            Columns.NameOf(o) + (VolumeAnnotations.IsDefaultClass(o.Get("metadata").TextMap("annotations")) ? " (default)" : ""),
             o.Text("provisioner"), o.Text("reclaimPolicy"), o.Text("volumeBindingMode"), o.Bool("allowVolumeExpansion"),
             HumanDuration.Age(o, now),
         ],

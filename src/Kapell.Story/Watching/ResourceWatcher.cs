@@ -11,6 +11,15 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
     private const int PageSize = 100; // a page is in memory several times: as it came, as a whole, and parsed
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
 
+    /// <summary>The plural of the resource.</summary>
+    public string Name => resource.Resource.Resource;
+
+    /// <summary>
+    /// True after a watch that could not resume. A list does not name the objects that were deleted meanwhile: only a new file of the
+    /// history ends them. Its owner resets it.
+    /// </summary>
+    public bool HasMissedChanges { get; set; }
+
     /// <summary>Records all objects that are there.</summary>
     /// <returns>The revision of the list.</returns>
     public async Task<string> ListAsync(CancellationToken cancellation)
@@ -61,7 +70,7 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
             }
             catch (StatusException e) when (e.IsGone)
             {
-                // Too long without a connection: what changed meanwhile is known as it is now.
+                HasMissedChanges = true;
                 if (await ListAgainAsync(cancellation) is not { } listed)
                 {
                     return;

@@ -32,7 +32,8 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
         await NameAsync(stopping);
         history.CompleteFile();
         Log.Watches(log, _running.Count);
-        long lookedAt = time.GetTimestamp(), storeAt = lookedAt;
+        long lookedAt = time.GetTimestamp(), storeAt = lookedAt, fileAt = lookedAt;
+        bool isComplete = true;
         while (true)
         {
             await time.DelayAsync(TurnEvery, stopping);
@@ -52,16 +53,20 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
                     await LookAtAsync(store, RecordKind.Modified, stopping);
                 }
 
-                if (history.IsFileFull)
+                bool hasGap = !isComplete || _running.Values.Any(static r => r.Watcher.HasMissedChanges);
+                if (history.IsFileFull || (hasGap && time.GetElapsedTime(fileAt) > RestAfterFailure))
                 {
+                    (isComplete, fileAt) = (false, time.GetTimestamp());
                     history.BeginFile();
                     foreach ((ResourceWatcher watcher, _) in _running.Values.Where(static r => !r.Running.IsCompleted).ToArray())
                     {
-                        await watcher.ListAsync(stopping);
+                        watcher.HasMissedChanges = false;
+                        await TryListAsync(watcher, stopping);
                     }
 
                     await LookAtAsync(store, RecordKind.Present, stopping);
                     history.CompleteFile();
+                    isComplete = true;
                 }
             }
             catch (HistoryWriteException e)
@@ -113,16 +118,25 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
         foreach (WatchedResource resource in there.Where(r => !_running.ContainsKey(r.Resource)))
         {
             ResourceWatcher watcher = new(resource, client, _recorder, time, log);
-            try
+            if (await TryListAsync(watcher, stopping) is { } version)
             {
-                string version = await watcher.ListAsync(stopping);
                 _running[resource.Resource] = (watcher, watcher.FollowAsync(version, stopping));
             }
-            catch (StatusException e) when (e.IsNotFound || e.Code == 500)
-            {
-                // A deleted definition or a broken conversion webhook must not keep the other resources from being watched.
-                Log.WatchBroke(log, resource.Resource.Resource, e.Message);
-            }
+        }
+    }
+
+    /// <summary>A deleted definition or a broken conversion webhook must not keep the other resources from being recorded.</summary>
+    /// <returns>The revision of the list; null for such a resource.</returns>
+    private async Task<string?> TryListAsync(ResourceWatcher watcher, CancellationToken stopping)
+    {
+        try
+        {
+            return await watcher.ListAsync(stopping);
+        }
+        catch (StatusException e) when (e.IsNotFound || e.Code == 500)
+        {
+            Log.WatchBroke(log, watcher.Name, e.Message);
+            return null;
         }
     }
 }

@@ -110,8 +110,7 @@ internal sealed class PolicySource(
         GroupVersionKind wanted = new(slash < 0 ? "" : apiVersion[..slash], apiVersion[(slash + 1)..], kind.Text("kind"));
         if (!served().TryGet(wanted, out ResourceDefinition? definition))
         {
-            throw Deny(policy, binding, request,
-                $"failed to find resource referenced by paramKind: '{apiVersion}, Kind={kind.Text("kind")}'", "Invalid");
+            return Missing($"failed to find resource referenced by paramKind: '{apiVersion}, Kind={kind.Text("kind")}'");
         }
 
         string ns = !definition.Namespaced ? "" : reference.Text("namespace") is { Length: > 0 } named ? named : request.Namespace;
@@ -127,6 +126,10 @@ internal sealed class PolicySource(
         }
 
         return found.Count > 0 || reference.Text("parameterNotFoundAction") == "Allow" ? found
-            : throw Deny(policy, binding, request, "no params found for policy binding with `Deny` parameterNotFoundAction", "Invalid");
+            : Missing("no params found for policy binding with `Deny` parameterNotFoundAction");
+
+        // Missing parameters are an error of the configuration, which failurePolicy judges.
+        IReadOnlyList<JsonNode?> Missing(string why) =>
+            policy.Spec.Text("failurePolicy") == "Ignore" ? [] : throw Deny(policy, binding, request, why, "Invalid");
     }
 }

@@ -1,0 +1,87 @@
+using System.Net;
+using Kapell.Client;
+using Kapell.Story.Answers;
+using Kapell.Story.History;
+using Kapell.Story.Watching;
+using Kapell.Testing;
+using Microsoft.Extensions.Logging.Abstractions;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Story;
+
+public sealed class WatchersTests : IDisposable
+{
+    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-watchers-");
+    private readonly TestClock _clock = new();
+
+    public void Dispose() => _folder.Delete(recursive: true);
+
+    [Fact]
+    public async Task An_object_that_is_deleted_while_a_watch_cannot_resume_ends_although_another_resource_cannot_be_listed()
+    {
+        using Server server = new();
+        using KubeClient client = new(new RestConfig { Server = new Uri("https://server.invalid") }, server, _clock);
+        using WriterBooks writers = new(client, "", _clock);
+        using CancellationTokenSource stop = new();
+        HistoryFolder history = new(_folder.FullName, HistoryLimits.Usual, _clock);
+        Task running = new Watchers(client, history, writers, _clock, NullLogger.Instance).RunAsync(stop.Token);
+        await UntilAsync(history, "gone kept");
+        server.Expiry.SetResult();
+        await UntilAsync(history, "kept");
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
+    private async Task UntilAsync(HistoryFolder history, string names)
+    {
+        long began = TimeProvider.System.GetTimestamp();
+        while (history.Begin is null
+            || string.Join(' ', new Historian(history).At(Scope.All, _clock.GetUtcNow()).Select(static r => r.Place.Name).Order()) != names)
+        {
+            Assert.True(TimeProvider.System.GetElapsedTime(began) < TimeSpan.FromMinutes(1), names);
+            _clock.Jump(TimeSpan.FromSeconds(5));
+            await Task.Delay(20, TestContext.Current.CancellationToken);
+        }
+    }
+
+    /// <summary>After <see cref="Expiry"/> the first watch of config maps is too old, one of them is gone, and pods fail.</summary>
+    private sealed class Server : HttpMessageHandler
+    {
+        public TaskCompletionSource Expiry { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            (string path, string query) = (request.RequestUri!.AbsolutePath, request.RequestUri.Query);
+            if (query.Contains("watch=", StringComparison.Ordinal))
+            {
+                bool isFirst = query.Contains("resourceVersion=5", StringComparison.Ordinal);
+                await (isFirst ? Expiry.Task : new TaskCompletionSource().Task).WaitAsync(cancellationToken);
+                return Failure(410);
+            }
+
+            bool isLate = Expiry.Task.IsCompleted;
+            return path switch
+            {
+                "/api/v1" => Answer(200, """
+                    {"resources": [{"name": "pods", "verbs": ["list", "watch"]}, {"name": "configmaps", "verbs": ["list", "watch"]}]}
+                    """),
+                "/apis" => Answer(200, "{}"),
+                "/api/v1/pods" => isLate ? Failure(500) : List(1),
+                "/api/v1/configmaps" => isLate ? List(9, "kept") : List(5, "gone", "kept"),
+                _ => Failure(404),
+            };
+        }
+
+        private static HttpResponseMessage List(int revision, params string[] names) => Answer(200, $$"""
+            {"kind": "List", "metadata": {"resourceVersion": "{{revision}}"}, "items": [{{string.Join(',', names.Select(Item))}}]}
+            """);
+
+        private static string Item(string name) => $$"""{"metadata": {"name": "{{name}}", "uid": "{{name}}", "resourceVersion": "2"} }""";
+
+        private static HttpResponseMessage Failure(int code) =>
+            Answer(code, $$"""{"kind": "Status", "status": "Failure", "code": {{code}}, "reason": "{{(HttpStatusCode)code}}"}""");
+
+        private static HttpResponseMessage Answer(int code, string json) =>
+            new((HttpStatusCode)code) { Content = new StringContent(json, System.Text.Encoding.UTF8, "application/json") };
+    }
+}
