@@ -36,8 +36,9 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         try
         {
             IReadOnlyList<Member> members = await store.MembersAsync(stopping);
+            // A server that was recovered answers at its address as the member of another store.
             return ServerReport.Of([.. members.Select(static m => (m.Name, m.IsLearner, m.ClientURLs.FirstOrDefault() ?? ""))],
-                await asked);
+                [.. (await asked).Where(a => members.Any(m => m.ID == a.Status?.Member))]);
         }
         catch (RpcException) when (!stopping.IsCancellationRequested)
         {

@@ -118,7 +118,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             return;
         }
 
-        ScalingHistory history = _histories.GetOrAdd(autoscaler.Key, static _ => new ScalingHistory());
+        ScalingHistory history = _histories.GetOrAdd(autoscaler.Key, _ => new ScalingHistory(current, _time.GetUtcNow()));
         (long wanted, string why) = current > max ? (max, "Current number of replicas above Spec.MaxReplicas")
             : current < min ? (min, "Current number of replicas below Spec.MinReplicas")
             : await FromMetricsAsync(autoscaler, status, scale, history, min, max, cancellation);

@@ -11,12 +11,13 @@ internal readonly record struct Limited(long Replicas, string Reason, string Mes
 /// What one autoscaler wanted and did lately, and the limits that its <c>behavior</c> draws from that
 /// (pkg/controller/podautoscaler/horizontal.go: normalizeDesiredReplicasWithBehaviors).
 /// </summary>
-internal sealed class ScalingHistory
+/// <param name="initial">The first recommendation, so that a controller that has just started does not scale down at once.</param>
+internal sealed class ScalingHistory(long initial, DateTimeOffset since)
 {
     private const long DownWindowSeconds = 300;
     private static readonly (string, long, long)[] UpPolicies = [("Percent", 100, 15), ("Pods", 4, 15)];
     private static readonly (string, long, long)[] DownPolicies = [("Percent", 100, 15)];
-    private readonly List<(DateTimeOffset At, long Replicas)> _wanted = [];
+    private readonly List<(DateTimeOffset At, long Replicas)> _wanted = [(since, initial)];
     private readonly List<(DateTimeOffset At, long Change)> _changes = [];
 
     public Limited Limit(JsonElement behavior, long current, long wanted, long min, long max, DateTimeOffset now)
@@ -81,7 +82,7 @@ internal sealed class ScalingHistory
                 [.. rules.Items("policies").Select(static p => (p.Text("type"), p.Long("value"), p.Long("periodSeconds")))];
         long[] bounds = [.. (policies.Length > 0 ? policies : standard).Select(p =>
         {
-            long changed = _changes.Where(c => c.At > now.AddSeconds(-p.Seconds) && (c.Change > 0) == isUp).Sum(static c => c.Change);
+            long changed = _changes.Where(c => c.At > now.AddSeconds(-p.Seconds)).Sum(static c => c.Change);
             long before = current - changed;
             return p.Type == "Pods" ? before + (isUp ? p.Value : -p.Value)
                 : isUp ? (long)Math.Ceiling(before * (1 + (p.Value / 100.0))) : (long)(before * (1 - (p.Value / 100.0)));

@@ -173,7 +173,7 @@ internal static class DaemonPlan
         KubeObject? fresh = Array.Find(running, p => p.Labels.GetValueOrDefault(DaemonPods.HashLabel) == hash);
         KubeObject? old = Array.Find(running, p => p.Labels.GetValueOrDefault(DaemonPods.HashLabel) != hash);
         List<KubeObject> delete = [.. running.Where(p => p != fresh && p != old)];
-        if (fresh is not null && old is not null && (!old.IsAvailable(minReady, now) || fresh.IsAvailable(minReady, now)))
+        if (fresh is not null && old is not null && (!old.IsReady() || fresh.IsAvailable(minReady, now)))
         {
             delete.Add(old);
         }

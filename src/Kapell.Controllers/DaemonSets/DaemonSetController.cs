@@ -51,7 +51,7 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         {
             OnAdded = s => _queue.Add(s.Key), OnUpdated = (_, s) => _queue.Add(s.Key), OnDeleted = s => _expectations.Forget(s.Key),
         });
-        _pods.AddHandler(new InformerHandler { OnAdded = PodAdded, OnUpdated = (_, p) => PodChanged(p), OnDeleted = PodGone });
+        _pods.AddHandler(new InformerHandler { OnAdded = PodAdded, OnUpdated = PodChanged, OnDeleted = PodGone });
         _nodes.AddHandler(new InformerHandler { OnAdded = _ => AddAll(), OnUpdated = NodeUpdated, OnDeleted = _ => AddAll() });
     }
 
@@ -192,8 +192,13 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         }
     }
 
-    private void PodChanged(KubeObject pod)
+    private void PodChanged(KubeObject old, KubeObject pod)
     {
+        if (OwnerOf(old) is { } former)
+        {
+            _queue.Add(former.Key); // the pod may have lost its owner
+        }
+
         if (pod.IsDeleting)
         {
             PodGone(pod);

@@ -92,7 +92,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
 
         // Before the pods are listed: the cache may learn of more meanwhile, and the list would lack pods that seem to have been seen.
         bool mayScale = _expectations.Satisfied(key);
-        IReadOnlySet<string> freed = _freed.Snapshot();
+        IReadOnlySet<string> freed = _freed.Snapshot(), deleted = _expectations.UnobservedDeletions(key);
         List<KubeObject> pods = await _claims.ClaimAsync(job, LabelMatch.Of(job.Spec.Get("selector")), _ => true, cancellation,
             JobView.TrackingFinalizer);
         if (JobView.FinishedCondition(job) is not null)
@@ -109,7 +109,14 @@ internal sealed class JobController : IReconciler<ObjectKey>
         List<KubeObject> active = [.. count.Active];
         if (end is not null)
         {
-            await StopAsync(job, end, active, cancellation);
+            // The active pods of a failed job count as failures, as upstream counts; those of a complete one do not.
+            active.RemoveAll(p => deleted.Contains(p.Uid));
+            if (active.Count > 0)
+            {
+                await DeleteAsync(job, active, isCounted: end.Failed, cancellation);
+            }
+
+            active.Clear();
         }
         else if (mayScale && !job.IsDeleting)
         {
@@ -155,35 +162,11 @@ internal sealed class JobController : IReconciler<ObjectKey>
         CancellationToken cancellation)
     {
         long wanted = JobPlan.WantedActive(job, count);
-        if (active.Count > wanted)
+        if (JobPlan.Surplus(job, active, wanted) is { Count: > 0 } doomed)
         {
-            KubeObject[] doomed = [.. ReplicaSets.PodRanking.ToDelete(active, active, (int)(active.Count - wanted))];
-            _expectations.ExpectDeletions(job.Key, doomed.Select(p => p.Uid));
-            try
-            {
-                // Without our finalizer their end counts as nothing: it is our doing, not a failure (deleteJobPods).
-                await _writer.FreeAsync(doomed, cancellation);
-                foreach (KubeObject pod in doomed)
-                {
-                    if (!await _podControl.DeleteAsync(job, pod, cancellation))
-                    {
-                        _expectations.DeletionObserved(job.Key, pod.Uid);
-                    }
-
-                    active.Remove(pod);
-                }
-            }
-            catch
-            {
-                // The next try decides anew which pods go: it must not wait for deletions that never happened.
-                foreach (KubeObject pod in doomed)
-                {
-                    _expectations.DeletionObserved(job.Key, pod.Uid);
-                }
-
-                throw;
-            }
-
+            // Without our finalizer their end counts as nothing: it is our doing, not a failure (deleteJobPods).
+            await DeleteAsync(job, doomed, isCounted: false, cancellation);
+            active.RemoveAll(doomed.Contains);
             return null;
         }
 
@@ -197,20 +180,35 @@ internal sealed class JobController : IReconciler<ObjectKey>
         return backoff > TimeSpan.Zero ? backoff : await CreateAsync(job, count, pods, active, missing, cancellation);
     }
 
-    /// <summary>Deletes what still works. Of a complete job that is no failure; of a failed one it is, as upstream counts.</summary>
-    private async Task StopAsync(KubeObject job, JobEnd end, List<KubeObject> active, CancellationToken cancellation)
+    /// <param name="isCounted">True: the pods keep the job's finalizer, so that their end counts as a failure.</param>
+    private async Task DeleteAsync(KubeObject job, List<KubeObject> doomed, bool isCounted, CancellationToken cancellation)
     {
-        if (!end.Failed)
+        _expectations.ExpectDeletions(job.Key, doomed.Select(p => p.Uid));
+        try
         {
-            await _writer.FreeAsync(active, cancellation);
-        }
+            if (!isCounted)
+            {
+                await _writer.FreeAsync(doomed, cancellation);
+            }
 
-        foreach (KubeObject pod in active)
+            foreach (KubeObject pod in doomed)
+            {
+                if (!await _podControl.DeleteAsync(job, pod, cancellation))
+                {
+                    _expectations.DeletionObserved(job.Key, pod.Uid);
+                }
+            }
+        }
+        catch
         {
-            await _podControl.DeleteAsync(job, pod, cancellation);
-        }
+            // The next try decides anew which pods go: it must not wait for deletions that never happened.
+            foreach (KubeObject pod in doomed)
+            {
+                _expectations.DeletionObserved(job.Key, pod.Uid);
+            }
 
-        active.Clear();
+            throw;
+        }
     }
 
     private async Task<TimeSpan?> CreateAsync(

@@ -168,6 +168,16 @@ internal static class JobPlan
         return limit == 0 ? restarts > 0 : restarts >= limit;
     }
 
+    /// <summary>The active pods to delete: those whose index is out of range or has a better pod, then all beyond the wanted.</summary>
+    public static List<KubeObject> Surplus(KubeObject job, IReadOnlyList<KubeObject> active, long wanted)
+    {
+        static List<KubeObject> Beyond(IReadOnlyList<KubeObject> pods, long kept) =>
+            pods.Count > kept ? ReplicaSets.PodRanking.ToDelete(pods, pods, (int)(pods.Count - kept)) : [];
+        List<KubeObject> misplaced = !job.IsIndexed() ? [] : [.. active.GroupBy(static p => p.CompletionIndex())
+            .SelectMany(g => Beyond([.. g], g.Key >= 0 && g.Key < job.Spec.Long("completions") ? 1 : 0))];
+        return [.. misplaced, .. Beyond([.. active.Except(misplaced)], wanted)];
+    }
+
     private static JobEnd? FailedByIndexes(KubeObject job, JobCount count)
     {
         if (count.FailedIndexes is not { Count: > 0 } failed)

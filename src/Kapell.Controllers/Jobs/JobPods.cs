@@ -40,7 +40,7 @@ internal sealed class JobPods(Prng random)
         metadata.Remove("generateName");
         metadata["name"] = $"{job.Name}-{index}-{Suffix()}";
         JsonObject spec = pod.Child("spec");
-        spec["hostname"] ??= $"{job.Name}-{index}";
+        spec["hostname"] = $"{job.Name}-{index}";
         foreach (string list in (string[])["initContainers", "containers"])
         {
             foreach (JsonObject container in (spec[list] as JsonArray ?? []).OfType<JsonObject>())

@@ -39,6 +39,15 @@ internal sealed class Expectations(TimeProvider time)
         }
     }
 
+    /// <summary>The uids of the pods that were deleted, and that the cache may still show as active.</summary>
+    public IReadOnlySet<string> UnobservedDeletions(ObjectKey key)
+    {
+        lock (_gate)
+        {
+            return (HashSet<string>)[.. _entries.GetValueOrDefault(key)?.Deletions ?? []];
+        }
+    }
+
     /// <summary>One was seen, or will never come: its creation failed.</summary>
     public void CreationObserved(ObjectKey key)
     {

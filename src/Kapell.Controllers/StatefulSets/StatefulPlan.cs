@@ -207,7 +207,7 @@ internal static class StatefulPlan
     {
         JsonElement rolling = set.Spec.Get("updateStrategy", "rollingUpdate");
         long partition = Math.Max(0, rolling.Long("partition"));
-        long max = Math.Max(1, IntOrPercent.Scale(rolling.Get("maxUnavailable"), set.Spec.Long("replicas", 1), roundUp: true, absent: 1));
+        long max = Math.Max(1, IntOrPercent.Scale(rolling.Get("maxUnavailable"), set.Spec.Long("replicas", 1), roundUp: false, absent: 1));
         if (max == 1)
         {
             UpdateOne(set, replicas, update, partition, now, step);

@@ -24,7 +24,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     {
         if (handler.Has("exec"))
         {
-            return await ExecAsync(handler.Get("exec"), containerId, timeout, cancellation); // The runtime watches the time.
+            return await ExecAsync(use, handler.Get("exec"), containerId, timeout, cancellation); // The runtime watches the time.
         }
 
         using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -75,7 +75,8 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
             : new HandlerResult(false, "missing probe handler");
     }
 
-    private async Task<HandlerResult> ExecAsync(JsonElement exec, string containerId, TimeSpan timeout, CancellationToken cancellation)
+    private async Task<HandlerResult> ExecAsync(HandlerUse use, JsonElement exec, string containerId, TimeSpan timeout,
+        CancellationToken cancellation)
     {
         ExecSyncRequest request = new() { ContainerId = containerId,
             Timeout = timeout > TimeSpan.Zero ? (long)Math.Ceiling(timeout.TotalSeconds) : 0 };
@@ -92,7 +93,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         }
         catch (RpcException e) when (!cancellation.IsCancellationRequested)
         {
-            return new HandlerResult(false, CriClient.Text(e));
+            return new HandlerResult(false, CriClient.Text(e)) { IsUnknown = use == HandlerUse.Probe };
         }
     }
 

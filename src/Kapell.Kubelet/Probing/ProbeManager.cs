@@ -119,6 +119,13 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
         {
             HandlerResult result = await handlers.RunAsync(
                 HandlerUse.Probe, probe, target.Spec, target.Info.Id, target.PodIp, Seconds(probe, "timeoutSeconds", 1), stop);
+            if (result.IsUnknown)
+            {
+                events.Warning(target.Pod, "Unhealthy", $"{kind} probe errored and resulted in unknown state: {result.Output}",
+                    target.Spec);
+                return null;
+            }
+
             if (!result.Success)
             {
                 events.Warning(target.Pod, "Unhealthy", $"{kind} probe failed: {result.Output}", target.Spec);

@@ -8,7 +8,7 @@ namespace Kapell.Story.Watching;
 /// <summary>Follows one resource, and lists it where a file of the history begins.</summary>
 internal sealed class ResourceWatcher(WatchedResource resource, KubeClient client, Recorder recorder, TimeProvider time, ILogger log)
 {
-    private const int PageSize = 100; // a page is in memory several times: as it came, as a whole, and parsed
+    private const int PageSize = 20; // a page is in memory several times, and should stay out of the large object heap
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
 
     /// <summary>The plural of the resource.</summary>

@@ -51,9 +51,8 @@ public sealed class ReplicaProposalTests
     [Fact]
     public void Fewer_pods_come_only_when_all_metrics_of_the_last_minutes_agree()
     {
-        ScalingHistory history = new();
+        ScalingHistory history = new(10, Now);
         KubeObject none = YamlObject.Of("{spec: {}}");
-        Assert.Equal(10, history.Limit(none.Spec.Get("behavior"), 10, 10, 1, 20, Now).Replicas);
         Limited held = history.Limit(none.Spec.Get("behavior"), 10, 2, 1, 20, Now.AddMinutes(4));
         Assert.Equal((10, true, "ScaleDownStabilized"), (held.Replicas, held.IsStabilized, held.StabilizedReason));
         Assert.Equal(2, history.Limit(none.Spec.Get("behavior"), 10, 2, 1, 20, Now.AddMinutes(6)).Replicas);
@@ -62,7 +61,7 @@ public sealed class ReplicaProposalTests
     [Fact]
     public void More_pods_come_at_the_rate_that_the_behavior_allows()
     {
-        ScalingHistory history = new();
+        ScalingHistory history = new(10, Now);
         KubeObject usual = YamlObject.Of("{spec: {}}");
         Limited doubled = history.Limit(usual.Spec.Get("behavior"), 10, 100, 1, 200, Now);
         Assert.Equal((20, "ScaleUpLimit"), (doubled.Replicas, doubled.Reason));
@@ -71,7 +70,7 @@ public sealed class ReplicaProposalTests
         history.Scaled(10, 13, Now);
         Assert.Equal(13, history.Limit(slow.Spec.Get("behavior"), 13, 100, 1, 200, Now.AddSeconds(30)).Replicas);
         Assert.Equal(16, history.Limit(slow.Spec.Get("behavior"), 13, 100, 1, 200, Now.AddSeconds(61)).Replicas);
-        Assert.Equal("TooManyReplicas", new ScalingHistory().Limit(usual.Spec.Get("behavior"), 10, 100, 1, 15, Now).Reason);
+        Assert.Equal("TooManyReplicas", new ScalingHistory(10, Now).Limit(usual.Spec.Get("behavior"), 10, 100, 1, 15, Now).Reason);
     }
 
     private static (KubeObject[] Pods, Dictionary<string, PodMetric> Metrics) Pods(string uses)
