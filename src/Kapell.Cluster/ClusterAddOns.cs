@@ -14,7 +14,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
     {
         if (options.Runs("proxy"))
         {
-            // What upstream's role for a proxy does not hold.
+            // Network policies need rights that upstream's role system:node-proxier lacks.
             string[] rights = ["read networking.k8s.io networkpolicies", "read core pods,namespaces"];
             await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, "system:kube-proxy", rights, stopping), stopping);
             parts.Start("proxy", Components.Proxy, () => plan().Proxy(), startsAgain: true);

@@ -64,7 +64,7 @@ internal sealed class BackupLogWriter
         }
         catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
         {
-            // A watch needs a leader. kapell status reports that there is none.
+            // The watch timed out because the store has no leader. The next call catches up.
         }
 
         return true;

@@ -46,7 +46,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         : [.. new DirectoryInfo(folder).GetFiles("*" + Ending).OrderByDescending(static f => f.Name, StringComparer.Ordinal)];
 
     /// <summary>The newest backup of a folder that was made until a moment and that the phrase opens.</summary>
-    /// <exception cref="InvalidDataException">There is none.</exception>
+    /// <exception cref="InvalidDataException">The folder has no such backup.</exception>
     public static string Choose(string folder, string phrase, DateTimeOffset at)
     {
         List<(DateTimeOffset Time, string File)> earlier = [];

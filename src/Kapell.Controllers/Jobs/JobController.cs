@@ -164,7 +164,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         long wanted = JobPlan.WantedActive(job, count);
         if (JobPlan.Surplus(job, active, wanted) is { Count: > 0 } doomed)
         {
-            // Without our finalizer their end counts as nothing: it is our doing, not a failure (deleteJobPods).
+            // Surplus pods lose the tracking finalizer first, so that they do not count as failed (deleteJobPods).
             await DeleteAsync(job, doomed, isCounted: false, cancellation);
             active.RemoveAll(doomed.Contains);
             return null;

@@ -48,7 +48,7 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
         string seconds = Lifetime.TotalSeconds.ToString(CultureInfo.InvariantCulture);
         bool isIpv6 = address.AddressFamily == AddressFamily.InterNetworkV6;
         string[] own = [$"{address}/{(isIpv6 ? 128 : 32)}", "dev", card.Name];
-        // IPv6: duplicate address detection would take half of the lifetime, and a deprecated address is no source of own connections.
+        // IPv6: nodad skips duplicate address detection (about 1 s), and preferred_lft 0 keeps the address out of source selection.
         string[] lifetime = ["valid_lft", seconds, "preferred_lft", .. isIpv6 ? (string[])["0", "nodad"] : [seconds]];
         long announced = 0;
         try
