@@ -149,7 +149,8 @@ internal static class RestoreCommand
         catch (InvalidDataException e)
         {
             throw new UpException($"{file} cannot be read: {e.Message}",
-                $"{PhraseVariable} has the phrase of a backup that another cluster made, or this one before its keys were exchanged");
+                $"kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "
+                    + $"put its phrase into {PhraseVariable}");
         }
     }
 
