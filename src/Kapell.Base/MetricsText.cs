@@ -73,7 +73,7 @@ public sealed class MetricsText(IBufferWriter<byte> output)
             long[] counts = times.Cumulated();
             for (int i = 0; i < times.Bounds.Count; i++)
             {
-                Bucket(name, labels).Put(times.Bounds[i], "0.######").Put("\"} ").Put(counts[i]).Put("\n");
+                Bucket(name, labels).Put(times.Bounds[i], "0.#########").Put("\"} ").Put(counts[i]).Put("\n");
             }
 
             Bucket(name, labels).Put("+Inf\"} ").Put(counts[^1]).Put("\n");

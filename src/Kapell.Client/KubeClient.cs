@@ -226,7 +226,6 @@ public sealed class KubeClient : IDisposable
                     }
 
                     using HttpResponseMessage response = await SendOnceAsync(request, token);
-                    ClientMeters.Request(method.Method, (int)response.StatusCode);
                     TimeSpan? retryAfter = RetryAfter(response);
                     if (retryAfter is { } pause && attempt < AttemptsMax
                         && (IsIdempotent(method) || response.StatusCode == HttpStatusCode.TooManyRequests))
@@ -281,7 +280,16 @@ public sealed class KubeClient : IDisposable
             request.Headers.Accept.Add(Json);
         }
 
-        return await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation);
+        long began = _time.GetTimestamp();
+        HttpResponseMessage? response = null;
+        try
+        {
+            return response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation);
+        }
+        finally
+        {
+            ClientMeters.Request(request, (int?)response?.StatusCode, _time.GetElapsedTime(began));
+        }
     }
 
     private async Task<T> WithDeadlineAsync<T>(Func<CancellationToken, Task<T>> send, CancellationToken cancellation)

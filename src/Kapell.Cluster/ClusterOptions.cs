@@ -71,6 +71,9 @@ internal sealed record ClusterOptions
         }
     } = [];
 
+    /// <summary>Where controllers, scheduler and proxy serve metrics on upstream's ports. Empty: they have no ports.</summary>
+    public string MetricsAddress { get; init; } = "";
+
     /// <summary>Containers that name no seccomp profile get containerd's.</summary>
     public bool SeccompDefault { get; init; }
 

@@ -99,14 +99,18 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--cluster-cidr={podNetwork}", $"--service-cluster-ip-range={options.ServiceCidr}",
         $"--root-ca-file={Pki("ca.crt")}", $"--service-account-private-key-file={Pki("sa.key")}",
         $"--cluster-signing-cert-file={Pki("ca.crt")}", $"--cluster-signing-key-file={Pki("ca.key")}",
-        "--secure-port=0",
+        .. MetricsPort(10257),
         "--use-service-account-credentials=true",
         // For machines that join; kapell invite makes what they act on.
         "--controllers=*,bootstrap-signer-controller,token-cleaner-controller,kubelet-serving-approver",
     ];
 
     public IReadOnlyList<string> Scheduler() =>
-        [$"--kubeconfig={Kubeconfig("scheduler")}", "--leader-elect=true", Identity, "--secure-port=0"];
+        [$"--kubeconfig={Kubeconfig("scheduler")}", "--leader-elect=true", Identity, .. MetricsPort(10259)];
+
+    private string[] MetricsPort(int port) => options.MetricsAddress.Length == 0 ? ["--secure-port=0"]
+        : [$"--secure-port={port}", $"--bind-address={options.MetricsAddress}", $"--client-ca-file={Pki("ca.crt")}",
+            $"--tls-cert-file={Pki("apiserver.crt")}", $"--tls-private-key-file={Pki("apiserver.key")}"];
 
     public IReadOnlyList<string> Story() =>
         [$"--kubeconfig={Kubeconfig("story")}", $"--history-dir={layout.History}", $"--socket={layout.HistorySocket}",
@@ -148,7 +152,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--service-cluster-ip-range={options.ServiceCidr}", $"--nft-table={layout.NftTable}", $"--pod-bridge-interface={layout.Bridge}",
         $"--pod-interface-name-prefix={ClusterLayout.BridgePrefix}",
         $"--network-policies={(options.Runs("network-policies") ? "true" : "false")}",
-        "--healthz-bind-address=", "--metrics-bind-address=", // several clusters may share this machine
+        "--healthz-bind-address=", // several clusters may share this machine
+        $"--metrics-bind-address={(options.MetricsAddress.Length == 0 ? "" : $"{options.MetricsAddress}:10249")}",
         .. BalancerPort > 0 ? (string[])[$"--node-apiserver-address={BalancerForPods}"] : [],
         .. options.Runs("dns") ? (string[])[$"--node-dns-address={Cidr.Address(podRange, 1)}"] : [],
     ];

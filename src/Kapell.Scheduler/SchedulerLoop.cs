@@ -108,7 +108,9 @@ internal sealed class SchedulerLoop(
         }
 
         _underWay.RemoveWhere(t => t.IsCompleted);
-        if (queue.Pop(Now) is { } pod)
+        PodInfo? pod = queue.Pop(Now);
+        SchedulerMeters.QueueIs(queue.Pending);
+        if (pod is not null)
         {
             await _bindings.WaitAsync(stopping);
             try
@@ -254,7 +256,16 @@ internal sealed class SchedulerLoop(
     {
         Placement placement;
         long began = sources.Time.GetTimestamp();
-        void Tried(string result) => SchedulerMeters.Tried(pod.SchedulerName, result, sources.Time.GetElapsedTime(began));
+        (int attempts, DateTimeOffset queued) = queue.HistoryOf(pod.Uid);
+        void Tried(string result)
+        {
+            SchedulerMeters.Attempted(pod.SchedulerName, result, sources.Time.GetElapsedTime(began));
+            if (result == "scheduled")
+            {
+                SchedulerMeters.Bound(attempts, Now - queued);
+            }
+        }
+
         Candidates candidates = profile.Algorithm.Find(pod, _cache.Nodes);
         bool onlyFilters = candidates.Fitting.Count == 0; // extenders give no hints
         try
@@ -270,6 +281,7 @@ internal sealed class SchedulerLoop(
             return;
         }
 
+        SchedulerMeters.AlgorithmRan(sources.Time.GetElapsedTime(began));
         if (placement.NodeName is { } node)
         {
             foreach (IReservePlugin plugin in profile.Reserves)
@@ -277,10 +289,9 @@ internal sealed class SchedulerLoop(
                 plugin.Reserve(pod, node);
             }
 
-            Tried("scheduled");
             promises.Remove(pod.Uid);
             _cache.Assume(pod.On(node));
-            Start(BindAsync(profile, pod, node, stopping));
+            Start(BindAsync(profile, pod, node, Tried, stopping));
             return;
         }
 
@@ -299,6 +310,7 @@ internal sealed class SchedulerLoop(
             return pod.NominatedNode is { Length: > 0 } kept ? new PreemptionPlan(kept, []) : null;
         }
 
+        SchedulerMeters.PreemptionAttempted();
         PreemptionPlan? plan = profile.Preemption.Find(
             pod, [.. _cache.Nodes.Where(n => !candidates.Hopeless.Contains(n.Name))],
             (node, trial) => profile.Algorithm.Judge(pod, node, trial),
@@ -356,17 +368,20 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    private async Task BindAsync(PodProfile profile, PodInfo pod, string node, CancellationToken stopping)
+    /// <param name="tried">Is told the result of the attempt.</param>
+    private async Task BindAsync(PodProfile profile, PodInfo pod, string node, Action<string> tried, CancellationToken stopping)
     {
         try
         {
             await _binder.BindAsync(profile, pod, node, _bindings, stopping);
+            tried("scheduled");
             Log.Bound(log, pod.Key.ToString(), node);
             profile.Events.Normal(pod.Object, "Scheduled", $"Successfully assigned {pod.Key} to {node}");
             Post(() => queue.Remove(pod.Uid));
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
+            tried("error");
             Log.BindingFailed(log, pod.Key.ToString(), node, ExceptionText.Of(e));
             bool gone = e is StatusException { IsNotFound: true } or StatusException { IsConflict: true };
             if (!gone)

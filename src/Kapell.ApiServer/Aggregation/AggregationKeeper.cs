@@ -12,11 +12,13 @@ namespace Kapell.ApiServer.Aggregation;
 /// Knows which groups other servers serve, and whether they answer (kube-aggregator: status/available_controller.go). Also keeps an
 /// APIService for each version that this server serves itself, since clients look there for what a cluster has.
 /// </summary>
-internal sealed class AggregationKeeper(IObjectStore store, CatalogueSource catalogue, AggregationProxy proxy, TimeProvider time)
+internal sealed class AggregationKeeper(
+    IObjectStore store, CatalogueSource catalogue, AggregationProxy proxy, AvailabilityMetrics metrics, TimeProvider time)
 {
     /// <summary>Nothing in them is stored.</summary>
     private static readonly string[] GroupsOfQuestions = ["v1.authentication.k8s.io", "v1.authorization.k8s.io"];
 
+    private const string FailedCheck = "FailedDiscoveryCheck";
     private const string Managed = "kube-aggregator.kubernetes.io/automanaged";
     private static readonly ResourceDefinition Services = ApiServiceResource.Definition;
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
@@ -78,14 +80,17 @@ internal sealed class AggregationKeeper(IObjectStore store, CatalogueSource cata
         await KeepOwnAsync(list.Items, stopping);
         ImmutableDictionary<(string,
             string), AggregatedApi>.Builder found = ImmutableDictionary.CreateBuilder<(string, string), AggregatedApi>();
+        Dictionary<string, bool> available = [];
         foreach (KubeObject service in list.Items.Where(static s => !s.IsDeleting))
         {
+            available[service.Name] = true;
             if (AggregatedApi.Of(service) is { } api)
             {
-                found[(api.Group, api.Version)] = await CheckAsync(service, api, stopping);
+                (found[(api.Group, api.Version)], available[service.Name]) = await CheckAsync(service, api, stopping);
             }
         }
 
+        metrics.Checked(available, FailedCheck);
         // records: the same fields are the same.
         bool changed = found.Count != _apis.Count || found.Any(f => _apis.GetValueOrDefault(f.Key) != f.Value);
         if (changed)
@@ -98,7 +103,7 @@ internal sealed class AggregationKeeper(IObjectStore store, CatalogueSource cata
     }
 
     /// <summary>Its resources as it names them now, or as it did before when it does not answer.</summary>
-    private async Task<AggregatedApi> CheckAsync(KubeObject service, AggregatedApi api, CancellationToken stopping)
+    private async Task<(AggregatedApi Api, bool Answers)> CheckAsync(KubeObject service, AggregatedApi api, CancellationToken stopping)
     {
         AggregatedApi? before = _apis.GetValueOrDefault((api.Group, api.Version));
         using CancellationTokenSource patience = new(Patience, time);
@@ -112,12 +117,12 @@ internal sealed class AggregationKeeper(IObjectStore store, CatalogueSource cata
         }
         catch (Exception e) when (e is StatusException || (e is OperationCanceledException && !stopping.IsCancellationRequested))
         {
-            (reason, message) = ("FailedDiscoveryCheck", "failing or missing response from the service: " + e.Message);
+            (reason, message) = (FailedCheck, "failing or missing response from the service: " + e.Message);
             api = api with { Resources = before?.Resources };
         }
 
         await SayAsync(service, reason == "Passed" ? "True" : "False", reason, message, stopping);
-        return api;
+        return (api, reason == "Passed");
     }
 
     private async Task SayAsync(KubeObject service, string status, string reason, string message, CancellationToken stopping)

@@ -43,7 +43,7 @@ public sealed class AdmissionRequest
     public List<string> Warnings { get; init; } = [];
 
     /// <summary>What a plugin wants to stand in the audit log, also of a request that it refuses.</summary>
-    public ConcurrentDictionary<string, string> AuditAnnotations { get; init; } = new(StringComparer.Ordinal);
+    public ConcurrentDictionary<string, string> AuditAnnotations { get => field ??= new(StringComparer.Ordinal); init; }
 
     /// <summary>
     /// Run, newest first, when the request fails after this plugin let it pass (give back an address, a port). Not run on dry-run success.

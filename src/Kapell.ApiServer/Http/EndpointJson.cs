@@ -29,7 +29,8 @@ internal static class EndpointJson
     }
 
     public static Task WriteAsync(HttpContext context, int code, JsonNode json, CancellationToken cancellation) =>
-        Responses.WriteAsync(context, code, json, OutputFormat.Negotiate(context.Request, static (_, _) => false), cancellation);
+        Responses.WriteAsync(context, code, json, OutputFormat.Negotiate(context.Request, static (_, _) => false, hasProtobuf: true),
+            cancellation);
 
     public static Task WriteSuccessAsync(HttpContext context, CancellationToken cancellation) => WriteAsync(
         context, 201,

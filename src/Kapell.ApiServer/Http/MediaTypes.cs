@@ -1,4 +1,5 @@
 using Kapell.Machinery;
+using Kapell.Machinery.Protobuf;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
@@ -19,10 +20,16 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
 {
     private const string Accepted = "only the following media types are accepted: application/json, application/yaml";
 
-    public string ContentType => Yaml ? "application/yaml" : "application/json";
+    public bool Protobuf { get; init; }
 
+    public string ContentType => Protobuf ? ProtobufEnvelope.MediaType : Yaml ? "application/yaml" : "application/json";
+
+    /// <summary>
+    /// Objects are kept as JSON, so JSON costs the server nothing: protobuf is chosen only for a client that accepts nothing else.
+    /// </summary>
+    /// <param name="hasProtobuf">The kind has a protobuf form. The metadata of every kind has one.</param>
     /// <exception cref="StatusException">406 when nothing we can do is asked for.</exception>
-    public static OutputFormat Negotiate(HttpRequest request, Func<Transform, string, bool> allowed)
+    public static OutputFormat Negotiate(HttpRequest request, Func<Transform, string, bool> allowed, bool hasProtobuf = false)
     {
         bool pretty = IsPretty(request);
         string accept = string.Join(',', request.Headers.Accept.ToArray());
@@ -31,22 +38,39 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
             return new OutputFormat(false, Transform.None, "", pretty);
         }
 
+        OutputFormat? protobuf = null;
         foreach (string clause in accept.Split(','))
         {
-            if (TryClause(clause, pretty, out OutputFormat format)
-                && (format.Transform == Transform.None || allowed(format.Transform, format.Version)))
+            if (!TryClause(clause, pretty, out OutputFormat format)
+                || (format.Transform != Transform.None && !allowed(format.Transform, format.Version)))
             {
-                return format;
+                continue;
+            }
+
+            if (!format.Protobuf)
+            {
+                // A later clause for the whole object must not displace an earlier one for its metadata.
+                return protobuf is not null && protobuf.Transform != format.Transform ? protobuf : format;
+            }
+
+            if (format.Transform is Transform.PartialMetadata or Transform.PartialMetadataList
+                || (format.Transform == Transform.None && hasProtobuf))
+            {
+                protobuf ??= format with { Pretty = false };
             }
         }
 
-        throw new StatusException(Status.NotAcceptable(Accepted));
+        return protobuf
+            ?? throw new StatusException(Status.NotAcceptable(hasProtobuf ? $"{Accepted}, {ProtobufEnvelope.MediaType}" : Accepted));
     }
 
-    /// <summary>For errors: JSON unless YAML is wanted, whatever else the caller accepts.</summary>
+    /// <summary>For errors: JSON unless YAML is wanted, or protobuf and nothing else.</summary>
     public static OutputFormat ForErrors(HttpRequest request) =>
         new(request.Headers.Accept.ToString().StartsWith("application/yaml", StringComparison.OrdinalIgnoreCase), Transform.None, "",
-            IsPretty(request));
+            IsPretty(request))
+        {
+            Protobuf = request.Headers.Accept == ProtobufEnvelope.MediaType,
+        };
 
     private static bool TryClause(string clause, bool pretty, out OutputFormat format)
     {
@@ -78,8 +102,8 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
             ("APIGroupDiscoveryList", "apidiscovery.k8s.io") => Transform.Discovery,
             _ => (Transform)(-1),
         };
-        format = new OutputFormat(type == "application/yaml", transform, version, pretty);
-        return transform >= 0 && type is "application/json" or "application/yaml" or "*/*" or "application/*";
+        format = new OutputFormat(type == "application/yaml", transform, version, pretty) { Protobuf = type == ProtobufEnvelope.MediaType };
+        return transform >= 0 && (format.Protobuf || type is "application/json" or "application/yaml" or "*/*" or "application/*");
     }
 
     /// <summary>Asked for, or the caller looks like a person at a terminal (upstream does the same).</summary>

@@ -3,7 +3,9 @@ using System.IO.Compression;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.OpenApi;
 using Kapell.Machinery;
+using Kapell.Machinery.Protobuf;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
@@ -21,6 +23,14 @@ internal static class Responses
     public static Task WriteAsync(HttpContext context, int code, ReadOnlyMemory<byte> json, OutputFormat format,
         CancellationToken cancellation)
     {
+        if (format.Protobuf)
+        {
+            // What has no protobuf form, such as /version, is JSON for everybody.
+            return new ProtobufEncoder(BuiltinSchemas.Set).Enveloped(json) is { IsEmpty: false } message
+                ? WriteBytesAsync(context, code, format.ContentType, message, newline: false, cancellation)
+                : WriteAsync(context, code, json, format with { Protobuf = false }, cancellation);
+        }
+
         // JSON is YAML 1.2, so that a YAML answer needs no other text.
         bool indent = format.Pretty || format.Yaml;
         ReadOnlyMemory<byte> body = indent ? Pretty(json) : json;

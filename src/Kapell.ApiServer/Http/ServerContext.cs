@@ -24,4 +24,7 @@ public sealed record ServerContext
 
     /// <summary>The way to kubelets, pods and services.</summary>
     public required IBackendNetwork Network { get; init; }
+
+    /// <summary>Null: the server has no metrics.</summary>
+    internal ServerMeter? Meter { get; init; }
 }

@@ -4,7 +4,8 @@ using Kapell.Component.Metrics;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// The meter of one server and the text of <c>/metrics</c>, apart from those of other servers and components in this process.
+/// The meter of one server and the text of its <c>/metrics</c>, apart from those of other API servers in this process. The text also has
+/// the metrics of the process's other components: in <c>kapell up</c> those of scheduler, controllers and proxy.
 /// </summary>
 internal sealed class ServerMeter : IDisposable
 {
@@ -21,6 +22,12 @@ internal sealed class ServerMeter : IDisposable
 
     public Histogram<double> Histogram(string name, string help, double[] bounds) =>
         _meter.CreateHistogram(name, null, help, null, new InstrumentAdvice<double> { HistogramBucketBoundaries = bounds });
+
+    public UpDownCounter<long> UpDownCounter(string name, string help) => _meter.CreateUpDownCounter<long>(name, null, help);
+
+    /// <param name="observe">Called at each scrape.</param>
+    public void Gauge(string name, string help, Func<IEnumerable<Measurement<long>>> observe) =>
+        _meter.CreateObservableGauge(name, observe, null, help);
 
     public string Write() => _text.Write();
 

@@ -56,6 +56,7 @@ internal sealed class ApiPipeline(
         context.Response.Headers.CacheControl = "no-cache, private";
         ISubresourceEndpoint? endpoint = EndpointOf(info);
         bool longRunning = info.Verb is "watch" or "proxy" || endpoint?.LongRunning(info) == true;
+        MeasuredRequest measured = metrics.Begin(context, info, endpoint is not null || IsStored(info), longRunning, time.GetUtcNow());
         using CancellationTokenSource timeout = new(Timeout.InfiniteTimeSpan, time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(
             context.RequestAborted, timeout.Token, longRunning ? stopping : CancellationToken.None);
@@ -66,7 +67,7 @@ internal sealed class ApiPipeline(
                 timeout.CancelAfter(Waits.ForTimer(RequestTimeouts.Of(context.Request.Query, options.RequestTimeout)));
             }
 
-            await ServeAsync(context, info, endpoint, longRunning, began, both.Token);
+            await ServeAsync(context, info, endpoint, measured, began, both.Token);
         }
         catch (StatusException e)
         {
@@ -84,6 +85,7 @@ internal sealed class ApiPipeline(
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested)
         {
+            measured.IsTerminated = true;
             await Responses.WriteStatusAsync(
                 context, Status.Timeout("request did not complete within requested timeout - context deadline exceeded", 0),
                 context.RequestAborted);
@@ -99,19 +101,24 @@ internal sealed class ApiPipeline(
         }
         finally
         {
+            metrics.Done(measured, context.Response.StatusCode, time.GetElapsedTime(began));
             await WriteAsync(context, "ResponseComplete");
-            metrics.Done(info, context.Response.StatusCode, time.GetElapsedTime(began));
         }
     }
+
+    private bool IsStored(RequestInfo info) => info.IsResourceRequest
+        && source.Current.Resources.TryGet(new GroupVersionResource(info.Group, info.Version, info.Resource), out ResourceDefinition? found)
+        && (info.Subresource.Length == 0 || found.Subresources.Any(s => s.Name == info.Subresource));
 
     private ISubresourceEndpoint? EndpointOf(RequestInfo info) =>
         info.IsResourceRequest && aggregation.Find(info.Path) is null
             && _endpoints.TryGetValue((new GroupResource(info.Group, info.Resource), info.Subresource), out ISubresourceEndpoint? endpoint)
             && endpoint.Discovery.Resource.Version == info.Version ? endpoint : null;
 
-    private async Task ServeAsync(HttpContext context, RequestInfo info, ISubresourceEndpoint? endpoint, bool longRunning, long began,
-        CancellationToken cancellation)
+    private async Task ServeAsync(HttpContext context, RequestInfo info, ISubresourceEndpoint? endpoint, MeasuredRequest measured,
+        long began, CancellationToken cancellation)
     {
+        bool longRunning = measured.IsLongRunning;
         UserInfo user = await AuthenticateAsync(context, cancellation);
         CallerCredentials.Remove(context.Request, options);
         context.Features.Set(user);
@@ -126,9 +133,7 @@ internal sealed class ApiPipeline(
             }
         }
 
-        using IDisposable? seat = longRunning ? null
-            : parts.Priorities is { } priorities ? await priorities.EnterAsync(context, info, user, cancellation)
-            : limits.Enter(info, user);
+        using IDisposable? seat = longRunning ? null : await EnterAsync(context, info, user, measured, cancellation);
         string reason = await AuthorizeAsync(context, info, user, cancellation);
         if (context.Features.Get<PastMoment>() is not null)
         {
@@ -138,6 +143,7 @@ internal sealed class ApiPipeline(
         if (!info.IsReadOnly)
         {
             writers.Begin(new WritingRequest(user.Name, context.Request.Headers.UserAgent.ToString(), reason, began));
+            MeasuredRequest.CurrentWrite = measured;
         }
 
         if (endpoint is not null)
@@ -145,7 +151,7 @@ internal sealed class ApiPipeline(
             if (!endpoint.LongRunning(info) && !endpoint.HasTables)
             {
                 // None of the others can be shown as a Table; better to say so before anything is done.
-                OutputFormat.Negotiate(context.Request, static (_, _) => false);
+                OutputFormat.Negotiate(context.Request, static (_, _) => false, hasProtobuf: true);
             }
 
             await endpoint.HandleAsync(context, info, user, cancellation);
@@ -176,6 +182,27 @@ internal sealed class ApiPipeline(
         else
         {
             await Responses.NotFoundPageAsync(context, cancellation);
+        }
+    }
+
+    /// <summary>Waits for one of the places that limit how many requests run at a time.</summary>
+    private async ValueTask<IDisposable?> EnterAsync(HttpContext context, RequestInfo info, UserInfo user, MeasuredRequest measured,
+        CancellationToken cancellation)
+    {
+        long queued = time.GetTimestamp();
+        try
+        {
+            return parts.Priorities is { } priorities ? await priorities.EnterAsync(context, info, user, cancellation)
+                : limits.Enter(info, user);
+        }
+        catch (StatusException)
+        {
+            measured.IsTerminated = true;
+            throw;
+        }
+        finally
+        {
+            measured.Waited += time.GetElapsedTime(queued);
         }
     }
 

@@ -60,8 +60,9 @@ internal static class ApiServerBuilder
             Served = () => catalogue?.Current.Resources ?? resources,
             Options = options, Store = new ObjectStore(storage, mirror, time), Resources = resources, Time = time,
             Seed = random.NextUInt64(), Logs = logs,
-            Network = network,
+            Network = network, Meter = meter,
         };
+        ObjectCounts.Publish(meter, mirror, context.Served);
         ServerParts parts = new();
         IAuthorizer authorizer = AddSecurity(parts, context);
         AddAudit(parts, context);
@@ -76,7 +77,7 @@ internal static class ApiServerBuilder
         DefinitionKeeper definitions = AddDefinitions(parts, context, catalogue, storage, mirror, log);
         KubeletTransport others = new(options, network);
         AggregationProxy proxy = new(others, key => mirror.For(services).Get(key.ToString())?.ToKubeObject(), time);
-        AggregationKeeper aggregation = new(context.Store, catalogue, proxy, time);
+        AggregationKeeper aggregation = new(context.Store, catalogue, proxy, new AvailabilityMetrics(meter), time);
         parts.Background.Add(("apiservice-keeper", async stopping =>
         {
             await mirror.WaitForAsync(1, Timeout.InfiniteTimeSpan, stopping);
@@ -375,7 +376,8 @@ internal static class ApiServerBuilder
             mutating,
             new WebhookAdmission(
                 () => Extensions("MutatingAdmissionWebhook", "mutatingwebhookconfigurations"),
-                () => Extensions("ValidatingAdmissionWebhook", "validatingwebhookconfigurations"), objects, client, versions, access),
+                () => Extensions("ValidatingAdmissionWebhook", "validatingwebhookconfigurations"), objects, client, versions, access,
+                new WebhookMetrics(context.Meter, context.Time)),
             mutating.Again,
             new PolicyAdmission(
                 Policies("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "validatingadmissionpolicies",

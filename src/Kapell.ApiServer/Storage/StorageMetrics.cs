@@ -9,7 +9,7 @@ internal sealed class StorageMetrics(ServerMeter meter, TimeProvider time)
 {
     private readonly Histogram<double> _latency = meter.Histogram(
         "etcd_request_duration_seconds", "Time the store took to answer, by operation and resource.",
-        [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]);
+        [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60]);
 
     public long Start() => time.GetTimestamp();
 

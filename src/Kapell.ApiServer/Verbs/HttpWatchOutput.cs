@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Events as lines of an HTTP answer.</summary>
+/// <summary>Events as an HTTP answer without end.</summary>
 internal sealed class HttpWatchOutput : IWatchOutput
 {
     private readonly HttpContext _context;
@@ -16,17 +16,17 @@ internal sealed class HttpWatchOutput : IWatchOutput
 
     public CancellationToken Gone => _context.RequestAborted;
 
-    public static async Task<IWatchOutput> BeginAsync(HttpContext context, CancellationToken cancellation)
+    public static async Task<IWatchOutput> BeginAsync(HttpContext context, string contentType, CancellationToken cancellation)
     {
         context.Response.StatusCode = 200;
-        context.Response.ContentType = "application/json";
+        context.Response.ContentType = contentType;
         await context.Response.StartAsync(cancellation);
         return new HttpWatchOutput(context);
     }
 
     public void EndEvent()
     {
-        // The newline behind each event is enough.
+        // Each event has its own newline or length.
     }
 
     public async ValueTask FlushAsync(CancellationToken cancellation) => await _context.Response.BodyWriter.FlushAsync(cancellation);

@@ -4,10 +4,13 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.Kinds;
 using Kapell.Machinery;
+using Kapell.Machinery.Protobuf;
+using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -17,8 +20,14 @@ internal sealed record ListMeta(long Revision, string Continue = "", long? Remai
 /// <summary>Writes stored objects as one answer wants them: as they are, as metadata only, or as Table rows.</summary>
 internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat format, string includeObject, DateTimeOffset now)
 {
+    public OutputFormat Format => format;
+
+    /// <exception cref="StatusException">406: the resource has none of the forms that the client accepts.</exception>
+    public static OutputFormat Negotiate(HttpRequest request, ResourceDefinition definition) => OutputFormat.Negotiate(
+        request, Allows, definition.Custom is null && ProtobufEncoder.Knows(BuiltinSchemas.Set, definition.GroupVersionKind));
+
     /// <summary>The transforms every resource can be asked for.</summary>
-    public static bool Allows(Transform transform, string version) =>
+    private static bool Allows(Transform transform, string version) =>
         transform is Transform.Table or Transform.PartialMetadata or Transform.PartialMetadataList && version is "v1" or "v1beta1";
 
     public ReadOnlyMemory<byte> One(StoredObject stored)

@@ -3,8 +3,10 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Storage;
 using Kapell.Machinery;
+using Kapell.Machinery.Protobuf;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
@@ -22,6 +24,13 @@ internal static class ListAnswer
     {
         using StreamedAnswer answer = new(context, StatusCodes.Status200OK, format.ContentType);
         (JsonObject head, string field) = writer.ListHead(meta);
+        if (format.Protobuf)
+        {
+            await WriteProtobufAsync(answer, writer, items, head, cancellation);
+            await answer.EndAsync(cancellation);
+            return;
+        }
+
         if (format.Pretty || format.Yaml)
         {
             await WriteIndentedAsync(answer, writer, items, head, field, cancellation);
@@ -44,6 +53,28 @@ internal static class ListAnswer
 
         answer.Buffer.Write("\n"u8);
         await answer.EndAsync(cancellation);
+    }
+
+    // The length of a message stands before it. Each item is encoded twice, to count and to send, so that the list is never in memory.
+    private static async Task WriteProtobufAsync(
+        StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
+    {
+        ProtobufEncoder encoder = new(BuiltinSchemas.Set);
+        using PooledBuffer json = new(4096);
+        ReadOnlyMemory<byte> Encode(StoredObject stored)
+        {
+            json.Clear();
+            writer.ListItem(json, stored);
+            return encoder.ListItem(json.Written);
+        }
+
+        long itemBytes = items.Sum(item => (long)Encode(item).Length);
+        answer.Buffer.Write(encoder.ListHead(JsonBytes.Of(head), itemBytes).Span);
+        foreach (StoredObject item in items)
+        {
+            answer.Buffer.Write(Encode(item).Span);
+            await answer.PushAsync(cancellation);
+        }
     }
 
     private static async Task WriteIndentedAsync(

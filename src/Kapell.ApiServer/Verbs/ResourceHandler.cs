@@ -239,7 +239,7 @@ internal sealed class ResourceHandler(
 
     private ItemWriter Writer(HttpContext context, ResourceDefinition definition, out OutputFormat format)
     {
-        format = OutputFormat.Negotiate(context.Request, ItemWriter.Allows);
+        format = ItemWriter.Negotiate(context.Request, definition);
         string include = context.Request.Query.First("includeObject");
         return new ItemWriter(definition, format, include, time.GetUtcNow());
     }

@@ -41,7 +41,7 @@ internal sealed class VerbRequest
     public List<string> Warnings { get; } = [];
 
     /// <summary>Filled on the way, for the audit log.</summary>
-    public ConcurrentDictionary<string, string> AuditAnnotations { get; init; } = new(StringComparer.Ordinal);
+    public ConcurrentDictionary<string, string> AuditAnnotations { get => field ??= new(StringComparer.Ordinal); init; }
 
     /// <summary>One warning, once; null is none.</summary>
     public void Warn(string? warning)

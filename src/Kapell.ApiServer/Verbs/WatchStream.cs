@@ -1,4 +1,3 @@
-using System.Buffers;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
@@ -24,6 +23,7 @@ internal sealed class WatchStream(
         HttpContext context, Selection selection, ListOptions options, ItemWriter writer, TimeSpan lifetime, CancellationToken cancellation)
     {
         ResourceCache cache = mirror.For(selection.Definition);
+        bool isWebSocket = WebSocketRequests.Is(context.Request);
         (List<StoredObject> initial, long cursor, long revision, bool announceEnd) opened;
         try
         {
@@ -32,17 +32,17 @@ internal sealed class WatchStream(
         catch (StatusException e) when (e.IsGone)
         {
             // Past the checks of the request a watch fails within the stream (upstream: cacher.go Watch, newErrWatcher).
-            await using IWatchOutput failed = await BeginAsync(context, cancellation);
-            SendRaw(failed, "ERROR", JsonBytes.Of(e.Status.ToJson()));
+            await using IWatchOutput failed = await BeginAsync(context, writer.Format, cancellation);
+            new WatchEvents(failed, writer, isWebSocket).Send("ERROR", JsonBytes.Of(e.Status.ToJson()));
             await failed.FlushAsync(cancellation);
             return;
         }
 
-        await using IWatchOutput output = await BeginAsync(context, cancellation);
+        await using IWatchOutput output = await BeginAsync(context, writer.Format, cancellation);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone);
         try
         {
-            await SendAllAsync(output, cache, selection, options, writer, opened, lifetime, either.Token);
+            await SendAllAsync(new WatchEvents(output, writer, isWebSocket), cache, selection, options, opened, lifetime, either.Token);
         }
         catch (OperationCanceledException) when (output.Gone.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
@@ -51,14 +51,14 @@ internal sealed class WatchStream(
     }
 
     private async Task SendAllAsync(
-        IWatchOutput output, ResourceCache cache, Selection selection, ListOptions options, ItemWriter writer,
+        WatchEvents events, ResourceCache cache, Selection selection, ListOptions options,
         (List<StoredObject> Initial, long Cursor, long Revision, bool AnnounceEnd) opened, TimeSpan lifetime,
         CancellationToken cancellation)
     {
-        bool first = true;
+        IWatchOutput output = events.Output;
         foreach (StoredObject item in opened.Initial)
         {
-            Send(output, writer, "ADDED", item.ViewFor(selection.Definition), ref first);
+            events.Send("ADDED", item.ViewFor(selection.Definition));
             if (output.Waiting > 64 * 1024)
             {
                 await output.FlushAsync(cancellation);
@@ -70,21 +70,23 @@ internal sealed class WatchStream(
         opened.Initial.TrimExcess();
         if (opened.AnnounceEnd && options.AllowWatchBookmarks)
         {
-            SendRaw(output, "BOOKMARK", writer.Bookmark(opened.Revision, initialEventsEnd: true));
+            events.SendBookmark(opened.Revision, initialEventsEnd: true);
         }
 
         await output.FlushAsync(cancellation);
-        await FollowAsync(output, cache, opened.Cursor, opened.Revision, selection, options, writer, lifetime, first, cancellation);
+        await FollowAsync(events, cache, opened.Cursor, opened.Revision, selection, options, lifetime, cancellation);
     }
 
-    private Task<IWatchOutput> BeginAsync(HttpContext context, CancellationToken cancellation) => WebSocketRequests.Is(context.Request)
-        ? WebSocketWatchOutput.BeginAsync(context, time, cancellation)
-        : HttpWatchOutput.BeginAsync(context, cancellation);
+    private Task<IWatchOutput> BeginAsync(HttpContext context, OutputFormat format, CancellationToken cancellation) =>
+        WebSocketRequests.Is(context.Request)
+        ? WebSocketWatchOutput.BeginAsync(context, isBinary: format.Protobuf, time, cancellation)
+        : HttpWatchOutput.BeginAsync(context, format.Protobuf ? format.ContentType + ";stream=watch" : "application/json", cancellation);
 
     private async Task FollowAsync(
-        IWatchOutput output, ResourceCache cache, long cursor, long revision, Selection selection, ListOptions options, ItemWriter writer,
-        TimeSpan lifetime, bool first, CancellationToken cancellation)
+        WatchEvents events, ResourceCache cache, long cursor, long revision, Selection selection, ListOptions options, TimeSpan lifetime,
+        CancellationToken cancellation)
     {
+        IWatchOutput output = events.Output;
         long started = time.GetTimestamp();
         long lastBookmark = started;
         List<CacheEvent> batch = [];
@@ -99,7 +101,7 @@ internal sealed class WatchStream(
             if (!cache.TryRead(ref cursor, batch, EventsMax, out Task changed))
             {
                 // Fell behind, or everything was read anew: the client lists again.
-                SendRaw(output, "ERROR",
+                events.Send("ERROR",
                     JsonBytes.Of(Status.Expired("too old resource version: " + revision + " (" + progress + ")").ToJson()));
                 await output.FlushAsync(cancellation);
                 return;
@@ -110,7 +112,7 @@ internal sealed class WatchStream(
             foreach (CacheEvent e in batch)
             {
                 revision = Math.Max(revision, e.Revision);
-                Deliver(output, writer, selection, e, ref first);
+                Deliver(events, selection, e);
             }
 
             if (batch.Count > 0)
@@ -125,7 +127,7 @@ internal sealed class WatchStream(
             bool ending = left <= TimeSpan.Zero || isRetired;
             if (options.AllowWatchBookmarks && (toBookmark <= TimeSpan.Zero || ending))
             {
-                SendRaw(output, "BOOKMARK", writer.Bookmark(revision, initialEventsEnd: false));
+                events.SendBookmark(revision, initialEventsEnd: false);
                 lastBookmark = time.GetTimestamp();
                 await output.FlushAsync(cancellation);
                 toBookmark = BookmarkEvery;
@@ -186,45 +188,20 @@ internal sealed class WatchStream(
     }
 
     /// <summary>What the change is for this watcher: an object may come into or go out of what it selects.</summary>
-    private static void Deliver(IWatchOutput output, ItemWriter writer, Selection selection, CacheEvent e, ref bool first)
+    private static void Deliver(WatchEvents events, Selection selection, CacheEvent e)
     {
         ResourceDefinition definition = selection.Definition;
         bool now = e.Type != ObjectEventType.Deleted && selection.Matches(e.Object);
         bool before = e.Previous is not null && selection.Matches(e.Previous);
         if (now)
         {
-            Send(output, writer, before ? "MODIFIED" : "ADDED", e.Object.ViewFor(definition), ref first);
+            events.Send(before ? "MODIFIED" : "ADDED", e.Object.ViewFor(definition));
         }
         else if (before)
         {
             StoredObject gone = e.Type == ObjectEventType.Deleted ? e.Object : e.Previous!.At(e.Revision);
-            Send(output, writer, "DELETED", gone.ViewFor(definition), ref first);
+            events.Send("DELETED", gone.ViewFor(definition));
         }
-    }
-
-    private static void Send(IWatchOutput output, ItemWriter writer, string type, StoredObject item, ref bool first)
-    {
-        Head(output.Buffer, type);
-        // A Table's columns go out once (upstream: watch of Tables).
-        writer.One(output.Buffer, item, withColumns: first);
-        output.Buffer.Write("}\n"u8);
-        output.EndEvent();
-        first = false;
-    }
-
-    private static void SendRaw(IWatchOutput output, string type, byte[] json)
-    {
-        Head(output.Buffer, type);
-        output.Buffer.Write(json);
-        output.Buffer.Write("}\n"u8);
-        output.EndEvent();
-    }
-
-    private static void Head(IBufferWriter<byte> body, string type)
-    {
-        body.Write("{\"type\":\""u8);
-        body.Write(System.Text.Encoding.ASCII.GetBytes(type));
-        body.Write("\",\"object\":"u8);
     }
 
     private async Task WaitAsync(Task changed, TimeSpan atMost, CancellationToken retirement, CancellationToken cancellation)

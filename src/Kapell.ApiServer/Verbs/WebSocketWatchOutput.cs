@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Each event as one text message (upstream: endpoints/handlers/watch.go HandleWS).</summary>
+/// <summary>Each event as one message (upstream: endpoints/handlers/watch.go HandleWS).</summary>
 internal sealed class WebSocketWatchOutput : IWatchOutput
 {
     private readonly WebSocket _socket;
@@ -14,9 +14,11 @@ internal sealed class WebSocketWatchOutput : IWatchOutput
     private readonly ArrayBufferWriter<byte> _buffer = new();
     private readonly List<int> _ends = [];
     private readonly TimeProvider _time;
+    private readonly WebSocketMessageType _type;
 
-    private WebSocketWatchOutput(WebSocket socket, TimeProvider time, CancellationToken cancellation)
+    private WebSocketWatchOutput(WebSocket socket, bool isBinary, TimeProvider time, CancellationToken cancellation)
     {
+        _type = isBinary ? WebSocketMessageType.Binary : WebSocketMessageType.Text;
         _time = time;
         _socket = socket;
         _gone = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -29,9 +31,10 @@ internal sealed class WebSocketWatchOutput : IWatchOutput
 
     public CancellationToken Gone => _gone.Token;
 
-    public static async Task<IWatchOutput> BeginAsync(HttpContext context, TimeProvider time, CancellationToken cancellation) =>
+    public static async Task<IWatchOutput> BeginAsync(HttpContext context, bool isBinary, TimeProvider time,
+        CancellationToken cancellation) =>
         new WebSocketWatchOutput(await WebSocketRequests.AcceptAsync(context, WebSocketRequests.Asked(context.Request).FirstOrDefault("")),
-            time, cancellation);
+            isBinary, time, cancellation);
 
     public void EndEvent() => _ends.Add(_buffer.WrittenCount);
 
@@ -40,7 +43,7 @@ internal sealed class WebSocketWatchOutput : IWatchOutput
         int from = 0;
         foreach (int end in _ends)
         {
-            await _socket.SendAsync(_buffer.WrittenMemory[from..end], WebSocketMessageType.Text, endOfMessage: true, cancellation);
+            await _socket.SendAsync(_buffer.WrittenMemory[from..end], _type, endOfMessage: true, cancellation);
             from = end;
         }
 

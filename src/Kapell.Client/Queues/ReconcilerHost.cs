@@ -31,7 +31,7 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
     /// <summary>Runs until cancelled; work in hand is cancelled too.</summary>
     public async Task RunAsync(int workers, CancellationToken cancellation)
     {
-        ClientMeters.Watch(reconciler.Name, () => queue.Count);
+        queue.Publish(reconciler.Name);
         Task[] all = new Task[workers];
         for (int i = 0; i < workers; i++)
         {

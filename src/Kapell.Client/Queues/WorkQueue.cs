@@ -19,7 +19,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     // Delays end by the clock on the wall, timers count on their own: after a machine slept or its clock was set, the two differ.
     private static readonly TimeSpan LookAgainMax = TimeSpan.FromMinutes(1);
     private readonly Lock _gate = new(); // around every field below
-    private readonly Queue<TKey> _ready = new();
+    private readonly Queue<(TKey Key, long Since)> _ready = new();
     private readonly HashSet<TKey> _dirty = [];
     private readonly HashSet<TKey> _processing = [];
     private readonly Dictionary<TKey, int> _failures = [];
@@ -29,6 +29,8 @@ public sealed class WorkQueue<TKey> : IDisposable
     private readonly TimeProvider _time;
     private readonly ITimer _timer;
     private bool _shutDown;
+    private long _adds;
+    private string? _name;
 
     public WorkQueue(TimeProvider time)
     {
@@ -48,6 +50,13 @@ public sealed class WorkQueue<TKey> : IDisposable
                 return _ready.Count;
             }
         }
+    }
+
+    /// <summary>From now on the queue is in the <c>workqueue_*</c> metrics, under this name.</summary>
+    internal void Publish(string name)
+    {
+        _name = name;
+        ClientMeters.Watch(name, () => (Count, Volatile.Read(ref _adds)));
     }
 
     public void Add(TKey key)
@@ -125,11 +134,16 @@ public sealed class WorkQueue<TKey> : IDisposable
             TaskCompletionSource<bool> waiter;
             lock (_gate)
             {
-                if (_ready.TryDequeue(out TKey? key))
+                if (_ready.TryDequeue(out (TKey Key, long Since) next))
                 {
-                    _dirty.Remove(key);
-                    _processing.Add(key);
-                    return (true, key);
+                    _dirty.Remove(next.Key);
+                    _processing.Add(next.Key);
+                    if (_name is not null)
+                    {
+                        ClientMeters.Dequeued(_name, _time.GetElapsedTime(next.Since));
+                    }
+
+                    return (true, next.Key);
                 }
 
                 if (_shutDown)
@@ -160,7 +174,7 @@ public sealed class WorkQueue<TKey> : IDisposable
             _processing.Remove(key);
             if (_dirty.Contains(key))
             {
-                _ready.Enqueue(key);
+                _ready.Enqueue((key, _time.GetTimestamp()));
                 WakeOneLocked();
             }
         }
@@ -187,13 +201,17 @@ public sealed class WorkQueue<TKey> : IDisposable
 
     private void AddLocked(TKey key)
     {
-        if (_shutDown || !_dirty.Add(key) || _processing.Contains(key))
+        if (_shutDown || !_dirty.Add(key))
         {
             return;
         }
 
-        _ready.Enqueue(key);
-        WakeOneLocked();
+        _adds++;
+        if (!_processing.Contains(key))
+        {
+            _ready.Enqueue((key, _time.GetTimestamp()));
+            WakeOneLocked();
+        }
     }
 
     // A waiter that was woken and cancelled at once must not swallow the wake-up.

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Client;
 
 namespace Kapell.Component.Metrics;
 
@@ -12,6 +14,7 @@ public static class ProcessMetrics
     public static void Write(MetricsText text)
     {
         using Process self = Process.GetCurrentProcess();
+        WriteBuildInfo(text);
         text.Add("process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.",
             self.TotalProcessorTime.TotalSeconds);
         if (Platform.IsLinux)
@@ -25,6 +28,14 @@ public static class ProcessMetrics
         text.Add("process_start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds.",
             (self.StartTime.ToUniversalTime() - DateTime.UnixEpoch).TotalSeconds);
         text.Add("process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", self.VirtualMemorySize64);
+    }
+
+    private static void WriteBuildInfo(MetricsText text)
+    {
+        string[] numbers = KubernetesVersion.Plain[1..].Split('.');
+        string labels = MetricsText.Labels(("git_version", KubernetesVersion.Reported),
+            ("go_version", RuntimeInformation.FrameworkDescription), ("major", numbers[0]), ("minor", numbers[1]));
+        text.Gauges("kubernetes_build_info", "Always 1; the labels name the version of Kubernetes and the runtime.", [(labels, 1)]);
     }
 
     private static double OpenFilesMax()

@@ -56,7 +56,9 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        await _writer.ApplyAsync(key.Namespace, SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices), cancellation);
+        SliceChanges changes = SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices);
+        TriggerTime.Stamp(changes, service, pods, slices);
+        await _writer.ApplyAsync(key.Namespace, changes, cancellation);
         return ReconcileResult.Done;
     }
 

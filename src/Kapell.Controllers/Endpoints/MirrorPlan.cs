@@ -18,7 +18,7 @@ internal static class MirrorPlan
     private const string Leader = "control-plane.alpha.kubernetes.io/leader";
     private const int EndpointsMax = 1000;
 
-    private static readonly string[] NotMirrored = ["endpoints.kubernetes.io/last-change-trigger-time",
+    private static readonly string[] NotMirrored = [TriggerTime.Annotation,
         "kubectl.kubernetes.io/last-applied-configuration"];
 
     /// <summary>A service with a selector has slices of its own. Old leader elections use Endpoints as a lock.</summary>

@@ -1,19 +1,61 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using Kapell.Machinery;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>The proxy's numbers, under kube-proxy's names.</summary>
-internal static class ProxyMeters
+/// <summary>The proxy's metrics, with the names and buckets of kube-proxy.</summary>
+/// <param name="started">Changes from before the proxy's start say nothing about its speed.</param>
+internal sealed class ProxyMeters(DateTimeOffset started)
 {
+    private const string TriggerTime = "endpoints.kubernetes.io/last-change-trigger-time";
+
+    /// <summary>While the kernel refuses rules, trigger times pile up. Further ones are not measured.</summary>
+    private const int TriggersMax = 10_000;
     private static readonly Meter Meter = new("Kapell.Network");
     private static readonly Histogram<double> Writes = Meter.CreateHistogram<double>("kubeproxy_sync_proxy_rules_duration_seconds", null,
-        "SyncProxyRules latency in seconds");
+        "Time to write one transaction of rules into the kernel.");
     private static readonly Gauge<double> Last = Meter.CreateGauge<double>("kubeproxy_sync_proxy_rules_last_timestamp_seconds", null,
-        "The last time proxy rules were successfully synced");
+        "When the kernel last took rules.");
+    private static readonly Histogram<double> Programming = Meter.CreateHistogram("kubeproxy_network_programming_duration_seconds", null,
+        "Time from a change of a pod's readiness until this node's rules follow it.", null, new InstrumentAdvice<double>
+        {
+            HistogramBucketBoundaries = [0.25, 0.5, .. Steps(1, 1, 59), .. Steps(60, 5, 12), .. Steps(120, 30, 7)],
+        });
+
+    private readonly ConcurrentQueue<DateTimeOffset> _triggers = new();
+
+    /// <summary>How many changes of slices have been seen and not yet measured.</summary>
+    public int Triggers => _triggers.Count;
 
     public static void Written(TimeSpan took, DateTimeOffset now)
     {
         Writes.Record(took.TotalSeconds);
         Last.Record(now.ToUnixTimeMilliseconds() / 1000.0);
     }
+
+    /// <param name="old">Null for a new slice.</param>
+    public void SliceChanged(KubeObject? old, KubeObject slice)
+    {
+        string text = TriggerOf(slice);
+        if (Programming.Enabled && (old is null || TriggerOf(old) != text) && KubeTime.TryParse(text, out DateTimeOffset time)
+            && time >= started && _triggers.Count < TriggersMax)
+        {
+            _triggers.Enqueue(time);
+        }
+    }
+
+    /// <summary>The kernel's rules now follow the oldest <paramref name="count"/> changes.</summary>
+    public void Programmed(int count, DateTimeOffset now)
+    {
+        for (int i = 0; i < count && _triggers.TryDequeue(out DateTimeOffset time); i++)
+        {
+            Programming.Record(Math.Max(0, (now - time).TotalSeconds));
+        }
+    }
+
+    private static string TriggerOf(KubeObject slice) => slice.Metadata.Get("annotations").Text(TriggerTime);
+
+    private static IEnumerable<double> Steps(double first, double step, int count) =>
+        Enumerable.Range(0, count).Select(i => first + (i * step));
 }

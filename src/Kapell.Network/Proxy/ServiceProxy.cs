@@ -31,6 +31,7 @@ internal sealed class ServiceProxy
     private readonly TableCheck _check;
     private readonly NodeServices _own;
     private readonly Backoff _backoff;
+    private readonly ProxyMeters _meters;
     private readonly Dictionary<ObjectKey, ServicePart> _checked = []; // changed since their health ports were set
     private NodeFacts _node;
 
@@ -50,7 +51,11 @@ internal sealed class ServiceProxy
         _nodes = informers.For(Resources.Nodes, InformerOptions.Everything with { FieldSelector = "metadata.name=" + options.NodeName });
         _slices.AddIndex(ServiceIndex, s => ServiceOf(s) is { } key ? [key.ToString()] : []);
         _services.AddHandler(InformerHandler.ForAll(s => _dirty.Add(s.Key)));
-        _slices.AddHandler(InformerHandler.ForAll(s => AddServiceOf(s)));
+        _meters = new ProxyMeters(Now);
+        _slices.AddHandler(new InformerHandler
+        {
+            OnAdded = s => SliceChanged(null, s), OnUpdated = SliceChanged, OnDeleted = AddServiceOf,
+        });
         _nodes.AddHandler(InformerHandler.ForAll(_ => _dirty.Add(NodeChanged)));
     }
 
@@ -89,6 +94,7 @@ internal sealed class ServiceProxy
         while (!stopping.IsCancellationRequested)
         {
             IReadOnlyCollection<ObjectKey> keys = await _dirty.TakeAsync(stopping);
+            int triggers = _meters.Triggers;
             RuleChanges changes = Work([.. keys.Where(static k => k != Compare)]);
             anew = anew || (keys.Contains(Compare) && await IsDamagedAsync(stopping));
             while (!await WriteAsync(anew, changes, stopping))
@@ -97,6 +103,7 @@ internal sealed class ServiceProxy
             }
 
             anew = false;
+            _meters.Programmed(triggers, Now);
             foreach ((ObjectKey key, ServicePart part) in _checked)
             {
                 await health.SetAsync(key, part.HealthCheckPort, part.LocalEndpoints, stopping);
@@ -244,6 +251,15 @@ internal sealed class ServiceProxy
         bool changed = now != _node;
         _node = now;
         return changed;
+    }
+
+    private void SliceChanged(KubeObject? old, KubeObject slice)
+    {
+        if (ServiceOf(slice) is { } key)
+        {
+            _meters.SliceChanged(old, slice);
+            _dirty.Add(key);
+        }
     }
 
     private void AddServiceOf(KubeObject slice)

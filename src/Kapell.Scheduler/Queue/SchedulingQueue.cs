@@ -15,6 +15,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
     private readonly Dictionary<string, Waiting> _pods = new(StringComparer.Ordinal);
     private readonly SortedSet<Waiting> _active = new(Waiting.ByPriorityThenAge);
     private readonly HashSet<Waiting> _refused = []; // those in Place.Unschedulable
+    private readonly HashSet<Waiting> _backoff = []; // those in Place.Backoff
     private long _sequence;
     private long _moves;
     private DateTimeOffset _nothingDueBefore = DateTimeOffset.MaxValue; // so that a long queue is not looked through for each pod
@@ -29,12 +30,17 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
 
     public int Count => _pods.Count;
 
+    internal (int Active, int Backoff, int Unschedulable) Pending => (_active.Count, _backoff.Count, _refused.Count);
+
+    /// <summary>How often a pod in the queue was tried, and when it came.</summary>
+    internal (int Attempts, DateTimeOffset Since) HistoryOf(string uid) => (_pods[uid].Attempts, _pods[uid].Since);
+
     /// <summary>Adds a pod, or takes its new form; a changed pod that was refused is tried again.</summary>
     public void AddOrUpdate(PodInfo pod, DateTimeOffset now)
     {
         if (!_pods.TryGetValue(pod.Uid, out Waiting? known))
         {
-            known = new Waiting(pod, ++_sequence);
+            known = new Waiting(pod, ++_sequence) { Since = now };
             _pods.Add(pod.Uid, known);
             Activate(known);
             return;
@@ -65,6 +71,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         {
             _active.Remove(known);
             _refused.Remove(known);
+            _backoff.Remove(known);
         }
     }
 
@@ -121,6 +128,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         waiting.RefusedAt = now;
         waiting.Refusers = refusers is { Count: > 0 } ? [.. refusers] : null;
         waiting.Place = Place.Unschedulable;
+        _backoff.Remove(waiting);
         _refused.Add(waiting);
         Note(waiting);
         if (retry || waiting.MovesAtPop != _moves)
@@ -152,6 +160,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         else
         {
             waiting.Place = Place.Backoff;
+            _backoff.Add(waiting);
             Note(waiting);
         }
     }
@@ -174,6 +183,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
     private void Activate(Waiting waiting)
     {
         _refused.Remove(waiting);
+        _backoff.Remove(waiting);
         waiting.Place = Place.Active;
         _active.Add(waiting);
     }
@@ -189,6 +199,8 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         private readonly long _sequence = sequence;
 
         public PodInfo Pod { get; set; } = pod;
+
+        public DateTimeOffset Since { get; init; }
 
         public Place Place { get; set; }
 

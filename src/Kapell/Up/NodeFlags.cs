@@ -14,6 +14,7 @@ internal sealed class NodeFlags
     private readonly FlagValue<bool> _offline;
     private readonly FlagValue<TimeSpan> _ready;
     private FlagValue<int>? _kubelet, _mirror, _verbosity;
+    private FlagValue<string>? _metrics;
 
     /// <param name="dataDirHelp">What lies in the data folder.</param>
     public NodeFlags(FlagSet flags, string dataDirHelp)
@@ -45,6 +46,9 @@ internal sealed class NodeFlags
     {
         _kubelet = flags.Int("kubelet-port", 10250, "The kubelet's port.");
         _mirror = flags.Int("mirror-port", 0, "The local image registry's port (loopback); 0 takes a free one and keeps it.");
+        _metrics = flags.String("metrics-address", "",
+            "An IPv4 address, such as 0.0.0.0, at which controllers (10257), scheduler (10259) and proxy (10249) serve metrics, where "
+                + "Prometheus' charts look for them. The API server's /metrics has them without this flag.");
     }
 
     public void AddLogs(FlagSet flags)
@@ -57,20 +61,24 @@ internal sealed class NodeFlags
     public ClusterOptions Read()
     {
         CheckNodeName(_node.Value);
-        if (_address.Value.Length > 0
-            && !(System.Net.IPAddress.TryParse(_address.Value, out System.Net.IPAddress? ip)
-                && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
-        {
-            throw new FlagException($"--node-ip: \"{_address.Value}\" is no IPv4 address");
-        }
-
+        CheckIpv4("node-ip", _address.Value);
+        CheckIpv4("metrics-address", _metrics!.Value); // whoever reads has added the ports
         return new ClusterOptions
         {
             DataDir = DataDir, Offline = _offline.Value, Images = Path.GetFullPath(_images.Value), NodeName = _node.Value,
-            NodeIp = _address.Value,
+            NodeIp = _address.Value, MetricsAddress = _metrics.Value,
             KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value, // whoever reads has added them
             LogLevel = _verbosity!.Value >= 4 ? LogLevel.Debug : LogLevel.Information,
         };
+    }
+
+    private static void CheckIpv4(string flag, string address)
+    {
+        if (address.Length > 0 && !(System.Net.IPAddress.TryParse(address, out System.Net.IPAddress? ip)
+            && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
+        {
+            throw new FlagException($"--{flag}: \"{address}\" is no IPv4 address");
+        }
     }
 
     /// <summary>The API server would refuse such a node, and the start would only see that it does not come.</summary>

@@ -86,7 +86,7 @@ internal sealed class TestServer : IAsyncDisposable
         await _server.HandleAsync(context, _stopping.Token);
         await context.Response.BodyWriter.FlushAsync();
         return new TestAnswer(context.Response.StatusCode, Encoding.UTF8.GetString(answer.ToArray()), context.Response.Headers,
-            $"{method} {path}");
+            $"{method} {path}") { Bytes = answer.ToArray() };
     }
 
     /// <summary>Opens a WebSocket; an answer instead of one is a failure of the test.</summary>
@@ -163,6 +163,8 @@ internal sealed class TestServer : IAsyncDisposable
 /// <summary>What the server answered.</summary>
 internal sealed record TestAnswer(int Code, string Text, IHeaderDictionary Headers, string Request)
 {
+    public byte[] Bytes { get; init; } = [];
+
     public JsonObject Json => JsonNode.Parse(Text)!.AsObject();
 
     public string Message => Json["message"]?.GetValue<string>() ?? "";

@@ -15,8 +15,7 @@ namespace Kapell.ApiServer.Admission.Extensions;
 /// </summary>
 internal sealed class WebhookAdmission(
     Func<IEnumerable<KubeObject>> mutating, Func<IEnumerable<KubeObject>> validating, IObjectLookup objects, WebhookClient client,
-    RequestVersions versions,
-    IAuthorizer access) : IAdmission
+    RequestVersions versions, IAuthorizer access, WebhookMetrics metrics) : IAdmission
 {
     // Nobody may lock himself out of taking a broken webhook away.
     public bool Handles(AdmissionRequest request) => request.Definition.Group != AdmissionResources.Group;
@@ -51,7 +50,10 @@ internal sealed class WebhookAdmission(
             }
         }
 
-        await Task.WhenAll(concerned.Select(c => AskAsync(c.Hook, c.Seen, cancellation)));
+        if (concerned.Count > 0)
+        {
+            await metrics.WaitForAsync(() => Task.WhenAll(concerned.Select(c => MeasureAsync(c.Hook, "validating", c.Seen, cancellation))));
+        }
     }
 
     /// <returns>The request in the version that the webhook asked for; null when it does not concern the webhook.</returns>
@@ -105,7 +107,7 @@ internal sealed class WebhookAdmission(
             return false;
         }
 
-        JsonObject? answer = await AskAsync(hook, seen, cancellation);
+        JsonObject? answer = await metrics.WaitForAsync(() => MeasureAsync(hook, "admit", seen, cancellation));
         if (answer.Text("patch") is not { Length: > 0 } patch || seen.Object is not { } shown || request.Object is not { } before)
         {
             return false;
@@ -123,6 +125,9 @@ internal sealed class WebhookAdmission(
             throw Failed(hook, "the patch cannot be applied: " + e.Message);
         }
     }
+
+    private Task<JsonObject?> MeasureAsync(Webhook hook, string type, AdmissionRequest request, CancellationToken cancellation) =>
+        metrics.MeasureAsync(hook.Name, type, request.Operation, () => AskAsync(hook, request, cancellation));
 
     /// <returns>The response; null when the webhook failed and may.</returns>
     private async Task<JsonObject?> AskAsync(Webhook hook, AdmissionRequest request, CancellationToken cancellation)

@@ -1,0 +1,68 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.Text;
+using Kapell.ApiServer.OpenApi;
+using Kapell.ApiServer.Storage;
+using Kapell.Machinery.Protobuf;
+
+namespace Kapell.ApiServer.Verbs;
+
+/// <summary>Encodes the events of one watch: as lines of JSON, or as protobuf messages (upstream: endpoints/handlers/watch.go).</summary>
+/// <param name="isFramed">The output marks the end of each event itself, as a WebSocket does. Otherwise protobuf gets a length.</param>
+internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool isFramed)
+{
+    private readonly ProtobufEncoder? _protobuf = writer.Format.Protobuf ? new ProtobufEncoder(BuiltinSchemas.Set) : null;
+    private bool _isFirst = true;
+
+    public IWatchOutput Output => output;
+
+    public void Send(string type, StoredObject item)
+    {
+        if (_protobuf is not null)
+        {
+            Send(type, writer.One(item));
+            return;
+        }
+
+        BeginLine(type);
+        writer.One(output.Buffer, item, withColumns: _isFirst); // a Table's columns go out once
+        EndLine();
+        _isFirst = false;
+    }
+
+    public void Send(string type, ReadOnlyMemory<byte> json)
+    {
+        if (_protobuf is null)
+        {
+            BeginLine(type);
+            output.Buffer.Write(json.Span);
+            EndLine();
+            return;
+        }
+
+        ReadOnlyMemory<byte> message = _protobuf.WatchEvent(type, json);
+        if (!isFramed)
+        {
+            BinaryPrimitives.WriteInt32BigEndian(output.Buffer.GetSpan(sizeof(int)), message.Length);
+            output.Buffer.Advance(sizeof(int));
+        }
+
+        output.Buffer.Write(message.Span);
+        output.EndEvent();
+    }
+
+    public void SendBookmark(long revision, bool initialEventsEnd) => Send("BOOKMARK", writer.Bookmark(revision, initialEventsEnd));
+
+    private void BeginLine(string type)
+    {
+        output.Buffer.Write("{\"type\":\""u8);
+        Encoding.ASCII.GetBytes(type, output.Buffer);
+        output.Buffer.Write("\",\"object\":"u8);
+    }
+
+    private void EndLine()
+    {
+        output.Buffer.Write("}\n"u8);
+        output.EndEvent();
+    }
+}

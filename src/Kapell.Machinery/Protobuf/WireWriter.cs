@@ -1,0 +1,102 @@
+using System.Buffers.Binary;
+using System.Text;
+
+namespace Kapell.Machinery.Protobuf;
+
+/// <summary>Writes protobuf's wire format into one growing buffer. The length of a nested message is filled in at its end.</summary>
+internal sealed class WireWriter
+{
+    private const int VarintMax = 10;
+    private byte[] _bytes = new byte[1024];
+
+    public int Length { get; private set; }
+
+    public ReadOnlyMemory<byte> Written => _bytes.AsMemory(0, Length);
+
+    public static int SizeOf(ulong varint) => (System.Numerics.BitOperations.Log2(varint | 1) / 7) + 1;
+
+    public void Clear() => Length = 0;
+
+    public void Number(int field, long value)
+    {
+        Tag(field, WireType.Varint);
+        Varint((ulong)value);
+    }
+
+    public void Double(int field, double value)
+    {
+        Tag(field, WireType.Fixed64);
+        BinaryPrimitives.WriteDoubleLittleEndian(Room(sizeof(double)), value);
+        Length += sizeof(double);
+    }
+
+    public void Text(int field, string value)
+    {
+        int length = Encoding.UTF8.GetByteCount(value);
+        Head(field, length);
+        Encoding.UTF8.GetBytes(value, Room(length));
+        Length += length;
+    }
+
+    public void Bytes(int field, ReadOnlySpan<byte> value)
+    {
+        Head(field, value.Length);
+        Raw(value);
+    }
+
+    /// <summary>The tag and length of a field whose bytes follow.</summary>
+    public void Head(int field, long length)
+    {
+        Tag(field, WireType.Bytes);
+        Varint((ulong)length);
+    }
+
+    public void Raw(ReadOnlySpan<byte> bytes)
+    {
+        bytes.CopyTo(Room(bytes.Length));
+        Length += bytes.Length;
+    }
+
+    /// <summary>Begins a nested message.</summary>
+    /// <returns>What <see cref="End"/> needs.</returns>
+    public int Begin(int field)
+    {
+        Head(field, 0);
+        return Length;
+    }
+
+    public void End(int start)
+    {
+        // Begin left one byte for the length, which suffices up to 127.
+        int length = Length - start;
+        int more = SizeOf((ulong)length) - 1;
+        Room(more + VarintMax);
+        _bytes.AsSpan(start, length).CopyTo(_bytes.AsSpan(start + more));
+        Length = start - 1;
+        Varint((ulong)length);
+        Length += length;
+    }
+
+    private void Tag(int field, WireType type) => Varint(((ulong)field << 3) | (uint)type);
+
+    private void Varint(ulong value)
+    {
+        Room(VarintMax);
+        for (; value >= 0x80; value >>= 7)
+        {
+            _bytes[Length++] = (byte)(value | 0x80);
+        }
+
+        _bytes[Length++] = (byte)value;
+    }
+
+    private Span<byte> Room(int length)
+    {
+        if (_bytes.Length - Length < length)
+        {
+            Array.Resize(ref _bytes, Math.Max(Length + length, _bytes.Length * 2));
+        }
+
+        return _bytes.AsSpan(Length);
+    }
+}
