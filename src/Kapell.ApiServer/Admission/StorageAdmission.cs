@@ -16,11 +16,9 @@ internal sealed class DefaultStorageClass(Func<IEnumerable<KubeObject>> classes)
     {
         JsonObject spec = request.Object!.ObjectOrNew("spec");
         if (spec["storageClassName"] is null && request.Object.Object("metadata").Object("annotations")?[VolumeAnnotations.OldClass] is null
-            && classes().Where(static c => VolumeAnnotations.IsDefaultClass(c.Annotations))
-                .OrderByDescending(c => c.Metadata.Text("creationTimestamp"), StringComparer.Ordinal)
-                .ThenBy(c => c.Name, StringComparer.Ordinal).FirstOrDefault() is { } chosen)
+            && VolumeAnnotations.DefaultClassOf(classes()) is { } chosen)
         {
-            spec["storageClassName"] = chosen.Name;
+            spec["storageClassName"] = chosen;
         }
 
         return ValueTask.CompletedTask;

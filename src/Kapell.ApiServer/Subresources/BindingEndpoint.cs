@@ -97,6 +97,7 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
             }
         }
 
+        pod.Object("status")?.Remove("nominatedNodeName");
         MarkScheduled(pod.ObjectOrNew("status"));
     }
 

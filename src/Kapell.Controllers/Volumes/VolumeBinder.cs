@@ -46,7 +46,14 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         }));
         _volumes.AddHandler(InformerHandler.ForAll(VolumeSeen));
         _volumes.AddHandler(new InformerHandler { OnUpdated = (old, _) => AddClaimOf(old) }); // it may have lost the volume
-        _classes.AddHandler(InformerHandler.ForAll(c => AddWaiting(c.Name)));
+        _classes.AddHandler(InformerHandler.ForAll(c =>
+        {
+            AddWaiting(c.Name);
+            if (VolumeAnnotations.IsDefaultClass(c.Annotations))
+            {
+                AddWaiting("");
+            }
+        }));
     }
 
     public string Name => "persistentvolume-binder-controller";
@@ -111,6 +118,14 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         if (volume is not null)
         {
             await BindAsync(claim, volume, cancellation);
+        }
+        else if (!claim.Spec.Has("storageClassName") && !claim.Annotations.ContainsKey(VolumeAnnotations.OldClass)
+            && VolumeAnnotations.DefaultClassOf(_classes.List()) is { } usual)
+        {
+            // The claim is older than the default class (upstream: pv_controller.go assignDefaultStorageClass).
+            JsonObject changed = claim.ToNode();
+            changed.Child("spec")["storageClassName"] = usual;
+            await _client.UpdateAsync(Resources.PersistentVolumeClaims, key, changed, cancellation);
         }
         else if (waits)
         {

@@ -1,3 +1,5 @@
+using Kapell.Machinery;
+
 namespace Kapell.Core.Volumes;
 
 /// <summary>The annotations by which scheduler, binder and provisioners tell one another how far a claim is.</summary>
@@ -31,4 +33,9 @@ public static class VolumeAnnotations
     public static bool IsDefaultClass(IReadOnlyDictionary<string, string> annotations) =>
         annotations.GetValueOrDefault(DefaultClass) == "true"
         || annotations.GetValueOrDefault("storageclass.beta.kubernetes.io/is-default-class") == "true";
+
+    /// <summary>The storage class for claims that name none. Of several default classes the newest counts.</summary>
+    public static string? DefaultClassOf(IEnumerable<KubeObject> classes) => classes.Where(static c => IsDefaultClass(c.Annotations))
+        .OrderByDescending(static c => c.Metadata.Text("creationTimestamp"), StringComparer.Ordinal)
+        .ThenBy(static c => c.Name, StringComparer.Ordinal).FirstOrDefault()?.Name;
 }

@@ -1,0 +1,23 @@
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+timeouts: { controlPlaneComponentHealthCheck: 2m, kubeletHealthCheck: 1m, tlsBootstrap: 2m }
+nodeRegistration:
+  ignorePreflightErrors: [SystemVerification] # it wants the kernel's configuration file
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: "@VERSION@"
+imageRepository: "@REPOSITORY@"
+controlPlaneEndpoint: "@ADDRESS@:6443"
+etcd: { local: { imageTag: "@ETCD@" } }
+networking: { podSubnet: 10.244.0.0/16 }
+---
+apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+cgroupDriver: cgroupfs # no systemd runs on these machines
+failSwapOn: false
+---
+apiVersion: kubeproxy.config.k8s.io/v1alpha1
+kind: KubeProxyConfiguration
+mode: nftables
+conntrack: { maxPerCore: 0 } # the table's size belongs to the whole kernel
