@@ -87,6 +87,39 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
         }, "strings");
     }
 
+    /// <summary>A flag that may be repeated, and whose values may contain commas.</summary>
+    public FlagValue<IReadOnlyList<string>> Repeated(string name, string help)
+    {
+        List<string> all = [];
+        return Add<IReadOnlyList<string>>(name, [], help, s => all = [.. all, s], "strings");
+    }
+
+    /// <summary>A text that is taken only after <c>=</c>; the flag alone has the value <c>true</c>, as <c>--version</c> does.</summary>
+    public FlagValue<string> OptionalText(string name, string help)
+    {
+        FlagValue<string> value = String(name, "", help);
+        _byName[name].StandsAlone = true;
+        return value;
+    }
+
+    /// <summary>Whether the flag acts, has no effect or is refused.</summary>
+    public FlagEffect EffectOf(string name) => _byName[name].Effect;
+
+    /// <summary>The flag's current value as text: its default when it was not set.</summary>
+    public string ValueOf(string name) => _byName[name].Current();
+
+    /// <summary>True when the flag's current value is its default, set or not.</summary>
+    public bool HasDefault(string name) => ValueOf(name) == DefaultOf(name);
+
+    public string DefaultOf(string name) => _byName[name].DefaultText;
+
+    /// <summary>One sentence for the log about each flag without effect that has another value than its default.</summary>
+    public IEnumerable<string> Notices => _flags.Where(f => f.Effect == FlagEffect.None && !HasDefault(f.Name))
+        .Select(static f => $"--{f.Name} has no effect: {f.Reason}");
+
+    /// <summary>Notes why a declared flag does not act. See <see cref="UnusedFlags"/>.</summary>
+    internal void Mark(string name, FlagEffect effect, string reason) => (_byName[name].Effect, _byName[name].Reason) = (effect, reason);
+
     /// <summary>Another name of a declared flag (<c>-w</c> for <c>--write-out</c>), not shown in the help.</summary>
     public void Alias(string alias, string name) => _byName.Add(alias, _byName[name]);
 
@@ -152,7 +185,9 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
                 return;
             }
 
-            if (!_byName.TryGetValue(name, out Flag? flag))
+            // Kubernetes' programs read an underscore in a name as a dash (cliflag.WordSepNormalizeFunc).
+            if (!_byName.TryGetValue(name, out Flag? flag)
+                && !(words == FlagWords.Pflag && _byName.TryGetValue(name.Replace('_', '-'), out flag)))
             {
                 throw new FlagException(words == FlagWords.Go ? $"flag provided but not defined: -{name}" : $"unknown flag: --{name}")
                 {
@@ -161,7 +196,7 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
             }
 
             string? text = equals < 0 ? null : body[(equals + 1)..];
-            if (text is null && flag.IsBool)
+            if (text is null && (flag.IsBool || flag.StandsAlone))
             {
                 text = "true";
             }
@@ -225,6 +260,11 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
                     : $"invalid value \"{text}\" for {source ?? "flag -" + name}: {reason}"
                 : $"invalid argument \"{text}\" for \"--{name}\" flag: {e.Message}");
         }
+
+        if (flag.Effect == FlagEffect.Refused && !HasDefault(flag.Name))
+        {
+            throw new FlagException($"--{flag.Name}={text} is refused: {flag.Reason}");
+        }
     }
 
     private static bool ParseBool(string text) => text switch
@@ -237,25 +277,32 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
     private FlagValue<T> Add<T>(string name, T value, string help, Func<string, T> parse, string kind)
     {
         FlagValue<T> holder = new(value);
-        string shown = value switch
-        {
-            null => "",
-            bool b => b ? "true" : "false",
-            TimeSpan t => GoDuration.Format(t),
-            IReadOnlyList<string> l => string.Join(',', l),
-            IFormattable f => f.ToString(null, CultureInfo.InvariantCulture),
-            _ => value.ToString() ?? "",
-        };
-        Flag flag = new(
-            name, _group, help, kind, shown, typeof(T) == typeof(bool), text => holder.Value = parse(text), () => holder.Value = value);
+        Flag flag = new(name, _group, help, kind, Show(value), typeof(T) == typeof(bool), text => holder.Value = parse(text),
+            () => holder.Value = value, () => Show(holder.Value));
         _flags.Add(flag);
         _byName.Add(name, flag);
         return holder;
     }
 
-    private sealed record Flag(string Name, string Group, string Help, string Kind, string DefaultText, bool IsBool, Action<string> Assign,
-        Action PutBack)
+    private static string Show<T>(T value) => value switch
     {
+        null => "",
+        bool b => b ? "true" : "false",
+        TimeSpan t => GoDuration.Format(t),
+        IReadOnlyList<string> l => string.Join(',', l),
+        IFormattable f => f.ToString(null, CultureInfo.InvariantCulture),
+        _ => value.ToString() ?? "",
+    };
+
+    private sealed record Flag(string Name, string Group, string Help, string Kind, string DefaultText, bool IsBool, Action<string> Assign,
+        Action PutBack, Func<string> Current)
+    {
+        public bool StandsAlone { get; set; }
+
+        public FlagEffect Effect { get; set; }
+
+        public string Reason { get; set; } = "";
+
         public bool Set { get; set; }
 
         public string Text { get; set; } = "";

@@ -14,4 +14,12 @@ internal static partial class Log
 
     [LoggerMessage(3, LogLevel.Warning, "{Path} could not be answered: {Why}")]
     public static partial void RequestFailed(ILogger log, string path, string why);
+
+    [LoggerMessage(20, LogLevel.Warning, "{Notice}")]
+    public static partial void FlagWithoutEffect(ILogger log, string notice);
+
+    [LoggerMessage(21, LogLevel.Warning,
+        "the ConfigMap kube-system/extension-apiserver-authentication cannot be read: {Why}. Until it can, the port does not know the "
+            + "cluster's client certificates; give --client-ca-file, or --authentication-skip-lookup")]
+    public static partial void LookupFailed(ILogger log, string why);
 }

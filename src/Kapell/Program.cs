@@ -8,10 +8,10 @@ using Kapell.Cli.Node;
 using Kapell.Cli.Tour;
 using Kapell.Cli.Up;
 using Kapell.Cli.Why;
-using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
+using Kapell.Component.Settings;
 using Kapell.Etcd.Client.Members;
 using Kapell.Etcd.Server;
 using Kapell.Etcd.Server.Commands;
@@ -139,7 +139,7 @@ internal static class Program
         if (Components.Find(command) is not null && command != "etcd" && args is ["--version"] or ["--version=true"])
         {
             // As every component of Kubernetes says it.
-            await output.WriteLineAsync("Kubernetes " + KubernetesVersion.Reported);
+            await output.WriteLineAsync("Kubernetes " + ReportedVersion.OfProcess().GitVersion);
             return 0;
         }
 
@@ -201,8 +201,9 @@ internal static class Program
 
         using ConsoleLogs logs = new(LogLevel.Information, MachineClock.Current);
 
-        // Help is an answer: less and completion read it from standard output.
-        return await component(args, MachineClock.Current, seed, logs, IsHelpWanted(args) ? output : Console.Error, stopping.Token);
+        // Help and version are answers: less, completion and installers read them from standard output.
+        bool isAnswer = IsHelpWanted(args) || args.Any(static a => a is "--version" or "--version=true" or "--version=raw");
+        return await component(args, MachineClock.Current, seed, logs, isAnswer ? output : Console.Error, stopping.Token);
     }
 
     private static async Task<int> RefuseAsync(string command, TextWriter errors)

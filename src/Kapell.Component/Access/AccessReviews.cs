@@ -11,10 +11,14 @@ namespace Kapell.Component.Access;
 public sealed class AccessReviews(KubeClient? client, TimeProvider time)
 {
     private const int EntriesMax = 1000;
-    private static readonly TimeSpan KeepAllowed = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan KeepDenied = TimeSpan.FromSeconds(30);
     private static readonly GroupVersionResource Reviews = new("authorization.k8s.io", "v1", "subjectaccessreviews");
     private readonly ConcurrentDictionary<string, (bool Allowed, DateTimeOffset Until)> _cache = new(StringComparer.Ordinal);
+
+    /// <summary>How long a permission is cached.</summary>
+    public TimeSpan KeepAllowed { get; init; } = TimeSpan.FromMinutes(5);
+
+    /// <summary>How long a refusal is cached.</summary>
+    public TimeSpan KeepDenied { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <param name="kind"><c>resourceAttributes</c> or <c>nonResourceAttributes</c>.</param>
     /// <param name="attributes">The fields of that name.</param>
@@ -31,7 +35,7 @@ public sealed class AccessReviews(KubeClient? client, TimeProvider time)
             return false;
         }
 
-        string key = $"{who.User}\n{who.Uid}\n{string.Join(',', who.Groups)}\n{kind}\n{attributes.ToJsonString()}";
+        string key = $"{who.User}\n{who.Uid}\n{string.Join(',', who.Groups)}\n{who.Extra}\n{kind}\n{attributes.ToJsonString()}";
         DateTimeOffset now = time.GetUtcNow();
         if (_cache.TryGetValue(key, out (bool Allowed, DateTimeOffset Until) known) && now < known.Until)
         {

@@ -12,7 +12,19 @@ namespace Kapell.Component.Access;
 /// <param name="refused">Hears of each certificate that names nobody.</param>
 public sealed class ClientHandshake(ClientCertificateCheck check, Action<string> refused)
 {
-    public void Accept(ConnectionContext connection, SslServerAuthenticationOptions handshake)
+    public void Accept(ConnectionContext connection, SslServerAuthenticationOptions handshake) => Ask(handshake, (shown, chain) =>
+    {
+        string? fault = check.FaultOf(shown, chain);
+        connection.Features.Set(new CallerCertificate(shown, fault));
+        if (fault is not null)
+        {
+            refused(fault);
+        }
+    });
+
+    /// <summary>Asks the client for a certificate, and lets the handshake succeed with any or none.</summary>
+    /// <param name="judge">Gets the certificate, and the intermediates that came with it.</param>
+    public static void Ask(SslServerAuthenticationOptions handshake, Action<X509Certificate2, X509Chain?> judge)
     {
         handshake.ClientCertificateRequired = true;
         handshake.CertificateChainPolicy = new X509ChainPolicy
@@ -25,12 +37,7 @@ public sealed class ClientHandshake(ClientCertificateCheck check, Action<string>
         {
             if (certificate is X509Certificate2 shown)
             {
-                string? fault = check.FaultOf(shown, chain);
-                connection.Features.Set(new CallerCertificate(shown, fault));
-                if (fault is not null)
-                {
-                    refused(fault);
-                }
+                judge(shown, chain);
             }
 
             return true;

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using Kapell.Base;
 
 namespace Kapell.Component.Access;
@@ -13,6 +14,40 @@ public static class SelfSigned
     public static X509Certificate2 Make(string subject, IEnumerable<string> names, DateTimeOffset now)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        return TlsCertificate.Prepare(Request(subject, names, key).CreateSelfSigned(now.AddHours(-1), now.AddYears(1)));
+    }
+
+    /// <summary>The files NAME.crt and NAME.key in a folder, made unless both are there. Clients may trust the certificate as a CA.</summary>
+    /// <exception cref="FlagException">The folder cannot be written.</exception>
+    public static (string Cert, string Key) KeepIn(string folder, string name, string subject, IEnumerable<string> names, DateTimeOffset now)
+    {
+        (string certFile, string keyFile) = (Path.Combine(folder, name + ".crt"), Path.Combine(folder, name + ".key"));
+        if (File.Exists(certFile) && File.Exists(keyFile))
+        {
+            return (certFile, keyFile);
+        }
+
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        CertificateRequest request = Request(subject, names, key);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        using X509Certificate2 made = request.CreateSelfSigned(now.AddHours(-1), now.AddYears(1));
+        try
+        {
+            Directory.CreateDirectory(folder);
+            File.WriteAllText(certFile, made.ExportCertificatePem());
+            using FileStream file = new(
+                keyFile, OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }));
+            file.Write(Encoding.ASCII.GetBytes(key.ExportPkcs8PrivateKeyPem()));
+            return (certFile, keyFile);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new FlagException($"--cert-dir: {e.Message.TrimEnd('.')}; name a writable folder, or give --tls-cert-file");
+        }
+    }
+
+    private static CertificateRequest Request(string subject, IEnumerable<string> names, ECDsa key)
+    {
         CertificateRequest request = new($"CN={subject}", key, HashAlgorithmName.SHA256);
         SubjectAlternativeNameBuilder alternatives = new();
         foreach (string name in names)
@@ -28,6 +63,6 @@ public static class SelfSigned
         }
 
         request.CertificateExtensions.Add(alternatives.Build());
-        return TlsCertificate.Prepare(request.CreateSelfSigned(now.AddHours(-1), now.AddYears(1)));
+        return request;
     }
 }

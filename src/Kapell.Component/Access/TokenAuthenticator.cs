@@ -9,15 +9,16 @@ using Kapell.Machinery;
 namespace Kapell.Component.Access;
 
 /// <summary>
-/// Finds out who calls a component: by a certificate that the client authority signed, or by a token that the API server knows. An
-/// answer about a token holds for two minutes, as upstream's does.
+/// Finds out who calls a component: by a certificate that the client authority signed, or by a token that the API server knows.
 /// </summary>
 public sealed class TokenAuthenticator(KubeClient? client, bool anonymous, TimeProvider time)
 {
     private const int EntriesMax = 1000;
-    private static readonly TimeSpan KeepFor = TimeSpan.FromMinutes(2);
     private static readonly GroupVersionResource Reviews = new("authentication.k8s.io", "v1", "tokenreviews");
     private readonly ConcurrentDictionary<string, (ClientIdentity? Who, DateTimeOffset Until)> _tokens = new(StringComparer.Ordinal);
+
+    /// <summary>How long an answer about a token is cached.</summary>
+    public TimeSpan KeepFor { get; init; } = TimeSpan.FromMinutes(2);
 
     /// <param name="certificate">Only one that the client authority vouches for.</param>
     /// <param name="authorization">The header of that name; may be empty.</param>

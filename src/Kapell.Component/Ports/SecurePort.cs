@@ -1,16 +1,14 @@
+using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Client.Certificates;
 using Kapell.Component.Access;
 using Kapell.Component.Metrics;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Component.Ports;
@@ -24,32 +22,37 @@ public sealed class SecurePort : IAsyncDisposable
     private readonly SecurePortOptions _options;
     private readonly TokenAuthenticator _authenticator;
     private readonly AccessReviews _access;
-    private readonly ClientHandshake? _handshake;
-    private readonly X509Certificate2 _certificate;
+    private readonly List<KubeClient> _ownClients = [];
+    private readonly CancellationTokenSource _closing = new();
+    private readonly Task _lookup;
     private readonly MeterText _metrics = new();
     private readonly Func<string?> _trouble;
     private readonly ILogger _log;
     private readonly WebApplication _application;
 
+    /// <summary>The paths of this port beside those of <see cref="ComponentPages"/>.</summary>
+    public static IReadOnlyList<string> Paths { get; } = ["/healthz", "/livez", "/metrics", "/readyz"];
+
     private SecurePort(SecurePortOptions options, KubeClient client, Func<string?> trouble, TimeProvider time, ILogger log)
     {
         (_options, _trouble, _log) = (options, trouble, log);
-        _authenticator = new TokenAuthenticator(client, anonymous: true, time);
-        _access = new AccessReviews(client, time);
-        if (options.ClientCaFile.Length > 0)
+        DelegationOptions delegation = options.Delegation;
+        ClientAuthorities authorities = new(options.ClientCaFile, delegation, time, log);
+        ServingCertificates certificates = new(CertificateOf(options, time), options.Listener.Named);
+        KubeClient authentication = ClientOf(delegation.AuthenticationKubeconfig, client, time);
+        _authenticator = new TokenAuthenticator(authentication, anonymous: true, time) { KeepFor = delegation.KeepTokens };
+        _access = new AccessReviews(ClientOf(delegation.AuthorizationKubeconfig, client, time), time)
         {
-            X509Certificate2Collection authorities = [];
-            authorities.ImportFromPemFile(options.ClientCaFile);
-            _handshake = new ClientHandshake(new ClientCertificateCheck(authorities, time), fault => Log.CertificateRefused(log, fault));
-        }
-
-        _certificate = options.CertFile.Length > 0 ? TlsCertificate.FromPemFile(options.CertFile, options.KeyFile)
-            : SelfSigned.Make(Environment.MachineName, [Environment.MachineName, "localhost", "127.0.0.1"], time.GetUtcNow());
+            KeepAllowed = delegation.KeepAllowed, KeepDenied = delegation.KeepDenied,
+        };
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Logging.ClearProviders();
-        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(Configure);
+        new HttpsListener(options.Listener, options.Tls, certificates, authorities.Ask)
+            .AddTo(builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration(), options.Address);
         _application = builder.Build();
         _application.Run(HandleAsync);
+        _lookup = delegation.LooksUp && !authorities.AreAllGiven ? authorities.LookUpAsync(authentication, _closing.Token)
+            : Task.CompletedTask;
     }
 
     /// <param name="options">Null: no port is wanted.</param>
@@ -89,36 +92,52 @@ public sealed class SecurePort : IAsyncDisposable
     {
         await _application.DisposeAsync();
         _metrics.Dispose();
-        _certificate.Dispose();
+        await _closing.CancelAsync();
+        await _lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // it ends only by this cancellation
+        _closing.Dispose();
+        _ownClients.ForEach(static c => c.Dispose());
     }
 
-    private void Configure(KestrelServerOptions kestrel)
+    private static SslStreamCertificateContext CertificateOf(SecurePortOptions options, TimeProvider time)
     {
-        kestrel.AddServerHeader = false;
-        kestrel.Listen(_options.Address, listen =>
+        string[] names = [Environment.MachineName, "localhost", "127.0.0.1"];
+        if (options.CertFile.Length > 0)
         {
-            listen.Protocols = HttpProtocols.Http1AndHttp2;
-            listen.UseHttps(https =>
-            {
-                https.ServerCertificate = _certificate;
-                https.HandshakeTimeout = ServerTlsRules.HandshakeMax;
-                https.ClientCertificateMode = ClientCertificateMode.NoCertificate;
-                https.OnAuthenticate = (connection, handshake) =>
-                {
-                    ServerTlsRules.Usual.ApplyTo(handshake);
-                    _handshake?.Accept(connection, handshake);
-                };
-            });
-        });
+            return ServingCertificates.Load("--tls-cert-file", options.CertFile, options.KeyFile);
+        }
+
+        if (options.CertDir.Length == 0)
+        {
+            return SslStreamCertificateContext.Create(SelfSigned.Make(names[0], names, time.GetUtcNow()), [], offline: true);
+        }
+
+        (string cert, string key) = SelfSigned.KeepIn(options.CertDir, options.Program, names[0], names, time.GetUtcNow());
+        return ServingCertificates.Load("--cert-dir", cert, key);
     }
+
+    private KubeClient ClientOf(string kubeconfig, KubeClient usual, TimeProvider time)
+    {
+        if (kubeconfig.Length == 0)
+        {
+            return usual;
+        }
+
+        _ownClients.Add(new KubeClient(Kubeconfig.LoadRestConfig(kubeconfig), time));
+        return _ownClients[^1];
+    }
+
+    private bool IsOpen(string path) =>
+        _options.OpenPaths.Any(open => open.EndsWith('*') ? path.StartsWith(open[..^1], StringComparison.Ordinal) : open == path);
 
     private async Task HandleAsync(HttpContext context)
     {
         string path = context.Request.Path.Value ?? "/";
         try
         {
-            if (!_options.OpenPaths.Contains(path) && await RefusalAsync(context, path) is { } refusal)
+            if (!IsOpen(path) && await RefusalAsync(context, path) is { } refusal)
             {
+                // A certificate is judged once a connection: the next one may find the authorities that a lookup has read since.
+                context.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
                 await SayAsync(context, refusal.Code, refusal.Text);
                 return;
             }
@@ -128,6 +147,8 @@ public sealed class SecurePort : IAsyncDisposable
             {
                 "/healthz" or "/readyz" or "/livez" => SayAsync(context, trouble is null ? 200 : 500, trouble ?? "ok"),
                 "/metrics" => SayAsync(context, 200, _metrics.Write(), MetricsText.ContentType),
+                _ when _options.Pages?.Answer(path, context.Request.Headers.Accept.ToString()) is var (code, type, body) =>
+                    SayAsync(context, code, body, type),
                 _ => SayAsync(context, 404, "404 page not found\n"),
             });
         }
@@ -143,9 +164,9 @@ public sealed class SecurePort : IAsyncDisposable
 
     private async Task<(int Code, string Text)?> RefusalAsync(HttpContext context, string path)
     {
-        X509Certificate2? certificate = _handshake?.Good(context.Features.Get<CallerCertificate>());
-        if (await _authenticator.FindAsync(certificate, context.Request.Headers.Authorization.ToString(),
-            context.RequestAborted) is not { } who)
+        if ((ClientAuthorities.IdentityOf(context)
+            ?? await _authenticator.FindAsync(null, context.Request.Headers.Authorization.ToString(), context.RequestAborted))
+            is not { } who)
         {
             return (401, "Unauthorized");
         }

@@ -1,5 +1,7 @@
 using System.Net;
 using Kapell.Base;
+using Kapell.Client.Certificates;
+using Kapell.Component.Access;
 
 namespace Kapell.Component.Ports;
 
@@ -7,9 +9,11 @@ namespace Kapell.Component.Ports;
 public sealed class SecurePortFlags
 {
     private readonly FlagSet _flags;
-    private readonly FlagValue<string> _address, _cert, _key, _clientCa;
+    private readonly FlagValue<string> _address, _cert, _key, _certDir, _clientCa;
     private readonly FlagValue<int> _port;
     private readonly FlagValue<IReadOnlyList<string>> _open;
+    private readonly ListenerFlags _listener;
+    private readonly Func<DelegationOptions> _delegation;
 
     /// <param name="port">Upstream's for this component.</param>
     public SecurePortFlags(FlagSet flags, int port)
@@ -21,12 +25,20 @@ public sealed class SecurePortFlags
             "The port for them, with HTTPS; 0 for none. When it is taken and this flag is not given, the component goes on without it.");
         _cert = flags.String("tls-cert-file", "", "The port's certificate; without it a self-signed one is made.");
         _key = flags.String("tls-private-key-file", "", "The certificate's private key.");
+        _certDir = flags.String("cert-dir", "",
+            "Without --tls-cert-file: a folder with PROGRAM.crt and PROGRAM.key, which are made if missing. Empty: they stay in memory.");
+        _listener = new ListenerFlags(flags);
+        flags.Group("Who may read metrics");
         _clientCa = flags.String("client-ca-file", "",
             "Clients may show a certificate signed by one of these authorities instead of a token.");
-        _open = flags.List("authorization-always-allow-paths", ["/healthz", "/readyz", "/livez"], "Paths that anybody may read.");
-        _ = flags.String("authentication-kubeconfig", "", "The component's own kubeconfig serves: who asks is looked up with it.");
-        _ = flags.String("authorization-kubeconfig", "", "The same for what he may read.");
+        _open = flags.List("authorization-always-allow-paths", ["/healthz", "/readyz", "/livez"],
+            "Paths that anybody may read; * at the end stands for any rest.");
+        _delegation = DelegationFlags.Add(flags);
     }
+
+    /// <summary>The same as <see cref="Options()"/>, for a port that also serves the component's pages.</summary>
+    public SecurePortOptions? Options(ComponentPages pages) =>
+        Options() is { } options ? options with { Program = pages.Component, Pages = pages } : null;
 
     /// <summary>Null when no port is wanted.</summary>
     /// <exception cref="FlagException">With what is wrong.</exception>
@@ -48,10 +60,28 @@ public sealed class SecurePortFlags
         }
 
         return new SecurePortOptions(new IPEndPoint(address, _port.Value), _cert.Value, _key.Value, _clientCa.Value, _open.Value,
-            _flags.WasSet("secure-port"));
+            _flags.WasSet("secure-port"))
+        {
+            CertDir = _certDir.Value, Tls = _listener.Tls(), Listener = _listener.Options(), Delegation = _delegation(),
+        };
     }
 }
 
 /// <param name="IsDemanded">False: a port that is taken stops nothing.</param>
 public sealed record SecurePortOptions(IPEndPoint Address, string CertFile, string KeyFile, string ClientCaFile,
-    IReadOnlyList<string> OpenPaths, bool IsDemanded);
+    IReadOnlyList<string> OpenPaths, bool IsDemanded)
+{
+    /// <summary>Upstream's name of the program: the name of the files in <see cref="CertDir"/>.</summary>
+    public string Program { get; init; } = "kapell";
+
+    public string CertDir { get; init; } = "";
+
+    public ServerTlsRules Tls { get; init; } = ServerTlsRules.Usual;
+
+    public ListenerOptions Listener { get; init; } = new();
+
+    public DelegationOptions Delegation { get; init; } = new();
+
+    /// <summary>Served to whom the API server allows their paths; null for none.</summary>
+    public ComponentPages? Pages { get; init; }
+}

@@ -14,10 +14,15 @@ public sealed class StatusServer : IAsyncDisposable
 
     private StatusServer(WebApplication application) => _application = application;
 
+    /// <summary>Serves only the paths of <paramref name="answer"/>.</summary>
+    public static Task<StatusServer> StartAsync(IPEndPoint address, Func<string, (int Code, string Type, string Body)?> answer,
+        CancellationToken cancellation) => StartAsync(address, answer, null, cancellation);
+
     /// <param name="answer">For a path: code, media type and body; null for a path that is not served.</param>
+    /// <param name="pages">Served beside the paths of <paramref name="answer"/>.</param>
     /// <exception cref="IOException">The port is taken.</exception>
     public static async Task<StatusServer> StartAsync(IPEndPoint address, Func<string, (int Code, string Type, string Body)?> answer,
-        CancellationToken cancellation)
+        ComponentPages? pages, CancellationToken cancellation)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Logging.ClearProviders();
@@ -29,7 +34,8 @@ public sealed class StatusServer : IAsyncDisposable
         WebApplication application = builder.Build();
         application.Run(async context =>
         {
-            (int code, string type, string body) = answer(context.Request.Path.Value ?? "/")
+            string path = context.Request.Path.Value ?? "/";
+            (int code, string type, string body) = answer(path) ?? pages?.Answer(path, context.Request.Headers.Accept.ToString())
                 ?? (404, "text/plain; charset=utf-8", "404 page not found\n");
             context.Response.StatusCode = code;
             context.Response.ContentType = type;

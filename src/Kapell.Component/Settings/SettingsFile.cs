@@ -19,6 +19,33 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
 {
     private const int BytesMax = 1 << 20;
 
+    /// <summary>Fields in which 0 is a value, not the lack of one: upstream's type has a pointer there.</summary>
+    public IReadOnlyCollection<string> ZeroCounts { get; init; } = [];
+
+    /// <summary>True for a field that has a flag or is listed as idle by its own name.</summary>
+    public bool Knows(string path) => fields.ContainsKey(path) || idle.ContainsKey(path);
+
+    /// <summary>The flags' current values in the form of the file, for <c>/configz</c> and <c>--write-config-to</c>.</summary>
+    public JsonObject Describe(FlagSet flags)
+    {
+        JsonObject root = new() { ["apiVersion"] = apiVersion, ["kind"] = kind };
+        foreach ((string path, string flag) in fields.Where(f => flags.EffectOf(f.Value) == FlagEffect.Acts))
+        {
+            string[] steps = path.Split('.');
+            string text = flags.ValueOf(flag);
+            JsonObject parent = steps[..^1].Aggregate(root, static (node, step) => (node[step] ??= new JsonObject()).AsObject());
+            parent[steps[^1]] = flags.KindOf(flag) switch
+            {
+                _ when ZeroCounts.Contains(path) && !flags.WasSet(flag) => null,
+                FlagKind.Bool or FlagKind.Number => JsonNode.Parse(text),
+                FlagKind.List => new JsonArray([.. text.Split(',', StringSplitOptions.RemoveEmptyEntries).Select(static i => (JsonNode)i)]),
+                _ => text,
+            };
+        }
+
+        return root;
+    }
+
     /// <exception cref="FlagException">With the file, the field and what is wrong.</exception>
     public void Read(string file, FlagSet flags)
     {
@@ -49,7 +76,7 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
         HashSet<string> given = [.. flags.Names.Where(flags.WasSet)];
         foreach ((string path, JsonNode? value) in Leaves("", root))
         {
-            if (SaysNothing(value) || IsIdle(path, Text(value)))
+            if ((SaysNothing(value) && (value is null || !ZeroCounts.Contains(path))) || IsIdle(path, Text(value)))
             {
                 continue;
             }
@@ -60,7 +87,8 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
                     $"--config {file}: {path}: not served by this version; next: take the field out, or see --help for what there is");
             }
 
-            if (!given.Contains(flag))
+            // Two fields may share a flag: one that only repeats the default does not undo the other.
+            if (!given.Contains(flag) && !(flags.WasSet(flag) && Text(value) == flags.DefaultOf(flag)))
             {
                 try
                 {

@@ -1,0 +1,46 @@
+namespace Kapell.Base;
+
+/// <summary>What setting a flag does.</summary>
+public enum FlagEffect
+{
+    Acts,
+
+    /// <summary>Any value is accepted and changes nothing.</summary>
+    None,
+
+    /// <summary>Any value but the default ends the start.</summary>
+    Refused,
+}
+
+/// <summary>
+/// Declares upstream's flags that do not act here. The type of the default (bool, int, double, string, TimeSpan or string[]) decides how
+/// a value is parsed, and the reason becomes the help.
+/// </summary>
+public static class UnusedFlags
+{
+    /// <summary>Declares a flag that is harmless to ignore. <see cref="FlagSet.Notices"/> names it when it is set.</summary>
+    public static void NoEffect<T>(this FlagSet flags, string name, T value, string reason)
+    {
+        Declare(flags, name, value, $"No effect: {reason}.");
+        flags.Mark(name, FlagEffect.None, reason);
+    }
+
+    /// <summary>Declares a flag whose effect somebody would count on. Only its default is accepted.</summary>
+    /// <param name="reason">Why it cannot act, and what to do instead.</param>
+    public static void Refused<T>(this FlagSet flags, string name, T value, string reason)
+    {
+        Declare(flags, name, value, $"Refused unless it has its default: {reason}.");
+        flags.Mark(name, FlagEffect.Refused, reason);
+    }
+
+    private static void Declare<T>(FlagSet flags, string name, T value, string help) => _ = value switch
+    {
+        bool on => flags.Bool(name, on, help),
+        int number => flags.Long(name, number, help),
+        double number => flags.Double(name, number, help),
+        string text => flags.String(name, text, help),
+        TimeSpan duration => flags.Duration(name, duration, help),
+        string[] list => (object)flags.List(name, list, help),
+        _ => throw new ArgumentException($"--{name}: a flag cannot have a default of this type", nameof(value)),
+    };
+}

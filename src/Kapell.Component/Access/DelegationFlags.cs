@@ -1,0 +1,45 @@
+using Kapell.Base;
+
+namespace Kapell.Component.Access;
+
+/// <summary>The flags of delegated authentication and authorization, for the ports of controller manager and scheduler.</summary>
+internal static class DelegationFlags
+{
+    /// <returns>Reads the flags once they are parsed.</returns>
+    public static Func<DelegationOptions> Add(FlagSet flags)
+    {
+        DelegationOptions usual = new();
+        FlagValue<string> authentication = flags.String("authentication-kubeconfig", "",
+            "Kubeconfig with which tokens are checked and the cluster's authorities are looked up; empty: the component's own checks them.");
+        FlagValue<bool> skips = flags.Bool("authentication-skip-lookup", false,
+            "Do not read missing authorities from the ConfigMap kube-system/extension-apiserver-authentication.");
+        flags.NoEffect("authentication-tolerate-lookup-failure", true,
+            "a failed lookup is logged and repeated, and until it succeeds the certificates in question name nobody");
+        FlagValue<TimeSpan> tokens = flags.Duration("authentication-token-webhook-cache-ttl", usual.KeepTokens,
+            "How long the answer about a token is cached.");
+        FlagValue<string> authorization = flags.String("authorization-kubeconfig", "",
+            "Kubeconfig with which a client's rights are checked; empty for the component's own.");
+        FlagValue<TimeSpan> allowed = flags.Duration("authorization-webhook-cache-authorized-ttl", usual.KeepAllowed,
+            "How long a permission is cached.");
+        FlagValue<TimeSpan> denied = flags.Duration("authorization-webhook-cache-unauthorized-ttl", usual.KeepDenied,
+            "How long a refusal is cached.");
+        FlagValue<string> proxyCa = flags.String("requestheader-client-ca-file", "",
+            "Authority of front proxies: a client with its certificate names the user in headers.");
+        FlagValue<IReadOnlyList<string>> names = flags.List("requestheader-allowed-names", [],
+            "Common names of front proxies; empty is any.");
+        FlagValue<IReadOnlyList<string>> users = flags.List("requestheader-username-headers", usual.FrontProxy.UserHeaders,
+            "Headers with the user name.");
+        FlagValue<IReadOnlyList<string>> uids = flags.List("requestheader-uid-headers", [], "Headers with the user's UID.");
+        FlagValue<IReadOnlyList<string>> groups = flags.List("requestheader-group-headers", usual.FrontProxy.GroupHeaders,
+            "Headers with groups.");
+        FlagValue<IReadOnlyList<string>> extra = flags.List("requestheader-extra-headers-prefix", usual.FrontProxy.ExtraPrefixes,
+            "Prefixes of headers with the user's extra fields.");
+        return () => new DelegationOptions
+        {
+            AuthenticationKubeconfig = authentication.Value, AuthorizationKubeconfig = authorization.Value,
+            LooksUp = authentication.Value.Length > 0 && !skips.Value, FrontProxyCaFile = proxyCa.Value,
+            FrontProxy = new FrontProxy(names.Value, users.Value, uids.Value, groups.Value, extra.Value),
+            KeepTokens = tokens.Value, KeepAllowed = allowed.Value, KeepDenied = denied.Value,
+        };
+    }
+}

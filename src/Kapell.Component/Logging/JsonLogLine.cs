@@ -1,0 +1,70 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Component.Logging;
+
+/// <summary>Formats a log entry for <c>--logging-format=json</c>, with the keys that collectors of Kubernetes' logs expect.</summary>
+/// <remarks>Upstream: component-base/logs/json. Errors are the entries without <c>v</c>.</remarks>
+public static class JsonLogLine
+{
+    private static readonly JsonWriterOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
+    /// <param name="state">The entry's named values, if it is a list of them; each becomes a key.</param>
+    public static string Of<TState>(DateTimeOffset now, LogLevel level, string category, string message, TState state, Exception? error)
+    {
+        ArrayBufferWriter<byte> bytes = new();
+        using (Utf8JsonWriter json = new(bytes, Plain))
+        {
+            json.WriteStartObject();
+            json.WriteNumber("ts", Math.Round((now - DateTimeOffset.UnixEpoch).TotalMilliseconds, 3));
+            json.WriteString("logger", category);
+            json.WriteString("msg", message);
+            if (level < LogLevel.Error)
+            {
+                json.WriteNumber("v", level < LogLevel.Information ? LoggingFlags.DebugVerbosity : 0);
+            }
+
+            if (error is not null)
+            {
+                json.WriteString("err", error.ToString());
+            }
+
+            foreach ((string name, object? value) in state as IEnumerable<KeyValuePair<string, object?>> ?? [])
+            {
+                WriteValue(json, JsonNamingPolicy.CamelCase.ConvertName(name), value);
+            }
+
+            json.WriteEndObject();
+        }
+
+        return Encoding.UTF8.GetString(bytes.WrittenSpan);
+    }
+
+    private static void WriteValue(Utf8JsonWriter json, string key, object? value)
+    {
+        if (key is "{OriginalFormat}" or "ts" or "logger" or "msg" or "v" or "err")
+        {
+            return;
+        }
+
+        switch (value)
+        {
+            case bool on:
+                json.WriteBoolean(key, on);
+                break;
+            case int or long:
+                json.WriteNumber(key, Convert.ToInt64(value, CultureInfo.InvariantCulture));
+                break;
+            case double number when double.IsFinite(number):
+                json.WriteNumber(key, number);
+                break;
+            default:
+                json.WriteString(key, Convert.ToString(value, CultureInfo.InvariantCulture));
+                break;
+        }
+    }
+}

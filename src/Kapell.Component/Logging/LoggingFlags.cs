@@ -1,0 +1,44 @@
+using Kapell.Base;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Component.Logging;
+
+/// <summary>The logging flags that all of Kubernetes' components have (klog and component-base/logs).</summary>
+public sealed class LoggingFlags
+{
+    /// <summary>The <c>--v</c> from which debug lines are written.</summary>
+    public const int DebugVerbosity = 4;
+
+    private const string Unbuffered = "each line is written at once";
+    private readonly FlagValue<int> _verbosity;
+    private readonly FlagValue<string> _format;
+    private readonly FlagValue<bool> _splitsJson, _splitsText;
+
+    public LoggingFlags(FlagSet flags)
+    {
+        flags.Group("Log");
+        _verbosity = flags.Int("v", 0, $"Verbosity: from {DebugVerbosity} on, debug lines are written too.");
+        _format = flags.Choice("logging-format", "text", ["text", "json"], "text, or json for one object a line.");
+        _splitsJson = flags.Bool("log-json-split-stream", false, "With json: only warnings and errors go to standard error.");
+        _splitsText = flags.Bool("log-text-split-stream", false, "With text: only warnings and errors go to standard error.");
+        flags.NoEffect("vmodule", "", "its patterns name upstream's source files; use --v");
+        flags.NoEffect("log-flush-frequency", TimeSpan.FromSeconds(5), Unbuffered);
+        flags.NoEffect("log-json-info-buffer-size", "0", Unbuffered);
+        flags.NoEffect("log-text-info-buffer-size", "0", Unbuffered);
+    }
+
+    /// <summary>The fields below <c>logging</c> in a component's configuration file, and their flags.</summary>
+    public static IReadOnlyDictionary<string, string> Fields { get; } = new Dictionary<string, string>
+    {
+        ["logging.verbosity"] = "v", ["logging.format"] = "logging-format", ["logging.vmodule"] = "vmodule",
+        ["logging.options.json.splitStream"] = "log-json-split-stream", ["logging.options.text.splitStream"] = "log-text-split-stream",
+        ["logging.options.json.infoBufferSize"] = "log-json-info-buffer-size",
+        ["logging.options.text.infoBufferSize"] = "log-text-info-buffer-size",
+    };
+
+    /// <summary>The field without a flag: files give it as a duration or in nanoseconds, and it has no effect.</summary>
+    public static string FlushField => "logging.flushFrequency";
+
+    public LogSettings Settings => new(_verbosity.Value >= DebugVerbosity ? LogLevel.Debug : LogLevel.Information, _format.Value == "json",
+        (_format.Value == "json" ? _splitsJson : _splitsText).Value);
+}

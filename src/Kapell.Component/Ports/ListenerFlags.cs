@@ -1,0 +1,54 @@
+using Kapell.Base;
+using Kapell.Client.Certificates;
+
+namespace Kapell.Component.Ports;
+
+/// <summary>The flags about TLS, HTTP/2 and the socket that the HTTPS ports of API server, controller manager and scheduler share.</summary>
+public sealed class ListenerFlags
+{
+    private readonly FlagValue<string> _minVersion;
+    private readonly FlagValue<IReadOnlyList<string>> _suites, _named;
+    private readonly FlagValue<bool> _noHttp2, _sharesPort;
+    private readonly FlagValue<int> _streams;
+
+    public ListenerFlags(FlagSet flags)
+    {
+        _minVersion = flags.String("tls-min-version", "", "VersionTLS12 or VersionTLS13; 1.2 is the least.");
+        _suites = flags.List("tls-cipher-suites", [], "Ciphers for TLS 1.2; without it the strong ones.");
+        _named = flags.Repeated("tls-sni-cert-key",
+            "CERT,KEY or CERT,KEY:NAME,*.DOMAIN: a certificate for clients that ask for one of these names, or of the certificate's own. "
+                + "May be repeated; listed names go first, then the order of the flags.");
+        _noHttp2 = flags.Bool("disable-http2-serving", false, "Speak only HTTP/1.1.");
+        _streams = flags.Int("http2-max-streams-per-connection", 0,
+            $"Concurrent requests on one HTTP/2 connection; 0 means {ListenerOptions.UsualStreamsMax}.");
+        _sharesPort = flags.Bool("permit-port-sharing", false, "Let other processes listen on the same address and port (SO_REUSEPORT).");
+        flags.NoEffect("permit-address-sharing", false, "the socket always has SO_REUSEADDR");
+    }
+
+    /// <exception cref="FlagException">A version or cipher is unknown.</exception>
+    public ServerTlsRules Tls() => ServerTlsRules.Parse(_minVersion.Value, _suites.Value);
+
+    /// <exception cref="FlagException">A value is malformed.</exception>
+    public ListenerOptions Options() => new()
+    {
+        Named = [.. _named.Value.Select(ParseNamed)], Http2 = !_noHttp2.Value, SharesPort = _sharesPort.Value,
+        StreamsMax = _streams.Value switch
+        {
+            < 0 => throw new FlagException("--http2-max-streams-per-connection must not be negative; 0 takes the default"),
+            0 => ListenerOptions.UsualStreamsMax,
+            int streams => streams,
+        },
+    };
+
+    private static NamedCertificate ParseNamed(string text)
+    {
+        // The colon of a drive letter is no separator: the names follow the key, which follows the first comma.
+        int comma = text.IndexOf(',', StringComparison.Ordinal);
+        int colon = comma < 0 ? -1 : text.IndexOf(':', Math.Min(text.Length, comma + (OperatingSystem.IsWindows() ? 3 : 1)));
+        string[] names = colon < 0 ? [] : text[(colon + 1)..].Split(',', StringSplitOptions.TrimEntries);
+        return (colon < 0 ? text : text[..colon]).Split(',', StringSplitOptions.TrimEntries) is [[_, ..] cert, [_, ..] key]
+            && !names.Contains("")
+            ? new NamedCertificate(cert, key, names)
+            : throw new FlagException($"--tls-sni-cert-key: \"{text}\" is neither CERT,KEY nor CERT,KEY:NAME,NAME");
+    }
+}

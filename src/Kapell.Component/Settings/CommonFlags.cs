@@ -1,0 +1,85 @@
+using System.Globalization;
+using Kapell.Base;
+using Kapell.Component.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Component.Settings;
+
+/// <summary>The flags that all of Kubernetes' components share: log, version, feature gates, profiling and metrics.</summary>
+public sealed class CommonFlags
+{
+    /// <summary>The reason for flags about Go's profiler.</summary>
+    public const string NoProfiler = "/debug/pprof belongs to Go's runtime; profile this program with perf or dotnet-trace";
+
+    private const string AllMetrics = "every metric is served, with all its labels; drop series in the scraper's relabeling rules";
+
+    /// <summary>How many minor versions back upstream can emulate.</summary>
+    private const int EmulatedMax = 3;
+
+    private readonly FlagSet _flags;
+    private readonly LoggingFlags _logging;
+    private readonly FlagValue<string> _version;
+    private readonly FlagValue<IReadOnlyList<string>>? _emulated;
+
+    /// <param name="isControlPlane">Adds the flags that kubelet and kube-proxy lack.</param>
+    public CommonFlags(FlagSet flags, bool isControlPlane)
+    {
+        _flags = flags;
+        _logging = new LoggingFlags(flags);
+        flags.Group("Version, features and metrics");
+        _version = flags.OptionalText("version",
+            "Alone or =raw: print the version and end. =v1.X.Y: report this version, for installers that refuse newer ones; so does "
+                + $"the variable {ReportedVersion.Variable}.");
+        flags.NoEffect("feature-gates", Array.Empty<string>(), "this program has no gates, so its features cannot be switched on or off");
+        flags.NoEffect("show-hidden-metrics-for-version", "", "no metric is hidden");
+        if (isControlPlane)
+        {
+            _emulated = flags.List("emulated-version", [],
+                "1.X or kube=1.X: the emulated version in /version and /statusz. Only the report changes; APIs follow --runtime-config.");
+            flags.NoEffect("min-compatibility-version", Array.Empty<string>(), "objects are stored in one form whatever it says");
+            flags.NoEffect("disabled-metrics", Array.Empty<string>(), AllMetrics);
+            flags.NoEffect("allow-metric-labels", Array.Empty<string>(), AllMetrics);
+            flags.NoEffect("allow-metric-labels-manifest", "", AllMetrics);
+            flags.NoEffect("profiling", false, NoProfiler);
+            flags.NoEffect("contention-profiling", false, NoProfiler);
+        }
+    }
+
+    /// <summary>The text to print instead of running, for <c>--help</c> and <c>--version</c>; else null.</summary>
+    public string? Answer => _flags.HelpWanted ? _flags.Help() : _version.Value switch
+    {
+        "true" => $"Kubernetes {Version.GitVersion}\n",
+        "raw" => $"version.Info{{Major:\"1\", Minor:\"{Version.Minor}\", GitVersion:\"{Version.GitVersion}\"}}\n",
+        _ => null,
+    };
+
+    /// <exception cref="FlagException">A flag names no version that can be reported.</exception>
+    public ReportedVersion Version
+    {
+        get
+        {
+            ReportedVersion version = _version.Value is "" or "true" or "false" or "raw" ? ReportedVersion.OfProcess()
+                : ReportedVersion.Parse(_version.Value, "--version");
+            return _emulated?.Value is [.., string last] ? version with { EmulatedMinor = Emulated(last, version.Minor) } : version;
+        }
+    }
+
+    /// <summary>Gives the log its settings, and warns of each flag that was set without effect. Call it after the file is read.</summary>
+    public void Start(ILoggerFactory logs)
+    {
+        (logs as IConfigurableLogs)?.Configure(_logging.Settings);
+        foreach (string notice in _flags.Notices)
+        {
+            Log.FlagWithoutEffect(logs.CreateLogger("Kapell.Component"), notice);
+        }
+    }
+
+    private static int Emulated(string text, int newest)
+    {
+        string version = text.StartsWith("kube=", StringComparison.Ordinal) ? text["kube=".Length..] : text;
+        return version.StartsWith("1.", StringComparison.Ordinal)
+            && int.TryParse(version.AsSpan(2), NumberStyles.None, CultureInfo.InvariantCulture, out int minor)
+            && minor <= newest && minor >= newest - EmulatedMax
+            ? minor : throw new FlagException($"--emulated-version: \"{text}\" must be one of 1.{newest - EmulatedMax} to 1.{newest}");
+    }
+}

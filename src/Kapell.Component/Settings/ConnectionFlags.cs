@@ -1,0 +1,44 @@
+using Kapell.Base;
+using Kapell.Client;
+
+namespace Kapell.Component.Settings;
+
+/// <summary>The flags that say how a component reaches the API server.</summary>
+public sealed class ConnectionFlags
+{
+    private readonly FlagValue<string> _master;
+
+    /// <param name="burst">Upstream's default for this component.</param>
+    public ConnectionFlags(FlagSet flags, int burst)
+    {
+        Kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server. In a pod its service account will do.");
+        _master = flags.String("master", "", "URL of the API server, instead of the one in the kubeconfig.");
+        Qps = flags.Double("kube-api-qps", 0, "Requests a second to the API server, on average; 0 is no limit.");
+        Burst = flags.Int("kube-api-burst", burst, "Requests that may go at once above that rate.");
+        flags.NoEffect("kube-api-content-type", "application/vnd.kubernetes.protobuf", "the client chooses its encoding itself");
+    }
+
+    public FlagValue<string> Kubeconfig { get; }
+
+    public FlagValue<double> Qps { get; }
+
+    public FlagValue<int> Burst { get; }
+
+    /// <summary>True when the API server is known even without a kubeconfig.</summary>
+    public bool NeedsNoKubeconfig => _master.Value.Length > 0 || InCluster.IsAvailable;
+
+    /// <summary>The connection, with the rate that the flags allow.</summary>
+    /// <param name="kubeconfig">The file from the flag or from a configuration file; may be empty if <see cref="NeedsNoKubeconfig"/>.</param>
+    /// <exception cref="KubeconfigException">The file cannot be used.</exception>
+    /// <exception cref="FlagException">The value of <c>--master</c> is no URL.</exception>
+    public RestConfig Load(string kubeconfig)
+    {
+        string master = _master.Value.Contains("://", StringComparison.Ordinal) ? _master.Value : "https://" + _master.Value;
+        Uri? server = _master.Value.Length == 0 ? null
+            : Uri.TryCreate(master, UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https" ? url
+            : throw new FlagException($"--master: \"{_master.Value}\" is no URL; write it as https://HOST:PORT");
+        RestConfig config = kubeconfig.Length > 0 ? Client.Kubeconfig.LoadRestConfig(kubeconfig)
+            : server is null ? InCluster.Load() : new RestConfig { Server = server };
+        return config with { Server = server ?? config.Server, Qps = Math.Max(0, Qps.Value), Burst = Burst.Value };
+    }
+}

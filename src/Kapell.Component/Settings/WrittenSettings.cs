@@ -1,0 +1,28 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+
+namespace Kapell.Component.Settings;
+
+/// <summary>The flag <c>--write-config-to</c> of scheduler and proxy.</summary>
+public sealed class WrittenSettings(FlagSet flags)
+{
+    private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
+    private readonly FlagValue<string> _file = flags.String("write-config-to", "",
+        "Write the settings in effect to this file, as JSON that --config reads, and end.");
+
+    public bool IsWanted => _file.Value.Length > 0;
+
+    /// <exception cref="FlagException">The file cannot be written.</exception>
+    public void Write(JsonObject settings)
+    {
+        try
+        {
+            File.WriteAllText(_file.Value, settings.ToJsonString(Indented) + "\n");
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new FlagException($"--write-config-to: {e.Message.TrimEnd('.')}; name a file in a writable folder");
+        }
+    }
+}
