@@ -10,7 +10,7 @@ internal static class DelegationFlags
     {
         DelegationOptions usual = new();
         FlagValue<string> authentication = flags.String("authentication-kubeconfig", "",
-            "Kubeconfig with which tokens are checked and the cluster's authorities are looked up; empty: the component's own checks them.");
+            "Kubeconfig for checking tokens and looking up the cluster's authorities; empty: the component's own checks tokens.");
         FlagValue<bool> skips = flags.Bool("authentication-skip-lookup", false,
             "Do not read missing authorities from the ConfigMap kube-system/extension-apiserver-authentication.");
         flags.NoEffect("authentication-tolerate-lookup-failure", true,

@@ -6,7 +6,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Component.Access;
 
-/// <summary>The front proxies that a port trusts, and the headers in which they name the user (the flags <c>--requestheader-*</c>).</summary>
+/// <summary>The front proxies that a port trusts, and the headers in which they name the user (<c>--requestheader-*</c>).</summary>
 /// <param name="AllowedNames">Common names of their certificates; empty allows any.</param>
 public sealed record FrontProxy(
     IReadOnlyList<string> AllowedNames, IReadOnlyList<string> UserHeaders, IReadOnlyList<string> UidHeaders,

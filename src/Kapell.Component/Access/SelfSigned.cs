@@ -17,9 +17,10 @@ public static class SelfSigned
         return TlsCertificate.Prepare(Request(subject, names, key).CreateSelfSigned(now.AddHours(-1), now.AddYears(1)));
     }
 
-    /// <summary>The files NAME.crt and NAME.key in a folder, made unless both are there. Clients may trust the certificate as a CA.</summary>
+    /// <summary>The files NAME.crt and NAME.key in a folder, made unless both are there. The certificate is its own CA.</summary>
     /// <exception cref="FlagException">The folder cannot be written.</exception>
-    public static (string Cert, string Key) KeepIn(string folder, string name, string subject, IEnumerable<string> names, DateTimeOffset now)
+    public static (string Cert, string Key) KeepIn(
+        string folder, string name, string subject, IEnumerable<string> names, DateTimeOffset now)
     {
         (string certFile, string keyFile) = (Path.Combine(folder, name + ".crt"), Path.Combine(folder, name + ".key"));
         if (File.Exists(certFile) && File.Exists(keyFile))

@@ -3,7 +3,7 @@ using Kapell.Client.Certificates;
 
 namespace Kapell.Component.Ports;
 
-/// <summary>The flags about TLS, HTTP/2 and the socket that the HTTPS ports of API server, controller manager and scheduler share.</summary>
+/// <summary>The flags about TLS, HTTP/2 and the socket that the ports of API server, controller manager and scheduler share.</summary>
 public sealed class ListenerFlags
 {
     private readonly FlagValue<string> _minVersion;

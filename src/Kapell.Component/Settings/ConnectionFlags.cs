@@ -28,7 +28,7 @@ public sealed class ConnectionFlags
     public bool NeedsNoKubeconfig => _master.Value.Length > 0 || InCluster.IsAvailable;
 
     /// <summary>The connection, with the rate that the flags allow.</summary>
-    /// <param name="kubeconfig">The file from the flag or from a configuration file; may be empty if <see cref="NeedsNoKubeconfig"/>.</param>
+    /// <param name="kubeconfig">From the flag or a configuration file; may be empty if <see cref="NeedsNoKubeconfig"/>.</param>
     /// <exception cref="KubeconfigException">The file cannot be used.</exception>
     /// <exception cref="FlagException">The value of <c>--master</c> is no URL.</exception>
     public RestConfig Load(string kubeconfig)
