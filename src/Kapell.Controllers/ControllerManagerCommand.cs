@@ -26,17 +26,15 @@ public static class ControllerManagerCommand
         try
         {
             flags.Set.Parse(args);
-            if (flags.Set.HelpWanted)
+            if (flags.Common.Answer is { } answer)
             {
-                await output.WriteAsync(flags.Set.Help());
+                await output.WriteAsync(answer);
                 return 0;
             }
 
             flags.Check();
-            RestConfig config = Kubeconfig.LoadRestConfig(flags.Kubeconfig.Value) with
-            {
-                UserAgent = UserAgent, Qps = flags.Qps.Value, Burst = flags.Burst.Value,
-            };
+            flags.Common.Start(logs);
+            RestConfig config = flags.Connection.Load(flags.Connection.Kubeconfig.Value).WithUserAgent(UserAgent);
             return await RunAsync(flags, config, time, new Prng(seed), logs, output, stopping);
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
@@ -57,8 +55,9 @@ public static class ControllerManagerCommand
         ILogger log = logs.CreateLogger("Kapell.Controllers");
         using ControllerClients clients = new(config, flags.ServiceAccountCredentials.Value, time, logs);
         LeaderElector? elector = null;
-        await using SecurePort? port = await SecurePort.StartAsync(flags.Port.Options(), clients.Root("secure-port"),
-            () => elector?.Trouble, time, log, stopping);
+        await using SecurePort? port = await SecurePort.StartAsync(
+            flags.Port.Options(ControllerManagerPages.Of(flags, time)), clients.Root("secure-port"), () => elector?.Trouble,
+            time, log, stopping);
         if (!flags.LeaderElect.Value)
         {
             await LeadAsync(flags, clients, time, random, logs, log, stopping);

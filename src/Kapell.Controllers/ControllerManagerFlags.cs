@@ -1,37 +1,37 @@
 using System.Net;
 using Kapell.Base;
 using Kapell.Component.Ports;
+using Kapell.Component.Settings;
 using Kapell.Controllers.Running;
 
 namespace Kapell.Controllers;
 
-/// <summary>The flags of kube-controller-manager that mean something here, under upstream's names and defaults.</summary>
+/// <summary>The flags of kube-controller-manager, under upstream's names and defaults.</summary>
 internal sealed class ControllerManagerFlags
 {
     private readonly FlagValue<int> _deployments, _replicaSets, _daemonSets, _statefulSets, _cronJobs, _jobs, _namespaces, _endpoints,
         _slices, _gc, _ttl, _tokens, _maskSize, _podGc;
     private readonly FlagValue<bool> _allocateCidrs;
-    private readonly FlagValue<string> _clusterCidr, _serviceCidr, _rootCaFile, _privateKeyFile, _signingCertificate, _signingKey;
-    private readonly FlagValue<TimeSpan> _monitorPeriod, _monitorGrace, _startupGrace, _signingDuration;
+    private readonly FlagValue<string> _clusterCidr, _serviceCidr, _rootCaFile, _privateKeyFile;
+    private readonly FlagValue<TimeSpan> _monitorPeriod, _monitorGrace, _startupGrace;
+    private readonly Func<ControllerOptions, ControllerOptions> _tuning;
+    private readonly SigningFlags _signing;
 
     public ControllerManagerFlags()
     {
         Set = new FlagSet("kube-controller-manager",
             "The controllers of a Kubernetes cluster in one program; one instance leads at a time.");
-        Kubeconfig = Set.String("kubeconfig", "", "Path to kubeconfig file with authorization and master location information.");
-        Qps = Set.Double("kube-api-qps", 0, "QPS to use while talking with the API server (0: no limit).");
-        Burst = Set.Int("kube-api-burst", 30, "Burst to use while talking with the API server.");
+        Connection = new ConnectionFlags(Set, burst: 30);
         Controllers = Set.List("controllers", ["*"],
             "Controllers to enable: '*' all but bootstrapsigner, tokencleaner and kubelet-serving-approver, 'foo' on, '-foo' off.");
-        _ = Set.String("cluster-name", "kubernetes", "The instance prefix for the cluster.");
-        _serviceCidr = Set.String("service-cluster-ip-range", "", "CIDR Range for Services in cluster.");
-        _ = Set.Int("v", 0, "Log verbosity; set by the program's own logging.");
+        _serviceCidr = Set.String("service-cluster-ip-range", "", "The one or two ranges of service addresses.");
 
         Port = new SecurePortFlags(Set, 10257);
         Set.Group("Leader election");
         LeaderElect = Set.Bool("leader-elect", true, "Become the leader before working.");
         LeaderElectIdentity = Set.String("leader-elect-identity", "",
             "Who we are in the lease; empty for host name and a random part. A fixed one takes its own lease again at once after a crash.");
+        Set.Choice("leader-elect-resource-lock", "leases", ["leases"], "The kind of lock; only leases exist.");
         LeaseName = Set.String("leader-elect-resource-name", "kube-controller-manager", "Name of the lease.");
         LeaseNamespace = Set.String("leader-elect-resource-namespace", "kube-system", "Namespace of the lease.");
         LeaseDuration = Set.Duration("leader-elect-lease-duration", TimeSpan.FromSeconds(15), "How long others wait for a silent leader.");
@@ -58,17 +58,18 @@ internal sealed class ControllerManagerFlags
             "How long a node may be silent before it counts as unhealthy.");
         _startupGrace = Set.Duration("node-startup-grace-period", TimeSpan.FromMinutes(1), "The same for a node that has never reported.");
         _allocateCidrs = Set.Bool("allocate-node-cidrs", false, "Give each node a range of --cluster-cidr for its pods.");
-        _clusterCidr = Set.String("cluster-cidr", "", "CIDR range for pods in the cluster.");
-        _maskSize = Set.Int("node-cidr-mask-size", 24, "Mask size for a node's range.");
+        _clusterCidr = Set.String("cluster-cidr", "", "The range of pod addresses.");
+        _maskSize = Set.Int("node-cidr-mask-size", 24, "Prefix length of a node's IPv4 range; also --node-cidr-mask-size-ipv4.");
+        Set.Alias("node-cidr-mask-size-ipv4", "node-cidr-mask-size");
         _rootCaFile = Set.String("root-ca-file", "", "Authority published to every namespace as kube-root-ca.crt.");
         _privateKeyFile = Set.String("service-account-private-key-file", "",
             "Private RSA or ECDSA key that signs service account token secrets.");
-        _signingCertificate = Set.String("cluster-signing-cert-file", "",
-            "Authority that signs the requests to the cluster's own signers; with the next flag.");
-        _signingKey = Set.String("cluster-signing-key-file", "", "Private RSA or ECDSA key of that authority.");
-        _signingDuration = Set.Duration("cluster-signing-duration", TimeSpan.FromDays(365), "The longest life of a certificate signed so.");
         ServiceAccountCredentials = Set.Bool("use-service-account-credentials", false,
             "Use a service account of its own for each controller.");
+        _tuning = ControllerTuningFlags.Add(Set);
+        _signing = new SigningFlags(Set);
+        Common = new CommonFlags(Set, isControlPlane: true);
+        UnusedControllerFlags.Add(Set);
         Set.Examples.Add("kube-controller-manager --kubeconfig=controller-manager.kubeconfig --root-ca-file=ca.crt");
     }
 
@@ -76,11 +77,9 @@ internal sealed class ControllerManagerFlags
 
     public SecurePortFlags Port { get; }
 
-    public FlagValue<string> Kubeconfig { get; }
+    public ConnectionFlags Connection { get; }
 
-    public FlagValue<double> Qps { get; }
-
-    public FlagValue<int> Burst { get; }
+    public CommonFlags Common { get; }
 
     public FlagValue<IReadOnlyList<string>> Controllers { get; }
 
@@ -103,7 +102,7 @@ internal sealed class ControllerManagerFlags
     /// <summary>Refuses what cannot work.</summary>
     public void Check()
     {
-        if (Kubeconfig.Value.Length == 0)
+        if (Connection.Kubeconfig.Value.Length == 0 && !Connection.NeedsNoKubeconfig)
         {
             throw new FlagException("--kubeconfig is required: name the kubeconfig file with the API server's address and credentials");
         }
@@ -113,14 +112,10 @@ internal sealed class ControllerManagerFlags
             throw new FlagException($"unknown argument \"{Set.Arguments[0]}\"");
         }
 
-        foreach (string name in Controllers.Value.Where(n => n != "*").Select(n => n.TrimStart('-')))
-        {
-            if (!ControllerRegistry.All.Any(c => c.Name == name || c.Alias == name))
-            {
-                throw new FlagException($"\"{name}\" is not in the list of known controllers");
-            }
-        }
-
+        ControllerRegistry.Check(Controllers.Value);
+        UnusedControllerFlags.Check(Set);
+        _ = _tuning(new ControllerOptions());
+        _signing.Check();
         if (Controllers.Value.Contains(Certificates.KubeletServingApprover.ControllerName)
             && (ServiceCidrs().Length == 0 || ServiceCidrs().Contains(null)))
         {
@@ -135,11 +130,6 @@ internal sealed class ControllerManagerFlags
             throw new FlagException("--cluster-cidr is required when --allocate-node-cidrs is set");
         }
 
-        if (_signingCertificate.Value.Length > 0 != _signingKey.Value.Length > 0)
-        {
-            throw new FlagException("--cluster-signing-cert-file and --cluster-signing-key-file are only good together");
-        }
-
         if (LeaseDuration.Value <= RenewDeadline.Value || RenewDeadline.Value <= RetryPeriod.Value * 1.2)
         {
             throw new FlagException(
@@ -147,7 +137,7 @@ internal sealed class ControllerManagerFlags
         }
     }
 
-    public ControllerOptions Options() => new()
+    public ControllerOptions Options() => _tuning(new ControllerOptions
     {
         ConcurrentDeploymentSyncs = _deployments.Value, ConcurrentReplicaSetSyncs = _replicaSets.Value,
         ConcurrentDaemonSetSyncs = _daemonSets.Value,
@@ -160,10 +150,9 @@ internal sealed class ControllerManagerFlags
         AllocateNodeCidrs = _allocateCidrs.Value,
         ServiceCidrs = [.. ServiceCidrs().OfType<IPNetwork>()], ClusterCidr = _clusterCidr.Value, NodeCidrMaskSize = _maskSize.Value,
         TokenSigner = _privateKeyFile.Value.Length > 0 ? TokenSigner.Load(_privateKeyFile.Value) : null,
-        Signer = _signingKey.Value.Length > 0
-            ? random => ClusterSigner.Load(_signingCertificate.Value, _signingKey.Value, _signingDuration.Value, random) : null,
+        Signers = _signing.Signers(),
         RootCa = _rootCaFile.Value.Length > 0 ? File.ReadAllText(_rootCaFile.Value) : "",
-    };
+    });
 
     /// <summary>Null stands for text that is no range.</summary>
     private IPNetwork?[] ServiceCidrs() =>

@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Controllers.Deployments;
 using Kapell.Controllers.Namespaces;
 using Kapell.Controllers.ReplicaSets;
@@ -38,7 +39,8 @@ internal static class ControllerRegistry
         ("endpointslice-controller", "endpointslice", Endpoints.EndpointSliceController.Create),
         ("endpointslice-mirroring-controller", "endpointslicemirroring", Endpoints.EndpointSliceMirroringController.Create),
         ("endpoints-controller", "endpoint", Endpoints.EndpointsController.Create),
-        ("garbage-collector-controller", "garbagecollector", GarbageCollection.GarbageCollector.Create),
+        ("garbage-collector-controller", "garbagecollector",
+            c => c.Options.CollectsGarbage ? GarbageCollection.GarbageCollector.Create(c) : null),
         ("persistentvolume-binder-controller", "persistentvolume-binder", Volumes.VolumeBinder.Create),
         ("persistentvolumeclaim-protection-controller", "pvc-protection", Volumes.VolumeProtection.CreateForClaims),
         ("persistentvolume-protection-controller", "pv-protection", Volumes.VolumeProtection.CreateForVolumes),
@@ -60,6 +62,41 @@ internal static class ControllerRegistry
     /// <summary>For clusters that new nodes join with tokens: <c>*</c> does not mean them.</summary>
     private static readonly string[] OffByDefault = ["bootstrap-signer-controller", "token-cleaner-controller",
         Certificates.KubeletServingApprover.ControllerName];
+
+    /// <summary>Upstream's controllers whose work the API server does here, or that nothing needs. Naming them changes nothing.</summary>
+    private static readonly string[] NotNeeded =
+    [
+        "clusterrole-aggregation-controller", "clusterrole-aggregation", "service-cidr-controller", "ttl-controller", "ttl",
+        "persistentvolume-expander-controller", "persistentvolume-expander", "storageversion-garbage-collector-controller",
+        "storage-version-gc", "cloud-node-lifecycle-controller", "cloud-node-lifecycle", "node-route-controller", "route",
+        "service-lb-controller", "service",
+    ];
+
+    /// <summary>Upstream's other controllers. They may be switched off, but not on.</summary>
+    private static readonly string[] Missing =
+    [
+        "device-taint-eviction-controller", "kube-apiserver-serving-clustertrustbundle-publisher-controller",
+        "legacy-serviceaccount-token-cleaner-controller", "legacy-service-account-token-cleaner",
+        "podcertificaterequest-cleaner-controller", "selinux-warning-controller", "validatingadmissionpolicy-status-controller",
+    ];
+
+    /// <summary>Checks the names in --controllers.</summary>
+    /// <exception cref="FlagException">A name is unknown, or asks for a controller that is missing.</exception>
+    public static void Check(IReadOnlyList<string> wanted)
+    {
+        if (wanted.FirstOrDefault(Missing.Contains) is { } missing)
+        {
+            throw new FlagException($"--controllers: this program has no {missing}; take the name out");
+        }
+
+        foreach (string name in wanted.Where(static n => n != "*").Select(static n => n.TrimStart('-')).Except([.. NotNeeded, .. Missing]))
+        {
+            if (!All.Any(c => c.Name == name || c.Alias == name))
+            {
+                throw new FlagException($"\"{name}\" is not in the list of known controllers");
+            }
+        }
+    }
 
     /// <summary>What --controllers means: <c>*</c> all, <c>foo</c> on, <c>-foo</c> off; names or old aliases.</summary>
     public static bool IsEnabled(IReadOnlyList<string> wanted, string name, string alias)

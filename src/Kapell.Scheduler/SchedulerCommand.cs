@@ -25,16 +25,26 @@ public static class SchedulerCommand
         try
         {
             SchedulerSettings settings = flags.Parse(args);
-            if (flags.HelpWanted)
+            if (flags.Common.Answer is { } answer)
             {
-                await output.WriteAsync(flags.Help());
+                await output.WriteAsync(answer);
                 return 0;
             }
 
-            RestConfig server = Kubeconfig.LoadRestConfig(settings.Kubeconfig).WithUserAgent("kube-scheduler/v1.35.0 (linux/amd64) kapell");
-            using KubeClient client = new(settings.Qps > 0 ? server with { Qps = settings.Qps, Burst = settings.Burst } : server, time,
-                logs);
-            return await RunAsync(client, settings, flags.Port.Options(), new Prng(seed), time, logs, output, stopping);
+            if (flags.Written.IsWanted)
+            {
+                flags.Written.Write(flags.Describe(settings));
+                return 0;
+            }
+
+            flags.Common.Start(logs);
+            RestConfig server = flags.Connection.Load(settings.Kubeconfig).WithUserAgent("kube-scheduler/v1.35.0 (linux/amd64) kapell");
+            using KubeClient client = new(server with { Qps = Math.Max(0, settings.Qps), Burst = settings.Burst }, time, logs);
+            ComponentPages pages = new("kube-scheduler", flags.Set, flags.Common.Version, SecurePort.Paths, time)
+            {
+                Configuration = ("componentconfig", SchedulerDocument.WithoutKeys(flags.Describe(settings))),
+            };
+            return await RunAsync(client, settings, flags.Port.Options(pages), new Prng(seed), time, logs, output, stopping);
         }
         catch (SettingsException e)
         {
@@ -78,8 +88,8 @@ public static class SchedulerCommand
             using ExtenderSet extenders = new(
                 [.. settings.Extenders.Select(e => new Extender(e, KubeClient.OpenTransport(e.Server), time))],
                 why => Log.ExtenderIgnored(log, why));
-            using SchedulerLoop loop = new(sources, profiles, promises, new SchedulingQueue(settings.BackoffInitial, settings.BackoffMax),
-                extenders, log);
+            SchedulingQueue queue = new(settings.BackoffInitial, settings.BackoffMax) { UnschedulableMax = settings.UnschedulableMax };
+            using SchedulerLoop loop = new(sources, profiles, promises, queue, extenders, log);
             await loop.RunAsync(leading);
         }
 

@@ -1,7 +1,10 @@
+using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client.Election;
 using Kapell.Component.Ports;
+using Kapell.Component.Settings;
 using Kapell.Scheduler.Configuration;
+using Kapell.Scheduler.Queue;
 
 namespace Kapell.Scheduler;
 
@@ -9,43 +12,56 @@ namespace Kapell.Scheduler;
 internal sealed class SchedulerFlags
 {
     private readonly FlagSet _flags = new("kapell scheduler", "Places pods that have no node, from the API server's watch.");
-    private readonly FlagValue<string> _config, _kubeconfig, _name, _identity, _leaseName, _leaseNamespace;
+    private readonly FlagValue<string> _config, _name, _identity, _leaseName, _leaseNamespace;
     private readonly FlagValue<bool> _elect;
-    private readonly FlagValue<TimeSpan> _duration, _deadline, _retry;
+    private readonly FlagValue<TimeSpan> _duration, _deadline, _retry, _unschedulable;
 
     public SchedulerFlags()
     {
         LeaderElectionOptions usual = new() { Name = "kube-scheduler", Identity = "" };
-        _config = _flags.String("config", "", "Path of a KubeSchedulerConfiguration. Flags of the leader election go before what it says.");
-        _kubeconfig = _flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
+        _config = _flags.String("config", "",
+            "Path of a KubeSchedulerConfiguration. Flags for the election and the rate go before what it says.");
+        Written = new WrittenSettings(_flags);
+        Connection = new ConnectionFlags(_flags, burst: 100);
         _name = _flags.String("scheduler-name", "default-scheduler", "Pods with this spec.schedulerName are placed.");
+        _unschedulable = _flags.Duration("pod-max-in-unschedulable-pods-duration", SchedulingQueue.UsualUnschedulableMax,
+            "A pod that fits nowhere is tried again after this time, even if nothing in the cluster has changed.");
         Port = new SecurePortFlags(_flags, 10259);
         _flags.Group("Leader election");
         _elect = _flags.Bool("leader-elect", true, "Work only while holding the lease.");
         _identity = _flags.String("leader-elect-identity", "",
             "Who we are in the lease; empty for host name and a random part. A fixed one takes its own lease again at once after a crash.");
+        _flags.Choice("leader-elect-resource-lock", "leases", ["leases"], "The kind of lock; only leases exist.");
         _leaseName = _flags.String("leader-elect-resource-name", usual.Name, "Name of the Lease.");
         _leaseNamespace = _flags.String("leader-elect-resource-namespace", usual.Namespace, "Namespace of the Lease.");
         _duration = _flags.Duration("leader-elect-lease-duration", usual.LeaseDuration, "How long a silent leader is waited for.");
         _deadline = _flags.Duration("leader-elect-renew-deadline", usual.RenewDeadline,
             "How long the leader tries to renew before it gives up.");
         _retry = _flags.Duration("leader-elect-retry-period", usual.RetryPeriod, "Pause between tries.");
+        Common = new CommonFlags(_flags, isControlPlane: true);
         _flags.Examples.Add("kapell scheduler --kubeconfig=/etc/kubernetes/scheduler.conf");
         _flags.Examples.Add("kapell scheduler --config=/etc/kubernetes/scheduler-config.yaml");
     }
 
     public SecurePortFlags Port { get; }
 
-    public bool HelpWanted => _flags.HelpWanted;
+    public ConnectionFlags Connection { get; }
 
-    public string Help() => _flags.Help();
+    public CommonFlags Common { get; }
+
+    public WrittenSettings Written { get; }
+
+    public FlagSet Set => _flags;
+
+    /// <summary>The settings in effect, as a KubeSchedulerConfiguration.</summary>
+    public JsonObject Describe(SchedulerSettings settings) => SchedulerDocument.Of(settings, _config.Value);
 
     /// <exception cref="FlagException">The command line is wrong.</exception>
     /// <exception cref="SettingsException">The settings file is.</exception>
     public SchedulerSettings Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
-        if (_flags.HelpWanted)
+        if (Common.Answer is not null)
         {
             return SchedulerSettings.Default(_name.Value);
         }
@@ -58,11 +74,14 @@ internal sealed class SchedulerFlags
         SchedulerSettings settings = _config.Value.Length > 0 ? SchedulerFile.Load(_config.Value) : SchedulerSettings.Default(_name.Value);
         settings = settings with
         {
-            Kubeconfig = settings.Kubeconfig.Length > 0 ? settings.Kubeconfig : _kubeconfig.Value,
+            Kubeconfig = settings.Kubeconfig.Length > 0 ? settings.Kubeconfig : Connection.Kubeconfig.Value,
+            Qps = Or("kube-api-qps", Connection.Qps, settings.Qps), Burst = Or("kube-api-burst", Connection.Burst, settings.Burst),
+            UnschedulableMax = _unschedulable.Value > TimeSpan.Zero ? _unschedulable.Value
+                : throw new FlagException("--pod-max-in-unschedulable-pods-duration must be longer than 0s"),
             Elects = _flags.WasSet("leader-elect") ? _elect.Value : settings.Elects,
             Election = Election(settings.Election),
         };
-        return settings.Kubeconfig.Length > 0 ? settings
+        return settings.Kubeconfig.Length > 0 || Connection.NeedsNoKubeconfig || Written.IsWanted ? settings
             : throw new FlagException(
                 _config.Value.Length > 0 ? "clientConnection.kubeconfig in --config, or --kubeconfig, is needed: the API server to work for"
                 : "--kubeconfig is needed: the API server to work for");

@@ -17,7 +17,7 @@ namespace Kapell.Controllers.Autoscaling;
 internal sealed class AutoscalerController : IReconciler<ObjectKey>
 {
     private static readonly GroupVersionResource Autoscalers = new("autoscaling", "v2", "horizontalpodautoscalers");
-    private static readonly TimeSpan Period = TimeSpan.FromSeconds(15);
+    private readonly AutoscalingOptions _options;
     private readonly KubeClient _client;
     private readonly Informer _autoscalers;
     private readonly Informer _pods;
@@ -32,6 +32,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         _client = context.ClientFor("horizontal-pod-autoscaler");
         _events = context.RecorderFor("horizontal-pod-autoscaler", _client);
         _time = context.Time;
+        _options = context.Options.Autoscaling;
         _targets = new ScaleTargets(_client, context.Time);
         _metrics = new MetricValues(new MetricReader(_client), _targets);
         _pods = context.Informers.For(Resources.Pods);
@@ -56,7 +57,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
     {
         WorkQueue<ObjectKey> queue = context.Queue();
         AutoscalerController c = new(context, queue);
-        return new QueueController<ObjectKey>(c, queue, 5, [c._autoscalers, c._pods], context.LogFor(c.Name));
+        return new QueueController<ObjectKey>(c, queue, c._options.Workers, [c._autoscalers, c._pods], context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
@@ -79,7 +80,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         }
 
         await WriteAsync();
-        return ReconcileResult.After(Period);
+        return ReconcileResult.After(_options.SyncPeriod);
 
         async Task WriteAsync()
         {
@@ -118,7 +119,8 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             return;
         }
 
-        ScalingHistory history = _histories.GetOrAdd(autoscaler.Key, _ => new ScalingHistory(current, _time.GetUtcNow()));
+        ScalingHistory history = _histories.GetOrAdd(autoscaler.Key,
+            _ => new ScalingHistory(current, _time.GetUtcNow()) { DownWindow = _options.DownscaleWindow });
         (long wanted, string why) = current > max ? (max, "Current number of replicas above Spec.MaxReplicas")
             : current < min ? (min, "Current number of replicas below Spec.MinReplicas")
             : await FromMetricsAsync(autoscaler, status, scale, history, min, max, cancellation);
@@ -160,7 +162,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             {
                 MetricQuestion question = new(
                     autoscaler.Namespace, selectorText, pods, current, scale.Status.Long("replicas"),
-                    Tolerance.Of(autoscaler.Spec.Get("behavior")), _time.GetUtcNow());
+                    Tolerance.Of(autoscaler.Spec.Get("behavior"), _options.Tolerance), _time.GetUtcNow(), _options);
                 MetricAnswer answer = await _metrics.AskAsync(metric, question, cancellation);
                 values.Add((JsonNode)answer.Status);
                 (most, best) = answer.Replicas > most ? (answer.Replicas, answer.Name) : (most, best);

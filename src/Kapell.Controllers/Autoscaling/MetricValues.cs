@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
@@ -9,7 +10,7 @@ namespace Kapell.Controllers.Autoscaling;
 /// <param name="Current">Replicas that the workload should have now.</param>
 /// <param name="Running">Replicas that it has.</param>
 internal sealed record MetricQuestion(string Namespace, string Selector, IReadOnlyList<KubeObject> Pods, long Current, long Running,
-    Tolerance Tolerance, DateTimeOffset Now);
+    Tolerance Tolerance, DateTimeOffset Now, AutoscalingOptions Options);
 
 /// <param name="Status">For <c>status.currentMetrics</c>.</param>
 internal sealed record MetricAnswer(long Replicas, string Name, JsonObject Status);
@@ -46,7 +47,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         Proposal proposal = ReplicaProposal.For(
             question.Current, question.Pods, metrics,
             isNumber ? MetricReader.Milli(target.Text("averageValue")) : target.Long("averageUtilization"),
-            isNumber ? null : Requests(question.Pods, name, container), name == "cpu", question.Tolerance, question.Now);
+            isNumber ? null : Requests(question.Pods, name, container), name == "cpu", question.Tolerance, question.Now, question.Options);
         JsonObject current = new() { ["averageValue"] = Quantity(proposal.MilliValue) };
         if (proposal.Percent is { } percent)
         {
@@ -94,7 +95,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
             SelectorOf(metric), cancellation);
         Proposal proposal = ReplicaProposal.For(
             question.Current, question.Pods, metrics, MetricReader.Milli(source.Get("target").Text("averageValue")), null, isCpu: false,
-            question.Tolerance, question.Now);
+            question.Tolerance, question.Now, question.Options);
         return new MetricAnswer(proposal.Replicas, "pods metric " + metric.Text("name"), new JsonObject
         {
             ["type"] = "Pods", ["pods"] = new JsonObject { ["metric"] = metric.Node(),

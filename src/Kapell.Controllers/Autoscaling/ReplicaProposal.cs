@@ -1,3 +1,4 @@
+using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
@@ -12,11 +13,10 @@ internal readonly record struct Proposal(long Replicas, long MilliValue, long? P
 /// <summary>How far the ratio of a metric to its target may be from 1 before the number of replicas changes.</summary>
 internal readonly record struct Tolerance(double Down, double Up)
 {
-    public static readonly Tolerance Usual = new(0.1, 0.1);
-
     /// <param name="behavior">The autoscaler's; may be absent.</param>
-    public static Tolerance Of(System.Text.Json.JsonElement behavior) =>
-        new(Read(behavior.Get("scaleDown"), Usual.Down), Read(behavior.Get("scaleUp"), Usual.Up));
+    /// <param name="usual">For a direction about which the behavior says nothing.</param>
+    public static Tolerance Of(System.Text.Json.JsonElement behavior, double usual) =>
+        new(Read(behavior.Get("scaleDown"), usual), Read(behavior.Get("scaleUp"), usual));
 
     public bool Allows(double ratio) => ratio >= 1 - Down && ratio <= 1 + Up;
 
@@ -27,16 +27,13 @@ internal readonly record struct Tolerance(double Down, double Up)
 /// <summary>Works out replicas from the pods' numbers (pkg/controller/podautoscaler/replica_calculator.go). Pure.</summary>
 internal static class ReplicaProposal
 {
-    private static readonly TimeSpan CpuStart = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan ReadinessStart = TimeSpan.FromSeconds(30);
-
     /// <param name="target">Thousandths for each pod, or percent of the requests when these are given.</param>
     /// <param name="requests">What each pod requests, in thousandths.</param>
     /// <exception cref="MetricException">No pod has a number.</exception>
     public static Proposal For(
         long current, IReadOnlyList<KubeObject> pods, IReadOnlyDictionary<string, PodMetric> metrics, long target,
         IReadOnlyDictionary<string, long>? requests, bool isCpu,
-        Tolerance tolerance, DateTimeOffset now)
+        Tolerance tolerance, DateTimeOffset now, AutoscalingOptions options)
     {
         Dictionary<string, long> counted = new(StringComparer.Ordinal);
         List<string> unready = [], missing = [];
@@ -50,7 +47,7 @@ internal static class ReplicaProposal
             {
                 missing.Add(pod.Name);
             }
-            else if (isCpu && IsStarting(pod, metric, now))
+            else if (isCpu && IsStarting(pod, metric, now, options))
             {
                 unready.Add(pod.Name);
             }
@@ -128,7 +125,7 @@ internal static class ReplicaProposal
     }
 
     /// <summary>What a pod needs to start says nothing about its work.</summary>
-    private static bool IsStarting(KubeObject pod, PodMetric metric, DateTimeOffset now)
+    private static bool IsStarting(KubeObject pod, PodMetric metric, DateTimeOffset now, AutoscalingOptions options)
     {
         System.Text.Json.JsonElement ready = pod.Condition("Ready");
         if (!Times.TryParse(pod.Status.Text("startTime"), out DateTimeOffset started)
@@ -138,7 +135,7 @@ internal static class ReplicaProposal
         }
 
         bool isUnready = ready.Text("status") == "False";
-        return started + CpuStart > now ? isUnready || metric.Time < changed + metric.Window
-            : isUnready && started + ReadinessStart > changed;
+        return started + options.CpuInitialization > now ? isUnready || metric.Time < changed + metric.Window
+            : isUnready && started + options.InitialReadiness > changed;
     }
 }

@@ -14,11 +14,13 @@ internal readonly record struct Limited(long Replicas, string Reason, string Mes
 /// <param name="initial">The first recommendation, so that a controller that has just started does not scale down at once.</param>
 internal sealed class ScalingHistory(long initial, DateTimeOffset since)
 {
-    private const long DownWindowSeconds = 300;
     private static readonly (string, long, long)[] UpPolicies = [("Percent", 100, 15), ("Pods", 4, 15)];
     private static readonly (string, long, long)[] DownPolicies = [("Percent", 100, 15)];
     private readonly List<(DateTimeOffset At, long Replicas)> _wanted = [(since, initial)];
     private readonly List<(DateTimeOffset At, long Change)> _changes = [];
+
+    /// <summary>The stabilization window for scaling down, where the behavior names none.</summary>
+    public TimeSpan DownWindow { get; init; } = TimeSpan.FromMinutes(5);
 
     public Limited Limit(JsonElement behavior, long current, long wanted, long min, long max, DateTimeOffset now)
     {
@@ -61,7 +63,7 @@ internal sealed class ScalingHistory(long initial, DateTimeOffset since)
     private long Stabilize(JsonElement behavior, long current, long wanted, DateTimeOffset now)
     {
         DateTimeOffset up = now.AddSeconds(-behavior.Get("scaleUp").Long("stabilizationWindowSeconds"));
-        DateTimeOffset down = now.AddSeconds(-behavior.Get("scaleDown").Long("stabilizationWindowSeconds", DownWindowSeconds));
+        DateTimeOffset down = now.AddSeconds(-behavior.Get("scaleDown").Long("stabilizationWindowSeconds", (long)DownWindow.TotalSeconds));
         long lowest = _wanted.Where(w => w.At > up).Select(static w => w.Replicas).Append(wanted).Min();
         long highest = _wanted.Where(w => w.At > down).Select(static w => w.Replicas).Append(wanted).Max();
         _wanted.RemoveAll(w => w.At < up && w.At < down);

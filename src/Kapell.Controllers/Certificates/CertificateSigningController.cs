@@ -18,14 +18,15 @@ internal sealed class CertificateSigningController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
     private readonly Informer _requests;
-    private readonly ClusterSigner _signer;
+    private readonly IReadOnlyDictionary<string, ClusterSigner> _signers;
     private readonly TimeProvider _time;
 
-    private CertificateSigningController(ControllerContext context, WorkQueue<ObjectKey> queue, ClusterSigner signer)
+    private CertificateSigningController(
+        ControllerContext context, WorkQueue<ObjectKey> queue, IReadOnlyDictionary<string, ClusterSigner> signers)
     {
         _client = context.ClientFor("certificate-controller");
         _time = context.Time;
-        _signer = signer;
+        _signers = signers;
         _requests = context.Informers.For(Resources.CertificateSigningRequests);
         _requests.AddHandler(InformerHandler.ForAll(r => queue.Add(r.Key)));
     }
@@ -34,7 +35,7 @@ internal sealed class CertificateSigningController : IReconciler<ObjectKey>
 
     public static IController? Create(ControllerContext context)
     {
-        if (context.Options.Signer is not { } open)
+        if (context.Options.Signers is not { } open)
         {
             return null;
         }
@@ -48,7 +49,7 @@ internal sealed class CertificateSigningController : IReconciler<ObjectKey>
     {
         if (_requests.Get(key) is not { } csr || csr.Certificate().Length > 0 || !csr.HasCondition("Approved") || csr.HasCondition("Denied")
             || csr.HasCondition("Failed")
-            || csr.Signer() is not (Signers.ApiClient or Signers.KubeletClient or Signers.KubeletServing or Signers.LegacyUnknown)
+            || !_signers.TryGetValue(csr.Signer(), out ClusterSigner? signer)
             || csr.Request() is not { } request)
         {
             return ReconcileResult.Done;
@@ -62,7 +63,7 @@ internal sealed class CertificateSigningController : IReconciler<ObjectKey>
             try
             {
                 status["certificate"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(
-                    _signer.Sign(request, csr.Usages(), csr.Spec.Long("expirationSeconds"), _time.GetUtcNow())));
+                    signer.Sign(request, csr.Usages(), csr.Spec.Long("expirationSeconds"), _time.GetUtcNow())));
             }
             catch (CryptographicException e)
             {

@@ -15,12 +15,14 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
     private readonly Informer _nodes;
     private readonly ServiceWatch _watch;
     private readonly WorkQueue<ObjectKey> _queue;
+    private readonly int _endpointsMax;
 
     private EndpointSliceController(ControllerContext context)
     {
         _writer = new SliceWriter(context.ClientFor("endpointslice-controller"));
         _queue = context.Queue();
-        _watch = new ServiceWatch(context.Informers, _queue);
+        _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointSlicesBatchPeriod);
+        _endpointsMax = context.Options.EndpointsPerSliceMax;
         _nodes = context.Informers.For(Resources.Nodes);
         _slices = context.Informers.For(Resources.EndpointSlices);
         _slices.AddIndex(ServiceIndex, s => ServiceOf(s) is { } key ? [key.ToString()] : []);
@@ -56,7 +58,8 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        await _writer.ApplyAsync(key.Namespace, SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices), cancellation);
+        await _writer.ApplyAsync(
+            key.Namespace, SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices, _endpointsMax), cancellation);
         return ReconcileResult.Done;
     }
 

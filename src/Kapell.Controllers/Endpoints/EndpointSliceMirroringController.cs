@@ -18,6 +18,7 @@ internal sealed class EndpointSliceMirroringController : IReconciler<ObjectKey>
     private readonly Informer _slices;
     private readonly SliceWriter _writer;
     private readonly WorkQueue<ObjectKey> _queue;
+    private readonly int _endpointsMax;
 
     private EndpointSliceMirroringController(ControllerContext context)
     {
@@ -27,10 +28,9 @@ internal sealed class EndpointSliceMirroringController : IReconciler<ObjectKey>
         _endpoints = context.Informers.For(Resources.Endpoints);
         _slices = context.Informers.For(Resources.EndpointSlices);
         _slices.AddIndex(EndpointsIndex, s => EndpointsOf(s) is { } key ? [key.ToString()] : []);
-        InformerHandler byKey = new() { OnAdded = o => _queue.Add(o.Key), OnUpdated = (_, o) => _queue.Add(o.Key),
-            OnDeleted = o => _queue.Add(o.Key) };
-        _services.AddHandler(byKey);
-        _endpoints.AddHandler(byKey);
+        _endpointsMax = context.Options.MirroredEndpointsMax;
+        _services.AddHandler(InformerHandler.ForAll(s => _queue.Add(s.Key)));
+        _endpoints.AddHandler(InformerHandler.ForAll(e => _queue.AddAfter(e.Key, context.Options.MirroringBatchPeriod)));
         _slices.AddHandler(new InformerHandler { OnAdded = Add, OnUpdated = (_, s) => Add(s), OnDeleted = Add });
     }
 
@@ -39,7 +39,7 @@ internal sealed class EndpointSliceMirroringController : IReconciler<ObjectKey>
     public static IController Create(ControllerContext context)
     {
         EndpointSliceMirroringController c = new(context);
-        return new QueueController<ObjectKey>(c, c._queue, context.Options.ConcurrentServiceEndpointSyncs,
+        return new QueueController<ObjectKey>(c, c._queue, context.Options.ConcurrentMirroringSyncs,
             [c._services, c._endpoints, c._slices], context.LogFor(c.Name));
     }
 
@@ -48,7 +48,7 @@ internal sealed class EndpointSliceMirroringController : IReconciler<ObjectKey>
         KubeObject? endpoints = _endpoints.Get(key);
         IReadOnlyList<KubeObject> slices = [.. _slices.Store.ByIndex(EndpointsIndex, key.ToString())];
         await _writer.ApplyAsync(
-            key.Namespace, MirrorPlan.IsMirrored(_services.Get(key), endpoints) ? MirrorPlan.Changes(endpoints!, slices)
+            key.Namespace, MirrorPlan.IsMirrored(_services.Get(key), endpoints) ? MirrorPlan.Changes(endpoints!, slices, _endpointsMax)
                 : new SliceChanges([], [], slices), cancellation);
         return ReconcileResult.Done;
     }

@@ -24,7 +24,7 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     {
         _client = context.ClientFor("endpoint-controller");
         _queue = context.Queue();
-        _watch = new ServiceWatch(context.Informers, _queue);
+        _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointsBatchPeriod);
         _endpoints = context.Informers.For(Resources.Endpoints);
         _endpoints.AddHandler(new InformerHandler { OnDeleted = e => _queue.Add(e.Key), OnAdded = e => _queue.Add(e.Key) });
     }

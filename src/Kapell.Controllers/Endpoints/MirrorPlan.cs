@@ -16,7 +16,6 @@ internal static class MirrorPlan
     public const string Manager = "endpointslicemirroring-controller.k8s.io";
     private const string SkipMirror = "endpointslice.kubernetes.io/skip-mirror";
     private const string Leader = "control-plane.alpha.kubernetes.io/leader";
-    private const int EndpointsMax = 1000;
 
     private static readonly string[] NotMirrored = ["endpoints.kubernetes.io/last-change-trigger-time",
         "kubectl.kubernetes.io/last-applied-configuration"];
@@ -27,12 +26,12 @@ internal static class MirrorPlan
         && endpoints is { IsDeleting: false } && endpoints.Labels.GetValueOrDefault(SkipMirror) != "true"
         && !endpoints.Annotations.ContainsKey(Leader);
 
-    public static SliceChanges Changes(KubeObject endpoints, IReadOnlyList<KubeObject> existing)
+    public static SliceChanges Changes(KubeObject endpoints, IReadOnlyList<KubeObject> existing, int endpointsMax)
     {
         List<JsonObject> create = [];
         List<(ObjectKey, JsonObject)> update = [];
         List<KubeObject> unused = [.. existing.Where(s => !s.IsDeleting).OrderBy(s => s.Name, StringComparer.Ordinal)];
-        foreach (((string family, string ports), List<JsonNode> entries) in Groups(endpoints))
+        foreach (((string family, string ports), List<JsonNode> entries) in Groups(endpoints, endpointsMax))
         {
             JsonObject wanted = Make(endpoints, family, ports, entries);
             if (unused.Find(s => s.Root.Text("addressType") == family
@@ -52,7 +51,7 @@ internal static class MirrorPlan
         return new SliceChanges(create, update, unused);
     }
 
-    private static Dictionary<(string Family, string Ports), List<JsonNode>> Groups(KubeObject endpoints)
+    private static Dictionary<(string Family, string Ports), List<JsonNode>> Groups(KubeObject endpoints, int endpointsMax)
     {
         Dictionary<(string, string), List<JsonNode>> groups = [];
         foreach (JsonElement subset in endpoints.Root.Items("subsets"))
@@ -63,7 +62,7 @@ internal static class MirrorPlan
                 bool ready) in subset.Items("addresses").Select(a => (a, true))
                     .Concat(subset.Items("notReadyAddresses").Select(a => (a, false))))
             {
-                if (taken == EndpointsMax || !IPAddress.TryParse(address.Text("ip"), out IPAddress? ip))
+                if (taken == endpointsMax || !IPAddress.TryParse(address.Text("ip"), out IPAddress? ip))
                 {
                     continue;
                 }

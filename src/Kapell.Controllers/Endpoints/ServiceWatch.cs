@@ -14,8 +14,12 @@ internal sealed class ServiceWatch
 {
     private const string NamespaceIndex = "namespace";
 
-    public ServiceWatch(InformerFactory informers, WorkQueue<ObjectKey> queue)
+    private readonly TimeSpan _batchPeriod;
+
+    /// <param name="batchPeriod">How long a service waits in the queue after a change of one of its pods.</param>
+    public ServiceWatch(InformerFactory informers, WorkQueue<ObjectKey> queue, TimeSpan batchPeriod)
     {
+        _batchPeriod = batchPeriod;
         Services = informers.For(Resources.Services);
         Pods = informers.For(Resources.Pods);
         Services.AddIndex(NamespaceIndex, s => [s.Namespace]);
@@ -61,7 +65,7 @@ internal sealed class ServiceWatch
             IReadOnlyDictionary<string, string> selector = service.Spec.TextMap("selector");
             if (selector.Count > 0 && (LabelMatch.OfMap(selector).Matches(now.Labels) || LabelMatch.OfMap(selector).Matches(old.Labels)))
             {
-                queue.Add(service.Key);
+                queue.AddAfter(service.Key, _batchPeriod);
             }
         }
     }

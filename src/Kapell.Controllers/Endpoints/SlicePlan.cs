@@ -16,9 +16,9 @@ internal static class SlicePlan
     public const string ManagedBy = "endpointslice.kubernetes.io/managed-by";
     public const string Manager = "endpointslice-controller.k8s.io";
     private const string Headless = "service.kubernetes.io/headless";
-    private const int EndpointsMax = 100;
 
-    public static SliceChanges Changes(KubeObject service, IReadOnlyList<EndpointGroup> groups, IReadOnlyList<KubeObject> existing)
+    public static SliceChanges Changes(
+        KubeObject service, IReadOnlyList<EndpointGroup> groups, IReadOnlyList<KubeObject> existing, int endpointsMax)
     {
         List<JsonObject> create = [];
         List<(ObjectKey, JsonObject)> update = [];
@@ -28,7 +28,7 @@ internal static class SlicePlan
         {
             string ports = TextOf(Ports(group.Ports));
             List<KubeObject> same = [.. unused.Where(s => s.Root.Text("addressType") == group.Family && TextOf(PortsOf(s.Root)) == ports)];
-            EndpointEntry[][] chunks = group.Endpoints.Count == 0 ? [[]] : [.. group.Endpoints.Chunk(EndpointsMax)];
+            EndpointEntry[][] chunks = group.Endpoints.Count == 0 ? [[]] : [.. group.Endpoints.Chunk(endpointsMax)];
             for (int i = 0; i < chunks.Length; i++)
             {
                 JsonObject wanted = Make(service, group, chunks[i]);

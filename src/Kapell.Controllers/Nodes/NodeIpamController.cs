@@ -37,7 +37,7 @@ internal sealed class NodeIpamController : IReconciler<ObjectKey>
     {
         // Dual-stack ranges are comma-separated: the first family is served.
         string range = context.Options.ClusterCidr.Split(',')[0].Trim();
-        int mask = range.Contains(':', StringComparison.Ordinal) ? 64 : context.Options.NodeCidrMaskSize;
+        int mask = range.Contains(':', StringComparison.Ordinal) ? context.Options.NodeCidrMaskSizeIpv6 : context.Options.NodeCidrMaskSize;
         CidrBlocks blocks = CidrBlocks.Parse(range, mask)
             ?? throw new Base.FlagException($"--cluster-cidr={range}: no range that can be cut into blocks of /{mask}");
         NodeIpamController c = new(context, blocks);

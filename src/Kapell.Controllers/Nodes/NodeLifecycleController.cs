@@ -42,7 +42,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         _events = context.RecorderFor("node-controller", _client);
         _time = context.Time;
         _options = context.Options;
-        _evictions = new ZoneEvictions(context.Time);
+        _evictions = new ZoneEvictions(context.Options.Evictions, context.Time);
         _log = context.LogFor(Name);
         _nodes = context.Informers.For(Resources.Nodes);
         _pods = context.Informers.For(Resources.Pods);

@@ -1,3 +1,4 @@
+using Kapell.Controllers.Running;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
@@ -7,13 +8,10 @@ namespace Kapell.Controllers.Nodes;
 /// Says when the pods of a silent node may be driven away. When many nodes of a zone fall silent at once, the network is a likelier cause
 /// than the nodes (pkg/controller/nodelifecycle: ComputeZoneState, ReducedQPSFunc).
 /// </summary>
-internal sealed class ZoneEvictions(TimeProvider time)
+internal sealed class ZoneEvictions(EvictionRates rates, TimeProvider time)
 {
     private const int SilentMin = 3;
-    private const double SilentShare = 0.55;
-    private const int LargeZone = 50;
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan LongPause = TimeSpan.FromSeconds(100);
+    private const double RateMin = 1e-9; // a pause that still fits into a TimeSpan
     private readonly Lock _gate = new();
     private readonly Dictionary<string, long> _last = new(StringComparer.Ordinal); // under _gate: by zone
 
@@ -23,7 +21,7 @@ internal sealed class ZoneEvictions(TimeProvider time)
     public bool Allows(KubeObject node, IReadOnlyList<KubeObject> nodes)
     {
         string zone = ZoneOf(node);
-        if (PauseOf([.. nodes.Where(n => ZoneOf(n) == zone)], nodes.Any(ObjectConditions.IsReady)) is not { } pause)
+        if (PauseOf([.. nodes.Where(n => ZoneOf(n) == zone)], nodes.Any(ObjectConditions.IsReady), rates) is not { } pause)
         {
             return false;
         }
@@ -41,12 +39,13 @@ internal sealed class ZoneEvictions(TimeProvider time)
     }
 
     /// <summary>How long evictions of a zone are apart; null for none. Pure.</summary>
-    internal static TimeSpan? PauseOf(IReadOnlyCollection<KubeObject> zone, bool anyReady)
+    internal static TimeSpan? PauseOf(IReadOnlyCollection<KubeObject> zone, bool anyReady, EvictionRates rates)
     {
         int silent = zone.Count(static n => !n.IsReady());
-        return !anyReady ? null // It is our view that is broken.
-            : silent == zone.Count || silent < SilentMin || (double)silent / zone.Count < SilentShare ? Pause
-            : zone.Count > LargeZone ? LongPause : null;
+        double rate = !anyReady ? 0 // It is our view that is broken.
+            : silent == zone.Count || silent < SilentMin || (double)silent / zone.Count < rates.UnhealthyShare ? rates.Normal
+            : zone.Count > rates.LargeZone ? rates.Secondary : 0;
+        return rate < RateMin ? null : TimeSpan.FromSeconds(1 / rate);
     }
 
     private static string ZoneOf(KubeObject node) =>

@@ -17,7 +17,6 @@ namespace Kapell.Controllers.Quotas;
 internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
 {
     private const string NamespaceIndex = "namespace";
-    private static readonly TimeSpan RecountEvery = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan RecountAddedAfter = TimeSpan.FromSeconds(1);
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
 
@@ -29,6 +28,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     private readonly Informer _quotas;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly TimeProvider _time;
+    private readonly TimeSpan _recountEvery;
     private readonly Dictionary<GroupResource, Informer> _counted = []; // used by the one worker only
     private readonly List<GroupVersionResource> _onDemand = []; // the same: those that are counted because a quota names them
 
@@ -37,6 +37,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         _client = context.ClientFor("resourcequota-controller");
         _informers = context.Informers;
         _time = context.Time;
+        _recountEvery = context.Options.QuotaSyncPeriod;
         _queue = context.Queue();
         _quotas = context.Informers.For(Quotas);
         _quotas.AddIndex(NamespaceIndex, q => [q.Namespace]);
@@ -109,7 +110,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             await _client.UpdateStatusAsync(Quotas, key, changed, cancellation);
         }
 
-        return ReconcileResult.After(RecountEvery);
+        return ReconcileResult.After(_recountEvery);
     }
 
     private async Task<Informer?> InformerOfAsync(GroupResource resource, CancellationToken cancellation)

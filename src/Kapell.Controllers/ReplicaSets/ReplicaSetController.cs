@@ -61,8 +61,8 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
     private static QueueController<ObjectKey> Create(ControllerContext context, ReplicaKind kind)
     {
         ReplicaSetController c = new(context, kind);
-        return new QueueController<ObjectKey>(c, c._queue, context.Options.ConcurrentReplicaSetSyncs, [c._replicaSets, c._pods],
-            context.LogFor(c.Name));
+        int workers = kind == ReplicaKind.ReplicaSet ? context.Options.ConcurrentReplicaSetSyncs : context.Options.ConcurrentRcSyncs;
+        return new QueueController<ObjectKey>(c, c._queue, workers, [c._replicaSets, c._pods], context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)

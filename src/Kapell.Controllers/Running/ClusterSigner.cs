@@ -36,7 +36,8 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
     private readonly Lock _gate = new(); // around the key: the platform's key objects are not for many threads
 
     /// <exception cref="FlagException">A file cannot be read, or holds no certificate or key.</exception>
-    public static ClusterSigner Load(string certificateFile, string keyFile, TimeSpan longest, Prng random)
+    /// <param name="flags">The common beginning of the two flags, which an error names.</param>
+    public static ClusterSigner Load(string flags, string certificateFile, string keyFile, TimeSpan longest, Prng random)
     {
         string file = certificateFile;
         try
@@ -50,7 +51,7 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
         }
         catch (Exception e) when (e is CryptographicException or IOException or UnauthorizedAccessException or ArgumentException)
         {
-            throw new FlagException($"--cluster-signing-cert-file, --cluster-signing-key-file: {file}: {e.Message}");
+            throw new FlagException($"--{flags}-cert-file, --{flags}-key-file: {file}: {e.Message}");
         }
     }
 

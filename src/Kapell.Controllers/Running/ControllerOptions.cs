@@ -44,8 +44,8 @@ internal sealed record ControllerOptions
     /// <summary>Null: token secrets are not filled.</summary>
     public TokenSigner? TokenSigner { get; init; }
 
-    /// <summary>Null: nobody signs for the cluster.</summary>
-    public Func<Kapell.Base.Prng, ClusterSigner>? Signer { get; init; }
+    /// <summary>Loads the authorities by signer name. Null: nobody signs for the cluster.</summary>
+    public Func<Kapell.Base.Prng, IReadOnlyDictionary<string, ClusterSigner>>? Signers { get; init; }
 
     public TimeSpan NodeMonitorPeriod { get; init; } = TimeSpan.FromSeconds(5);
 
@@ -54,4 +54,35 @@ internal sealed record ControllerOptions
     public TimeSpan NodeStartupGracePeriod { get; init; } = TimeSpan.FromSeconds(60);
 
     public int TerminatedPodGcThreshold { get; init; } = 12500;
+
+    public int ConcurrentRcSyncs { get; init; } = 5;
+
+    public int ConcurrentMirroringSyncs { get; init; } = 5;
+
+    public int ConcurrentEphemeralVolumeSyncs { get; init; } = 1;
+
+    public int NodeCidrMaskSizeIpv6 { get; init; } = 64;
+
+    public int EndpointsPerSliceMax { get; init; } = 100;
+
+    public int MirroredEndpointsMax { get; init; } = 1000;
+
+    /// <summary>How long changes of pods are collected before Endpoints are written; zero writes at once.</summary>
+    public TimeSpan EndpointsBatchPeriod { get; init; }
+
+    /// <summary>The same for EndpointSlices.</summary>
+    public TimeSpan EndpointSlicesBatchPeriod { get; init; }
+
+    /// <summary>How long changes of Endpoints are collected before they are mirrored.</summary>
+    public TimeSpan MirroringBatchPeriod { get; init; }
+
+    public TimeSpan QuotaSyncPeriod { get; init; } = TimeSpan.FromMinutes(5);
+
+    public bool CollectsGarbage { get; init; } = true;
+
+    public bool ProvisionsVolumes { get; init; } = true;
+
+    public AutoscalingOptions Autoscaling { get; init; } = new();
+
+    public EvictionRates Evictions { get; init; } = new();
 }

@@ -39,7 +39,8 @@ internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
     {
         WorkQueue<ObjectKey> queue = context.Queue();
         EphemeralVolumeController c = new(context, queue);
-        return new QueueController<ObjectKey>(c, queue, 1, [c._pods, c._claims], context.LogFor(c.Name));
+        return new QueueController<ObjectKey>(c, queue, context.Options.ConcurrentEphemeralVolumeSyncs, [c._pods, c._claims],
+            context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)

@@ -25,12 +25,14 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
     private readonly Informer _nodes;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly EventRecorder _events;
+    private readonly bool _provisions;
 
     private VolumeBinder(ControllerContext context)
     {
         _client = context.ClientFor("persistent-volume-binder");
         _events = context.RecorderFor("persistentvolume-controller", _client);
         _queue = context.Queue();
+        _provisions = context.Options.ProvisionsVolumes;
         _claims = context.Informers.For(Resources.PersistentVolumeClaims);
         _volumes = context.Informers.For(Resources.PersistentVolumes);
         _classes = context.Informers.For(Resources.StorageClasses);
@@ -214,7 +216,7 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         }
 
         string provisioner = storageClass.Root.Text("provisioner");
-        if (provisioner == NoProvisioner)
+        if (provisioner == NoProvisioner || !_provisions)
         {
             _events.Normal(claim, "FailedBinding", "no persistent volumes available for this claim and no storage class can make one");
             return;

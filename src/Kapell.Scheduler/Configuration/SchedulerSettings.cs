@@ -14,7 +14,7 @@ internal sealed record SchedulerSettings
     /// <summary>Requests per second to the API server; 0 for no limit.</summary>
     public double Qps { get; init; }
 
-    public int Burst { get; init; }
+    public int Burst { get; init; } = 100;
 
     public bool Elects { get; init; } = true;
 
@@ -23,6 +23,9 @@ internal sealed record SchedulerSettings
     public TimeSpan BackoffInitial { get; init; } = TimeSpan.FromSeconds(1);
 
     public TimeSpan BackoffMax { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The longest wait of an unschedulable pod for a change that could help it.</summary>
+    public TimeSpan UnschedulableMax { get; init; } = TimeSpan.FromMinutes(5);
 
     public IReadOnlyList<ExtenderSettings> Extenders { get; init; } = [];
 

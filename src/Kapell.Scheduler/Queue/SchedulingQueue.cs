@@ -11,13 +11,16 @@ namespace Kapell.Scheduler.Queue;
 /// <param name="backoffMax">After many.</param>
 public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax)
 {
-    private static readonly TimeSpan UnschedulableMax = TimeSpan.FromMinutes(5);
+    internal static readonly TimeSpan UsualUnschedulableMax = TimeSpan.FromMinutes(5);
     private readonly Dictionary<string, Waiting> _pods = new(StringComparer.Ordinal);
     private readonly SortedSet<Waiting> _active = new(Waiting.ByPriorityThenAge);
     private readonly HashSet<Waiting> _refused = []; // those in Place.Unschedulable
     private long _sequence;
     private long _moves;
     private DateTimeOffset _nothingDueBefore = DateTimeOffset.MaxValue; // so that a long queue is not looked through for each pod
+
+    /// <summary>The longest wait of an unschedulable pod for a change that could help it.</summary>
+    internal TimeSpan UnschedulableMax { get; init; } = UsualUnschedulableMax;
 
     private enum Place
     {
@@ -156,7 +159,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         }
     }
 
-    private static DateTimeOffset? DueOf(Waiting waiting) => waiting.Place switch
+    private DateTimeOffset? DueOf(Waiting waiting) => waiting.Place switch
     {
         Place.Backoff => waiting.ReadyAt,
         Place.Unschedulable => waiting.RefusedAt + UnschedulableMax,

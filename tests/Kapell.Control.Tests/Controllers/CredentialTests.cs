@@ -40,7 +40,11 @@ public sealed class CredentialTests
             }
         })
         .Then("they are over", TimeSpan.FromHours(3), static _ => { }),
-        new ControllerOptions { Signer = static random => new ClusterSigner(Authority, Key, TimeSpan.FromDays(365), random) });
+        new ControllerOptions
+        {
+            Signers = static random => ((string[])["kube-apiserver-client", "kube-apiserver-client-kubelet", "kubelet-serving"])
+                .ToDictionary(static n => "kubernetes.io/" + n, _ => new ClusterSigner(Authority, Key, TimeSpan.FromDays(365), random)),
+        });
 
     [Theory]
     [Troubles]

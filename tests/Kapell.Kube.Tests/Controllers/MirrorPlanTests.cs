@@ -15,7 +15,7 @@ public sealed class MirrorPlanTests
     [Fact]
     public void Endpoints_of_a_person_become_one_slice_for_each_family()
     {
-        SliceChanges changes = MirrorPlan.Changes(Endpoints, []);
+        SliceChanges changes = MirrorPlan.Changes(Endpoints, [], 1000);
         Assert.Equal(["IPv4", "IPv6"], changes.Create.Select(c => c["addressType"]!.GetValue<string>()));
         JsonObject four = changes.Create[0];
         Assert.Equal([true, false], four["endpoints"]!.AsArray().Select(e => e!["conditions"]!["ready"]!.GetValue<bool>()));
@@ -23,13 +23,13 @@ public sealed class MirrorPlanTests
 
         // What is right already is left alone; what nobody wants any more goes.
         KubeObject[] made = [.. changes.Create.Select((c, i) => Stored(c, $"web-{i}"))];
-        changes = MirrorPlan.Changes(Endpoints, made);
+        changes = MirrorPlan.Changes(Endpoints, made, 1000);
         Assert.Empty(changes.Create);
         Assert.Empty(changes.Update);
         KubeObject one = YamlObject.Of(
             "{apiVersion: v1, kind: Endpoints, metadata: {name: web, namespace: a, uid: u}, subsets: [{addresses: [{ip: 192.0.2.9}], "
                 + "ports: [{name: http, port: 80}]}]}");
-        changes = MirrorPlan.Changes(one, made);
+        changes = MirrorPlan.Changes(one, made, 1000);
         Assert.Equal("192.0.2.9", changes.Update.Single().Slice["endpoints"]![0]!["addresses"]![0]!.GetValue<string>());
         Assert.Equal("web-1", changes.Delete.Single().Name);
     }

@@ -67,8 +67,8 @@ public sealed class NodeDecisionTests
     public void Pods_leave_silent_nodes_one_node_at_a_time(int nodes, int silent, int? seconds)
     {
         KubeObject[] zone = [.. Enumerable.Range(0, nodes).Select(i => Node(i < silent ? "Unknown" : "True", ""))];
-        Assert.Equal(seconds, (int?)ZoneEvictions.PauseOf(zone, anyReady: true)?.TotalSeconds);
-        Assert.Null(ZoneEvictions.PauseOf([.. zone.Take(silent)], anyReady: false));
+        Assert.Equal(seconds, (int?)ZoneEvictions.PauseOf(zone, anyReady: true, new())?.TotalSeconds);
+        Assert.Null(ZoneEvictions.PauseOf([.. zone.Take(silent)], anyReady: false, new()));
     }
 
     private static KubeObject Node(string ready, string taints) => Doc.Of($$"""

@@ -7,6 +7,7 @@ namespace Kapell.Kube.Tests.Controllers;
 /// <summary>How many replicas metrics ask for. The cases are those of upstream's replica_calculator_test.go in few words.</summary>
 public sealed class ReplicaProposalTests
 {
+    private static readonly Tolerance Usual = new(0.1, 0.1);
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 12, 0, 0, TimeSpan.Zero);
 
     [Theory]
@@ -22,15 +23,15 @@ public sealed class ReplicaProposalTests
     {
         (KubeObject[] pods, Dictionary<string, PodMetric> metrics) = Pods(uses);
         Dictionary<string, long> requests = pods.ToDictionary(static p => p.Name, static _ => 1000L);
-        Assert.Equal(expected, ReplicaProposal.For(pods.Length, pods, metrics, target, requests, isCpu: true, Tolerance.Usual,
-            Now).Replicas);
+        Assert.Equal(expected, ReplicaProposal.For(pods.Length, pods, metrics, target, requests, isCpu: true, Usual,
+            Now, new()).Replicas);
     }
 
     [Fact]
     public void Without_any_number_nothing_is_proposed()
     {
         (KubeObject[] pods, Dictionary<string, PodMetric> metrics) = Pods("- unready");
-        Assert.Throws<MetricException>(() => ReplicaProposal.For(2, pods, metrics, 100, null, isCpu: true, Tolerance.Usual, Now));
+        Assert.Throws<MetricException>(() => ReplicaProposal.For(2, pods, metrics, 100, null, isCpu: true, Usual, Now, new()));
     }
 
     [Theory]
@@ -38,7 +39,7 @@ public sealed class ReplicaProposalTests
     [InlineData(3, 3, 2000, 2000, 3)]
     [InlineData(0, 0, 6000, 2000, 3)] // from nothing
     public void The_number_of_the_whole_workload(long current, long ready, long value, long target, long expected) =>
-        Assert.Equal(expected, ReplicaProposal.ForTotal(current, ready, value, target, Tolerance.Usual));
+        Assert.Equal(expected, ReplicaProposal.ForTotal(current, ready, value, target, Usual));
 
     [Theory]
     [InlineData("{}", 2100, 3)]
@@ -46,7 +47,8 @@ public sealed class ReplicaProposalTests
     [InlineData("{scaleUp: {tolerance: 10m}}", 1900, 3)]
     [InlineData("{scaleDown: {tolerance: \"0.5\"}}", 1100, 3)]
     public void An_autoscaler_may_say_how_exact_it_is(string behavior, long value, long expected) =>
-        Assert.Equal(expected, ReplicaProposal.ForTotal(3, 3, value, 2000, Tolerance.Of(YamlObject.Of($"{{spec: {behavior}}}").Spec)));
+        Assert.Equal(expected,
+            ReplicaProposal.ForTotal(3, 3, value, 2000, Tolerance.Of(YamlObject.Of($"{{spec: {behavior}}}").Spec, 0.1)));
 
     [Fact]
     public void Fewer_pods_come_only_when_all_metrics_of_the_last_minutes_agree()

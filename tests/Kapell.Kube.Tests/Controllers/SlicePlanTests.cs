@@ -21,7 +21,7 @@ public sealed class SlicePlanTests
             spec: {nodeName: n1}
             status: {phase: Running, podIP: 10.0.0.1, conditions: [{type: Ready, status: "True"}]}
             """);
-        SliceChanges changes = SlicePlan.Changes(service, EndpointPlan.Of(service, [pod], static _ => "z"), []);
+        SliceChanges changes = SlicePlan.Changes(service, EndpointPlan.Of(service, [pod], static _ => "z"), [], 100);
         Assert.Equal(expected, Assert.Single(changes.Create)["endpoints"]![0]!["hints"]?.ToJsonString());
     }
 }

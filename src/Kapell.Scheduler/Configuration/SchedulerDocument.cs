@@ -1,0 +1,43 @@
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Machinery.Yaml;
+
+namespace Kapell.Scheduler.Configuration;
+
+/// <summary>The settings in effect as a KubeSchedulerConfiguration, for <c>/configz</c> and <c>--write-config-to</c>.</summary>
+internal static class SchedulerDocument
+{
+    /// <param name="file">The file that the settings were read from, or empty. Its profiles and extenders are taken as they stand.</param>
+    public static JsonObject Of(SchedulerSettings settings, string file)
+    {
+        JsonObject document = (file.Length > 0 ? YamlToJson.Convert(File.ReadAllBytes(file), out _) as JsonObject : null) ?? [];
+        document["apiVersion"] = SchedulerFile.ApiVersion;
+        document["kind"] = "KubeSchedulerConfiguration";
+        document["clientConnection"] = new JsonObject
+        {
+            ["kubeconfig"] = settings.Kubeconfig, ["qps"] = settings.Qps, ["burst"] = settings.Burst,
+        };
+        document["leaderElection"] = new JsonObject
+        {
+            ["leaderElect"] = settings.Elects, ["resourceLock"] = "leases", ["resourceName"] = settings.Election.Name,
+            ["resourceNamespace"] = settings.Election.Namespace, ["leaseDuration"] = GoDuration.Format(settings.Election.LeaseDuration),
+            ["renewDeadline"] = GoDuration.Format(settings.Election.RenewDeadline),
+            ["retryPeriod"] = GoDuration.Format(settings.Election.RetryPeriod),
+        };
+        document["podInitialBackoffSeconds"] = (long)settings.BackoffInitial.TotalSeconds;
+        document["podMaxBackoffSeconds"] = (long)settings.BackoffMax.TotalSeconds;
+        document["profiles"] ??= new JsonArray((JsonNode)new JsonObject { ["schedulerName"] = settings.Profiles[0].SchedulerName });
+        return document;
+    }
+
+    /// <summary>Removes the extenders' private keys from a document, which is changed.</summary>
+    public static JsonObject WithoutKeys(JsonObject document)
+    {
+        foreach (JsonNode? extender in document["extenders"] as JsonArray ?? [])
+        {
+            (extender?["tlsConfig"] as JsonObject)?.Remove("keyData");
+        }
+
+        return document;
+    }
+}
