@@ -5,13 +5,11 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Pods stay five minutes on a node that is not ready or not reachable, unless they say otherwise (upstream:
+/// Pods stay a limited time on a node that is not ready or not reachable, unless they say otherwise (upstream:
 /// plugin/pkg/admission/defaulttolerationseconds).
 /// </summary>
-internal sealed class DefaultTolerationSeconds : IAdmission
+internal sealed class DefaultTolerationSeconds((long NotReady, long Unreachable) seconds) : IAdmission
 {
-    private const int Seconds = 300;
-
     public bool Handles(AdmissionRequest request) =>
         AdmissionErrors.IsPod(request)
             && (request.Operation == AdmissionOperation.Create || request.Operation == AdmissionOperation.Update);
@@ -19,7 +17,8 @@ internal sealed class DefaultTolerationSeconds : IAdmission
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
         JsonObject spec = request.Object!.ObjectOrNew("spec");
-        foreach (string key in (string[])["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"])
+        foreach ((string key, long tolerated) in ((string, long)[])
+            [("node.kubernetes.io/not-ready", seconds.NotReady), ("node.kubernetes.io/unreachable", seconds.Unreachable)])
         {
             JsonArray tolerations = spec.Array("tolerations") ?? [];
             if (tolerations.Any(t => Covers(t, key)))
@@ -34,7 +33,7 @@ internal sealed class DefaultTolerationSeconds : IAdmission
 
             tolerations.Add((JsonNode)new JsonObject
             {
-                ["key"] = key, ["operator"] = "Exists", ["effect"] = "NoExecute", ["tolerationSeconds"] = Seconds,
+                ["key"] = key, ["operator"] = "Exists", ["effect"] = "NoExecute", ["tolerationSeconds"] = tolerated,
             });
         }
 

@@ -20,6 +20,12 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         "Transfer-Encoding", "Upgrade",
     };
 
+    /// <summary>A redirect is not passed on: the client would follow it with its credentials, to wherever the other server says.</summary>
+    public bool RejectsRedirects { get; init; }
+
+    /// <summary>Null: servers are reached at the cluster IP of their service.</summary>
+    public ServiceEndpoints? Endpoints { get; init; }
+
     public async Task ForwardAsync(HttpContext context, AggregatedApi api, UserInfo user, CancellationToken cancellation)
     {
         if (api.Resources is null)
@@ -91,6 +97,15 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
     private async Task AnswerAsync(HttpContext context, IHttpUpgradeFeature? upgrade, Stream connection, ResponseHead head, Stream body,
         CancellationToken cancellation)
     {
+        if (RejectsRedirects && head.Code is >= 300 and < 400
+            && head.Headers.Any(static h => h.Name.Equals("Location", StringComparison.OrdinalIgnoreCase)))
+        {
+            await Responses.WriteTextAsync(context, StatusCodes.Status502BadGateway,
+                "the aggregated API server answered with a redirect, which --aggregator-reject-forwarding-redirect forbids\n",
+                cancellation);
+            return;
+        }
+
         context.Response.StatusCode = head.Code;
         bool isUpgraded = head.Code == StatusCodes.Status101SwitchingProtocols && upgrade is not null;
         foreach ((string name, string value) in head.Headers.Where(
@@ -119,13 +134,14 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
 
     private ServiceTarget TargetOf(AggregatedApi api)
     {
-        string address = services(api.Service)?.Spec.Text("clusterIP")
+        KubeObject service = services(api.Service)
             ?? throw new StatusException(
                 Status.ServiceUnavailable($"service/{api.Service.Name} in \"{api.Service.Namespace}\" is not present"));
+        (string address, int port) = Endpoints?.Next(service, api.Port) ?? (service.Spec.Text("clusterIP"), api.Port);
         return address is "" or "None"
             ? throw new StatusException(
                 Status.ServiceUnavailable($"service/{api.Service.Name} in \"{api.Service.Namespace}\" has no cluster address"))
-            : new ServiceTarget(address, api.Port, api.ServerName, api.Bundle, api.SkipVerify);
+            : new ServiceTarget(address, port, api.ServerName, api.Bundle, api.SkipVerify);
     }
 
     private static IEnumerable<(string Name, string Value)> Identity(UserInfo user) =>

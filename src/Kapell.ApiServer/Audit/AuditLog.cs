@@ -1,14 +1,21 @@
+using System.IO.Compression;
 using System.Text.Json.Nodes;
 using System.Threading.Channels;
+using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Audit;
 
 /// <summary>Where the file of <c>--audit-log-path</c> is, and when a new one begins.</summary>
-internal sealed record AuditLogOptions(string Path, int MegabytesMax, int FilesMax, int DaysMax);
+internal sealed record AuditLogOptions(string Path, int MegabytesMax, int FilesMax, int DaysMax)
+{
+    public AuditLogForm Form { get; init; } = new();
+
+    /// <summary>The path <c>-</c> means standard output.</summary>
+    public bool IsFile => Path != "-";
+}
 
 /// <summary>
 /// Writes records to a file, one JSON object a line, and begins a new file when that one is full. Requests never wait for the disk.
@@ -33,21 +40,28 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        FileStream? file = null;
+        Stream? file = null;
         try
         {
             while (await _records.Reader.WaitToReadAsync(stopping))
             {
                 try
                 {
-                    file ??= Open();
+                    file ??= options.IsFile ? Open() : Console.OpenStandardOutput();
                     while (_records.Reader.TryRead(out JsonObject? record))
                     {
-                        await file.WriteAsync((byte[])[.. JsonBytes.Of(record), (byte)'\n'], stopping);
+                        if (AuditLine.Of(record, options.Form) is { } line)
+                        {
+                            await file.WriteAsync((byte[])[.. line, (byte)'\n'], stopping);
+                        }
+                        else
+                        {
+                            Failures.Count("audit");
+                        }
                     }
 
                     await file.FlushAsync(stopping);
-                    if (options.MegabytesMax > 0 && file.Length > (long)options.MegabytesMax << 20)
+                    if (options is { IsFile: true, MegabytesMax: > 0 } && file.Length > (long)options.MegabytesMax << 20)
                     {
                         await file.DisposeAsync();
                         file = null;
@@ -56,7 +70,7 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
                 }
                 catch (Exception e) when (e is IOException or UnauthorizedAccessException)
                 {
-                    Http.HttpLog.HookFailed(log, "audit log " + options.Path, e.Message);
+                    HttpLog.HookFailed(log, "audit log " + options.Path, e.Message);
                     file?.Dispose();
                     file = null;
                     await time.DelayAsync(Pause, stopping);
@@ -78,14 +92,34 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
                     Share = FileShare.ReadWrite | FileShare.Delete }));
     }
 
+    private static void Compress(string path)
+    {
+        using (FileStream plain = File.OpenRead(path))
+        using (FileStream packed = new(
+            path + ".gz", OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write })))
+        using (GZipStream gzip = new(packed, CompressionLevel.Fastest))
+        {
+            plain.CopyTo(gzip);
+        }
+
+        File.Delete(path);
+    }
+
     /// <summary>The full file gets the time into its name; the oldest ones go.</summary>
     private void Rotate()
     {
         string folder = Path.GetDirectoryName(Path.GetFullPath(options.Path))!, name = Path.GetFileNameWithoutExtension(options.Path),
             ending = Path.GetExtension(options.Path);
         DateTimeOffset now = time.GetUtcNow();
-        File.Move(options.Path, Path.Combine(folder, $"{name}-{now:yyyy-MM-dd'T'HH-mm-ss.fff}{ending}"), overwrite: true);
-        string[] old = [.. Directory.GetFiles(folder, $"{name}-*{ending}").OrderDescending(StringComparer.Ordinal)];
+        string full = Path.Combine(folder, $"{name}-{now:yyyy-MM-dd'T'HH-mm-ss.fff}{ending}");
+        File.Move(options.Path, full, overwrite: true);
+        if (options.Form.Compresses)
+        {
+            Compress(full);
+        }
+
+        string[] old = [.. Directory.GetFiles(folder, $"{name}-*{ending}").Union(Directory.GetFiles(folder, $"{name}-*{ending}.gz"))
+            .OrderDescending(StringComparer.Ordinal)];
         foreach (string gone in old.Where((f, i) => (options.FilesMax > 0 && i >= options.FilesMax)
             || (options.DaysMax > 0 && now - File.GetLastWriteTimeUtc(f) > TimeSpan.FromDays(options.DaysMax))))
         {

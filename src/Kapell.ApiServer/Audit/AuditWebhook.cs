@@ -137,7 +137,7 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
             long size = options.BytesMax is null ? 0 : JsonBytes.Of(item).Length;
             if (options.BytesMax is { } most)
             {
-                size = size > most.Record ? Truncate(item) : size;
+                size = size > most.Record ? AuditLine.Truncate(item) : size;
                 if (size > most.Record)
                 {
                     Failures.Count("audit");
@@ -159,14 +159,5 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
         {
             yield return items;
         }
-    }
-
-    /// <summary>Who did what is worth more than the whole text of it.</summary>
-    private static int Truncate(JsonObject record)
-    {
-        record.Remove("requestObject");
-        record.Remove("responseObject");
-        record.ObjectOrNew("annotations")["audit.k8s.io/truncated"] = "true";
-        return JsonBytes.Of(record).Length;
     }
 }

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
@@ -100,18 +101,28 @@ internal sealed class IssuerDiscoveryEndpoint(string path, string mediaType, Jso
         await context.Response.BodyWriter.WriteAsync(_body, cancellation);
     }
 
-    public static IEnumerable<IPathEndpoint> For(ServiceAccountTokens tokens, string externalAddress)
+    public static IEnumerable<IPathEndpoint> For(ServiceAccountTokens tokens, ServerOptions options)
     {
         JsonArray keys = [.. tokens.Keys.Verifying.Select(k => (JsonNode)k.ToJwk())];
         yield return new IssuerDiscoveryEndpoint("/openid/v1/jwks", "application/jwk-set+json", new JsonObject { ["keys"] = keys });
         yield return new IssuerDiscoveryEndpoint("/.well-known/openid-configuration", "application/json", new JsonObject
         {
             ["issuer"] = tokens.Issuer,
-            ["jwks_uri"] = $"https://{externalAddress}/openid/v1/jwks",
+            ["jwks_uri"] = options.ServiceAccountJwksUri is { Length: > 0 } given ? given
+                : $"https://{AuthorityOf(options)}/openid/v1/jwks",
             ["response_types_supported"] = new JsonArray("id_token"),
             ["subject_types_supported"] = new JsonArray("public"),
             ["id_token_signing_alg_values_supported"] = new JsonArray(
                 [.. tokens.Keys.Verifying.Select(k => k.Algorithm).Distinct().Select(a => (JsonNode)a)]),
         });
+    }
+
+    private static string AuthorityOf(ServerOptions options)
+    {
+        string host = options.ExternalHostname.Length > 0 ? options.ExternalHostname
+            : options.AdvertiseAddress.Length > 0 ? options.AdvertiseAddress : "127.0.0.1";
+        return !host.StartsWith('[') && IPAddress.TryParse(host, out IPAddress? address)
+            ? new IPEndPoint(address, options.SecurePort).ToString()
+            : host.Contains(':', StringComparison.Ordinal) && !host.EndsWith(']') ? host : $"{host}:{options.SecurePort}";
     }
 }

@@ -40,6 +40,7 @@ internal sealed class FrontProxyAuthenticator(ServerOptions options, TimeProvide
         return AuthenticationResult.Of(new UserInfo
         {
             Name = name,
+            Uid = options.RequestHeaderUidHeaders.Select(h => headers[h].ToString()).FirstOrDefault(v => v.Length > 0) ?? "",
             Groups = [.. options.RequestHeaderGroupHeaders.SelectMany(h => headers[h].OfType<string>()).Where(g => g.Length > 0)],
             Extra = ExtraOf(headers),
         });

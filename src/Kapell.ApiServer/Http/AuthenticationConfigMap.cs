@@ -26,6 +26,10 @@ internal static class AuthenticationConfigMap
             data["requestheader-extra-headers-prefix"] = List(options.RequestHeaderExtraHeadersPrefix);
             data["requestheader-group-headers"] = List(options.RequestHeaderGroupHeaders);
             data["requestheader-username-headers"] = List(options.RequestHeaderUsernameHeaders);
+            if (options.RequestHeaderUidHeaders.Count > 0)
+            {
+                data["requestheader-uid-headers"] = List(options.RequestHeaderUidHeaders);
+            }
         }
 
         return data;

@@ -31,6 +31,11 @@ internal static class CallerCredentials
             headers.Remove(name);
         }
 
+        for (int i = 0; i < options.RequestHeaderUidHeaders.Count; i++)
+        {
+            headers.Remove(options.RequestHeaderUidHeaders[i]);
+        }
+
         if (headers.SecWebSocketProtocol.ToString().Contains(TokenProtocol, StringComparison.Ordinal))
         {
             headers.SecWebSocketProtocol = string.Join(", ", WebSocketRequests.Asked(request));

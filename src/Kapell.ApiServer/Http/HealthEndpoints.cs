@@ -1,8 +1,10 @@
+using System.Globalization;
 using System.Reflection;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Component.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
@@ -85,18 +87,19 @@ internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnly
 }
 
 /// <summary>What /version says.</summary>
-internal sealed record BuildInfo(string GitVersion, string GitCommit, string Major, string Minor)
+internal sealed class BuildInfo(ReportedVersion version)
 {
     /// <summary>The compiler writes the commit behind the program's own version.</summary>
-    public static BuildInfo Kapell { get; } = new(
-        Client.KubernetesVersion.Reported,
+    private static readonly string Commit =
         Assembly.GetEntryAssembly()?.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+')
-            .ElementAtOrDefault(1) ?? "", "1", "35");
+            .ElementAtOrDefault(1) ?? "";
 
     public JsonObject ToJson() => new()
     {
-        ["major"] = Major, ["minor"] = Minor, ["emulationMajor"] = Major, ["emulationMinor"] = Minor, ["minCompatibilityMajor"] = Major,
-        ["minCompatibilityMinor"] = "34", ["gitVersion"] = GitVersion, ["gitCommit"] = GitCommit, ["gitTreeState"] = "clean",
+        ["major"] = "1", ["minor"] = version.Minor.ToString(CultureInfo.InvariantCulture), ["emulationMajor"] = "1",
+        ["emulationMinor"] = version.EmulatedMinor.ToString(CultureInfo.InvariantCulture), ["minCompatibilityMajor"] = "1",
+        ["minCompatibilityMinor"] = (version.EmulatedMinor - 1).ToString(CultureInfo.InvariantCulture), ["gitVersion"] = version.GitVersion,
+        ["gitCommit"] = Commit, ["gitTreeState"] = "clean",
         ["buildDate"] = "1970-01-01T00:00:00Z",
         ["goVersion"] = RuntimeInformation.FrameworkDescription, ["compiler"] = "ryujit",
         ["platform"] = Platform.GoName + "/"

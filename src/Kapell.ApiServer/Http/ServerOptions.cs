@@ -1,5 +1,7 @@
 using Kapell.ApiServer.Registry;
 using Kapell.Client.Certificates;
+using Kapell.Component.Ports;
+using Kapell.Component.Settings;
 
 namespace Kapell.ApiServer.Http;
 
@@ -157,4 +159,56 @@ public sealed record ServerOptions
 
     /// <summary>File with settings of single plugins; empty: none have any.</summary>
     public string AdmissionControlConfigFile { get; init; } = "";
+
+    /// <summary>Resources that are kept in other stores than <see cref="EtcdServers"/>.</summary>
+    internal IReadOnlyList<StoreOverride> EtcdOverrides { get; init; } = [];
+
+    /// <summary>How long the store may take to answer the checks of <c>/livez</c> and of <c>/readyz</c>.</summary>
+    internal (TimeSpan Live, TimeSpan Ready) EtcdCheckTimeouts { get; init; } = (TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(2));
+
+    /// <summary>For how many seconds new events share one lease of the store.</summary>
+    internal long LeaseReuseSeconds { get; init; } = 60;
+
+    internal ListenerOptions Listener { get; init; } = new();
+
+    /// <summary>Regular expressions for the origins of web pages that may call the server.</summary>
+    internal IReadOnlyList<string> CorsAllowedOrigins { get; init; } = [];
+
+    /// <summary>The directives of the header Strict-Transport-Security; none: no such header.</summary>
+    internal IReadOnlyList<string> HstsDirectives { get; init; } = [];
+
+    /// <summary>The host, with or without a port, in links to this server; empty for <see cref="AdvertiseAddress"/>.</summary>
+    internal string ExternalHostname { get; init; } = "";
+
+    /// <summary>Where others fetch the keys of service account tokens; empty for this server's own path.</summary>
+    internal string ServiceAccountJwksUri { get; init; } = "";
+
+    /// <summary>Projected tokens are accepted for a year.</summary>
+    internal bool ExtendsProjectedTokens { get; init; } = true;
+
+    internal IReadOnlyList<string> RequestHeaderUidHeaders { get; init; } = [];
+
+    /// <summary>The seconds that pods tolerate a node that is not ready, or unreachable, unless they say otherwise.</summary>
+    internal (long NotReady, long Unreachable) DefaultTolerations { get; init; } = (300, 300);
+
+    internal bool AllowsPrivileged { get; init; } = true;
+
+    /// <summary>The longest time to connect to a kubelet.</summary>
+    internal TimeSpan KubeletTimeout { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>Aggregated API servers are reached at an endpoint of their service, not at its cluster IP.</summary>
+    internal bool AggregatorRouting { get; init; }
+
+    /// <summary>A redirect from an aggregated API server becomes a 502.</summary>
+    internal bool RejectsAggregatedRedirects { get; init; }
+
+    internal AuditLogForm AuditLogForm { get; init; } = new();
+
+    /// <summary>File with a TracingConfiguration; empty: no spans are made.</summary>
+    internal string TracingConfigFile { get; init; } = "";
+
+    internal ReportedVersion Version { get; init; } = ReportedVersion.Own;
+
+    /// <summary>The pages <c>/statusz</c> and <c>/flagz</c>; null for a server that was not started from flags.</summary>
+    internal ComponentPages? Pages { get; init; }
 }

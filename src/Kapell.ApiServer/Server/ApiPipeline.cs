@@ -5,6 +5,7 @@ using Kapell.ApiServer.History;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
+using Kapell.ApiServer.Tracing;
 using Kapell.ApiServer.Verbs;
 using Kapell.Client;
 using Kapell.Machinery;
@@ -39,6 +40,7 @@ internal sealed class ApiPipeline(
     };
 
     private readonly IPathEndpoint[] _paths = [.. parts.Paths.OrderByDescending(p => p.Path.Length)];
+    private readonly BrowserHeaders? _browsers = BrowserHeaders.Of(options);
 
     /// <param name="stopping">Ends the long-running requests.</param>
     public async Task HandleAsync(HttpContext context, CancellationToken stopping)
@@ -54,6 +56,11 @@ internal sealed class ApiPipeline(
 
         context.Response.Headers["Audit-Id"] = Guid.NewGuid().ToString();
         context.Response.Headers.CacheControl = "no-cache, private";
+        if (_browsers is not null && _browsers.AddTo(context))
+        {
+            return;
+        }
+
         ISubresourceEndpoint? endpoint = EndpointOf(info);
         bool longRunning = info.Verb is "watch" or "proxy" || endpoint?.LongRunning(info) == true;
         using CancellationTokenSource timeout = new(Timeout.InfiniteTimeSpan, time);
@@ -100,6 +107,11 @@ internal sealed class ApiPipeline(
         finally
         {
             await WriteAsync(context, "ResponseComplete");
+            if (parts.Traces is not null)
+            {
+                RequestTraces.End(context, time.GetUtcNow());
+            }
+
             metrics.Done(info, context.Response.StatusCode, time.GetElapsedTime(began));
         }
     }
@@ -115,6 +127,7 @@ internal sealed class ApiPipeline(
         UserInfo user = await AuthenticateAsync(context, cancellation);
         CallerCredentials.Remove(context.Request, options);
         context.Features.Set(user);
+        parts.Traces?.Begin(context, info, user, time.GetUtcNow() - time.GetElapsedTime(began));
         if (parts.Audit?.Policy.Of(info, context.Features.Get<Impersonator>()?.User ?? user) is { Level: > AuditLevel.None } audit)
         {
             AuditRecord record = new(context, info, user, audit, time.GetUtcNow());

@@ -13,6 +13,7 @@ using Kapell.ApiServer.ServiceAllocation;
 using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Storage.Encryption;
 using Kapell.ApiServer.Subresources;
+using Kapell.ApiServer.Tracing;
 using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
 using Kapell.Base;
@@ -33,11 +34,13 @@ internal static class ApiServerBuilder
         "flowcontrol.apiserver.k8s.io"];
 
     /// <param name="seed">For all random numbers but secrets.</param>
+    /// <param name="connect">Opens the stores of <c>--etcd-servers-overrides</c>; null for clients over the network.</param>
     public static ServerInstance Build(ServerOptions options, IEtcdClient etcd, TimeProvider time, ulong seed, ILoggerFactory logs,
-        IBackendNetwork network)
+        IBackendNetwork network, Func<IReadOnlyList<string>, IEtcdClient>? connect = null)
     {
         ILogger log = logs.CreateLogger("Kapell.ApiServer");
-        Readiness readiness = new(etcd, time);
+        Readiness readiness = new(time);
+        ServerParts parts = new() { Traces = TracesOf(options) };
         ServerMeter meter = new();
         // The server itself reads kinds that are switched off for clients: roles, quotas, webhooks.
         ResourceSet resources = new([.. BuiltinResources.All, .. BuiltinResources.Beta.Where(options.RuntimeConfig.Serves)]);
@@ -49,8 +52,16 @@ internal static class ApiServerBuilder
 
         List<KmsSeal> plugins = [];
         WriterLog writers = new(time);
-        EtcdStorage storage = new(etcd, options.EtcdPrefix, new LeaseManager(etcd, time), options.EventTtl, new StorageMetrics(meter, time),
-            Seals(options, plugins, time, log), writers);
+        StorageMetrics storageMetrics = new(meter, time);
+        StorageSeals? seals = Seals(options, plugins, time, log);
+        EtcdStorage Open(IEtcdClient client)
+        {
+            client = parts.Traces is { } traces ? new TracedStore(client, traces) : client;
+            return new EtcdStorage(client, options.EtcdPrefix, new LeaseManager(client, time, options.LeaseReuseSeconds), options.EventTtl,
+                storageMetrics, seals, writers);
+        }
+
+        EtcdStorage storage = Open(etcd);
         StoreMirror mirror = new(storage, resources, time, log);
         Compactor compactor = new(etcd, options.EtcdCompactionInterval, time, log);
         Prng random = new(seed);
@@ -62,10 +73,12 @@ internal static class ApiServerBuilder
             Seed = random.NextUInt64(), Logs = logs,
             Network = network,
         };
-        ServerParts parts = new();
+        parts.OtherStores.AddRange(OtherStores.Add(parts, context, storage, mirror,
+            servers => Open(connect?.Invoke(servers) ?? new EtcdClient(ClientOptions(options, servers), time))));
         IAuthorizer authorizer = AddSecurity(parts, context);
         AddAudit(parts, context);
-        parts.Subresources.Add(new ComponentStatusEndpoint(readiness.StoreHealthAsync, context.Store, network, time));
+        parts.Subresources.Add(new ComponentStatusEndpoint(
+            cancellation => readiness.StoreHealthAsync(etcd, options.EtcdCheckTimeouts.Live, cancellation), context.Store, network, time));
         ResourceDefinition services = resources.All.First(r => r is { Group: "", Plural: "services" });
         storage.Converter = new VersionConverter(new WebhookClient(
             (key, _) => ValueTask.FromResult(mirror.For(services).Get(key.ToString())?.ToKubeObject()), network, time));
@@ -73,9 +86,16 @@ internal static class ApiServerBuilder
         HistoryServer history = new(options.HistorySocket);
         parts.Paths.AddRange([new WritersEndpoint(writers), new HistoryEndpoint(history, authorizer), new StoreEndpoint(options, time)]);
         parts.Paths.AddRange(OpenApiEndpoint.All(() => catalogue.Current.OpenApi, time));
+        parts.Paths.AddRange(options.Pages is { } pages ? pages.Paths.Select(path => new PageEndpoint(path, pages)) : []);
         DefinitionKeeper definitions = AddDefinitions(parts, context, catalogue, storage, mirror, log);
+        ResourceDefinition slices = resources.All.First(static r => r.Plural == "endpointslices");
         KubeletTransport others = new(options, network);
-        AggregationProxy proxy = new(others, key => mirror.For(services).Get(key.ToString())?.ToKubeObject(), time);
+        AggregationProxy proxy = new(others, key => mirror.For(services).Get(key.ToString())?.ToKubeObject(), time)
+        {
+            RejectsRedirects = options.RejectsAggregatedRedirects,
+            Endpoints = !options.AggregatorRouting ? null : new ServiceEndpoints(space => ResourceCache
+                .Range(mirror.For(slices).Snapshot(0).Items, space, "").Select(static slice => slice.ToKubeObject())),
+        };
         AggregationKeeper aggregation = new(context.Store, catalogue, proxy, time);
         parts.Background.Add(("apiservice-keeper", async stopping =>
         {
@@ -113,20 +133,33 @@ internal static class ApiServerBuilder
             mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
             options, time, Share);
         HealthCheck ping = new("ping", _ => Task.FromResult<string?>(null));
-        HealthCheck store = new("etcd", readiness.StoreHealthAsync);
-        HealthCheck sync = new("informer-sync", _ => Task.FromResult(mirror.IsReady ? null : "the caches are not filled yet"));
+        IEnumerable<HealthCheck> Stores(TimeSpan patience) => parts.OtherStores.Prepend(etcd).Select((store, i) => new HealthCheck(
+            i == 0 ? "etcd" : $"etcd-override-{i - 1}", cancellation => readiness.StoreHealthAsync(store, patience, cancellation)));
+        HealthCheck sync = new("informer-sync", _ => Task.FromResult(
+            mirror.IsReady && mirror.Others?.Values.All(static m => m.IsReady) != false ? null : "the caches are not filled yet"));
         HealthCheck hooks = new("poststarthooks", _ => Task.FromResult(readiness.HooksPending()));
         HealthCheck shutdown = new("shutdown", _ => Task.FromResult(readiness.Shutdown()));
         HealthCheck[] keys = plugins.Count == 0 ? []
             : [new("kms-providers", _ =>
                 Task.FromResult(plugins.Find(static p => p.Fault is not null) is { } ill ? $"{ill.Name}: {ill.Fault}" : null))];
         parts.Background.AddRange(plugins.Select(static p => ($"kms-provider-{p.Name}", (Func<CancellationToken, Task>)p.RunAsync)));
-        HealthEndpoints health = new([ping, store, .. keys], [ping, store, .. keys, sync, hooks, shutdown], meter, BuildInfo.Kapell);
+        HealthEndpoints health = new([ping, .. Stores(options.EtcdCheckTimeouts.Live), .. keys],
+            [ping, .. Stores(options.EtcdCheckTimeouts.Ready), .. keys, sync, hooks, shutdown], meter, new BuildInfo(options.Version));
         ApiPipeline pipeline = new(
             parts, authorizer, catalogue, aggregation, proxy, handler, health, new InflightLimits(options),
             new RequestMetrics(meter), writers, new PastHandler(history), options, time, Share, log);
         return new ServerInstance(options, mirror, compactor, parts, bootstrap, pipeline, readiness, meter, time, log);
     }
+
+    /// <summary>How the store with these URLs is reached. All stores share the certificates.</summary>
+    public static EtcdClientOptions ClientOptions(ServerOptions options, IReadOnlyList<string> servers) => new()
+    {
+        Endpoints = servers, FollowMembers = options.EtcdFollowMembers, CaFile = options.EtcdCaFile, CertFile = options.EtcdCertFile,
+        KeyFile = options.EtcdKeyFile,
+    };
+
+    private static RequestTraces? TracesOf(ServerOptions options) => options.TracingConfigFile is not { Length: > 0 } file ? null
+        : new RequestTraces(TracingSettings.Parse(file, File.ReadAllBytes(file)), $"{Environment.MachineName}:{options.SecurePort}");
 
     /// <param name="options">With the file.</param>
     /// <param name="plugins">Gets those that the file names.</param>
@@ -154,7 +187,8 @@ internal static class ApiServerBuilder
         if (options.AuditLogPath.Length > 0)
         {
             (int megabytes, int files, int days) = options.AuditLogLimits;
-            AuditLog file = new(new AuditLogOptions(options.AuditLogPath, megabytes, files, days), time, log);
+            AuditLog file = new(
+                new AuditLogOptions(options.AuditLogPath, megabytes, files, days) { Form = options.AuditLogForm }, time, log);
             sinks.Add(file);
             parts.Background.Add(("audit-log", file.RunAsync));
         }
@@ -285,8 +319,7 @@ internal static class ApiServerBuilder
 
         if (bearer.Accounts.Keys.Verifying.Count > 0)
         {
-            string host = context.Options.AdvertiseAddress.Length > 0 ? context.Options.AdvertiseAddress : "127.0.0.1";
-            parts.Paths.AddRange(IssuerDiscoveryEndpoint.For(bearer.Accounts, $"{host}:{context.Options.SecurePort}"));
+            parts.Paths.AddRange(IssuerDiscoveryEndpoint.For(bearer.Accounts, context.Options));
         }
     }
 
@@ -312,7 +345,7 @@ internal static class ApiServerBuilder
             ("Priority", new PriorityAdmission(
                 () => classes?.All ?? [],
                 (key, cancellation) => objects.FindAsync("scheduling.k8s.io", "priorityclasses", key, cancellation))),
-            ("DefaultTolerationSeconds", new DefaultTolerationSeconds()),
+            ("DefaultTolerationSeconds", new DefaultTolerationSeconds(context.Options.DefaultTolerations)),
             ("RuntimeClass", new RuntimeClassAdmission(
                 (key, cancellation) => objects.FindAsync("node.k8s.io", "runtimeclasses", key, cancellation))),
             ("PodSecurity", new PodSecurityAdmission(
@@ -337,6 +370,7 @@ internal static class ApiServerBuilder
         IEnumerable<KubeObject> Of(string resource, string ns) => mirrors.Find("", resource)?.All.Where(o => o.Namespace == ns) ?? [];
         plugins.Add(("LimitRanger", new LimitRanger(ns => Of("limitranges", ns))));
         parts.Admission.AddRange(plugins.Where(p => !disabled.Contains(p.Name)).Select(p => p.Plugin));
+        parts.Admission.AddRange(context.Options.AllowsPrivileged ? [] : [new DenyPrivileged()]);
         parts.Admission.Add(new RbacEscalation(index, access, rbac));
         parts.Admission.Add(new DeviceAdminAccess(objects));
         parts.Admission.Add(new PolicyParameterAccess(access, context.Served,
@@ -399,7 +433,7 @@ internal static class ApiServerBuilder
         {
             parts.Subresources.Add(new TokenRequestEndpoint(
                 tokens, objects, context.Store, context.Resources, new AdmissionChain(parts.Admission),
-                context.Options.ServiceAccountMaxTokenExpiration, context.Time));
+                context.Options.ServiceAccountMaxTokenExpiration, context.Options.ExtendsProjectedTokens, context.Time));
         }
 
         if (context.Resources.Find("", "namespaces") is { } namespaces)

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Server;
 using Kapell.Base;
+using Kapell.Component.Ports;
 using Kapell.Etcd.Client;
 using Microsoft.Extensions.Logging;
 
@@ -19,13 +20,18 @@ public static class ApiServerCommand
         try
         {
             flags.Set.Parse(args);
-            if (flags.Set.HelpWanted)
+            if (flags.Common.Answer is { } answer)
             {
-                await output.WriteLineAsync(flags.Set.Help());
+                await output.WriteAsync(answer);
                 return 0;
             }
 
             options = flags.ToOptions();
+            options = options with
+            {
+                Pages = new ComponentPages(flags.Set.Program, flags.Set, options.Version, [.. SecurePort.Paths, "/version"], time),
+            };
+            flags.Common.Start(logs);
         }
         catch (FlagException e)
         {
@@ -36,14 +42,15 @@ public static class ApiServerCommand
         try
         {
             options = WithAdvertiseAddress(options);
-            EtcdClient etcd = new(new EtcdClientOptions
-            {
-                Endpoints = options.EtcdServers, FollowMembers = options.EtcdFollowMembers, CaFile = options.EtcdCaFile,
-                CertFile = options.EtcdCertFile, KeyFile = options.EtcdKeyFile,
-            }, time);
+            EtcdClient etcd = new(ApiServerBuilder.ClientOptions(options, options.EtcdServers), time);
             await using ApiServerHost host = new(options, etcd, time, seed, logs);
             await host.RunAsync(static () => { }, stopping);
             return 0;
+        }
+        catch (FlagException e)
+        {
+            await output.WriteLineAsync($"kube-apiserver: {e.Message}");
+            return 1;
         }
         catch (IOException e)
         {

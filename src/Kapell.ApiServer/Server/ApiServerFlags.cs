@@ -2,11 +2,12 @@ using Kapell.ApiServer.Admission;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Base;
-using Kapell.Client.Certificates;
+using Kapell.Component.Ports;
+using Kapell.Component.Settings;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The command line. Flags that change nothing here but that harnesses pass are accepted and listed as such.</summary>
+/// <summary>The command line: all of kube-apiserver's flags, and a few of this program's own.</summary>
 internal sealed class ApiServerFlags
 {
     private static readonly string[] Modes = ["AlwaysAllow", "AlwaysDeny", "RBAC", "Node", "Webhook"];
@@ -33,6 +34,7 @@ internal sealed class ApiServerFlags
         FlagValue<TimeSpan> eventTtl = set.Duration("event-ttl", TimeSpan.FromHours(1), "How long events are kept.");
         FlagValue<string> encryption = set.String("encryption-provider-config", "",
             "File that says which resources are encrypted in the store, and with which keys.");
+        Func<ServerOptions, ServerOptions> stores = StoreFlags.Add(set);
         set.Group("Serving");
         FlagValue<int> port = set.Int("secure-port", 6443, "HTTPS port.");
         FlagValue<string> bind = set.String("bind-address", "0.0.0.0", "Address to listen on.");
@@ -48,8 +50,12 @@ internal sealed class ApiServerFlags
         FlagValue<string> key = set.String("tls-private-key-file", "", "Its key, PEM.");
         FlagValue<string> certDir = set.String("cert-dir", "/var/run/kubernetes",
             "Where a self-signed certificate is kept when none is given.");
-        FlagValue<string> minTls = set.String("tls-min-version", "", "VersionTLS12 or VersionTLS13; 1.2 is the least.");
-        FlagValue<IReadOnlyList<string>> suites = set.List("tls-cipher-suites", [], "Ciphers for TLS 1.2; without it the strong ones.");
+        ListenerFlags listener = new(set);
+        FlagValue<string> external = set.String("external-hostname", "",
+            "The host in links to this server, such as the one to its token keys; the advertised address by default.");
+        Func<ServerOptions, ServerOptions> browsers = BrowserFlags.Add(set);
+        FlagValue<string> tracing = set.String("tracing-config-file", "",
+            "File with a TracingConfiguration: spans of requests and of their calls to the store go to an OpenTelemetry collector.");
         FlagValue<int> inflight = set.Int("max-requests-inflight", 400, "Reads at a time; 0 is no limit.");
         FlagValue<int> mutating = set.Int("max-mutating-requests-inflight", 200, "Writes at a time; 0 is no limit.");
         FlagValue<bool> fair = set.Bool("enable-priority-and-fairness", true,
@@ -69,6 +75,10 @@ internal sealed class ApiServerFlags
             "Keys service account tokens are verified with.");
         FlagValue<string> signing = set.String("service-account-signing-key-file", "", "Key service account tokens are signed with.");
         FlagValue<TimeSpan> maxToken = set.Duration("service-account-max-token-expiration", TimeSpan.Zero, "Longest life of such a token.");
+        FlagValue<bool> extend = set.Bool("service-account-extend-token-expiration", true,
+            "Accept the tokens of projected volumes for a year, for old clients that read them only once.");
+        FlagValue<string> jwks = set.String("service-account-jwks-uri", "",
+            "The https URL of the token keys in /.well-known/openid-configuration; this server's own by default.");
         FlagValue<IReadOnlyList<string>> audiences = set.List("api-audiences", [], "Audiences of this server; the issuer by default.");
         FlagValue<string> proxyCert = set.String("proxy-client-cert-file", "",
             "Certificate by which this server proves itself to servers that extend it.");
@@ -79,6 +89,7 @@ internal sealed class ApiServerFlags
         FlagValue<IReadOnlyList<string>> rhUsers = set.List("requestheader-username-headers", [], "Headers with the user name.");
         FlagValue<IReadOnlyList<string>> rhGroups = set.List("requestheader-group-headers", [], "Headers with groups.");
         FlagValue<IReadOnlyList<string>> rhExtra = set.List("requestheader-extra-headers-prefix", [], "Prefixes of headers with extra.");
+        FlagValue<IReadOnlyList<string>> rhUids = set.List("requestheader-uid-headers", [], "Headers with the user's UID.");
         AccessFlags access = new(set);
         set.Group("Authorization and admission");
         FlagValue<IReadOnlyList<string>> modes = set.List("authorization-mode", ["AlwaysAllow"],
@@ -88,13 +99,18 @@ internal sealed class ApiServerFlags
         FlagValue<IReadOnlyList<string>> disable = set.List("disable-admission-plugins", [], "Default plugins to leave out.");
         FlagValue<string> admission = set.String("admission-control-config-file", "",
             "File with settings of the plugins EventRateLimit and PodSecurity.");
+        FlagValue<bool> privileged = set.Bool("allow-privileged", true, "False refuses pods with privileged containers.");
+        FlagValue<long> notReady = set.Long("default-not-ready-toleration-seconds", 300,
+            "How long a pod without a toleration of its own stays on a node that is not ready.");
+        FlagValue<long> unreachable = set.Long("default-unreachable-toleration-seconds", 300, "The same for an unreachable node.");
         set.Group("Audit");
         FlagValue<string> auditPolicy = set.String("audit-policy-file", "",
             "File that says which requests are written down, and how much of them.");
-        FlagValue<string> auditLog = set.String("audit-log-path", "", "The file they are written to.");
+        FlagValue<string> auditLog = set.String("audit-log-path", "", "The file they are written to; - is standard output.");
         FlagValue<int> auditSize = set.Int("audit-log-maxsize", 0, "Megabytes after which a new file begins; 0 never.");
         FlagValue<int> auditFiles = set.Int("audit-log-maxbackup", 0, "How many full files are kept; 0 all.");
         FlagValue<int> auditDays = set.Int("audit-log-maxage", 0, "For how many days they are kept; 0 for ever.");
+        Func<AuditLogForm> auditForm = AuditLogFlags.Add(set);
         FlagValue<string> historySocket = set.String("history-socket", "",
             "Socket of kapell story, which answers requests about the past. Not a flag of kube-apiserver.");
         Func<AuditWebhookOptions?> auditWebhook = AuditWebhookFlags.Add(set);
@@ -109,11 +125,22 @@ internal sealed class ApiServerFlags
         FlagValue<string> kubeletCa = set.String("kubelet-certificate-authority", "", "Authority of the kubelets' serving certificates.");
         FlagValue<IReadOnlyList<string>> addresses = set.List("kubelet-preferred-address-types",
             ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS", "ExternalIP"], "Which node address is used first.");
+        FlagValue<TimeSpan> kubeletTimeout = set.Duration("kubelet-timeout", TimeSpan.FromSeconds(10),
+            "The longest time to connect to a kubelet for logs, metrics and proxied requests.");
+        FlagValue<bool> routing = set.Bool("enable-aggregator-routing", false,
+            "Reach aggregated API servers at their pods' addresses instead of their cluster IP. Webhooks are reached at the cluster IP.");
+        FlagValue<bool> redirects = set.Bool("aggregator-reject-forwarding-redirect", false,
+            "Answer 502 instead of passing on a redirect from an aggregated API server.");
         FlagValue<string> programs = set.String("programs-dir", "",
             "Folder of programs that machines of the cluster fetch by their SHA-256, at /kapell/programs/. Not a flag of kube-apiserver.");
-        AcceptOnly(set);
-        _read = () => access.AddTo(new ServerOptions
+        Common = new CommonFlags(set, isControlPlane: true);
+        UnusedServerFlags.Add(set);
+        _read = () => browsers(stores(access.AddTo(new ServerOptions
         {
+            Listener = listener.Options(), ExternalHostname = external.Value, TracingConfigFile = tracing.Value, Version = Common.Version,
+            ExtendsProjectedTokens = extend.Value, ServiceAccountJwksUri = jwks.Value, RequestHeaderUidHeaders = rhUids.Value,
+            AllowsPrivileged = privileged.Value, DefaultTolerations = (notReady.Value, unreachable.Value), AuditLogForm = auditForm(),
+            KubeletTimeout = kubeletTimeout.Value, AggregatorRouting = routing.Value, RejectsAggregatedRedirects = redirects.Value,
             ProgramsDir = programs.Value,
             EtcdServers = servers.Value, EtcdFollowMembers = followStore.Value, EtcdCaFile = etcdCa.Value, EtcdCertFile = etcdCert.Value,
             EtcdKeyFile = etcdKey.Value,
@@ -136,15 +163,17 @@ internal sealed class ApiServerFlags
             RequestHeaderUsernameHeaders = rhUsers.Value, RequestHeaderGroupHeaders = rhGroups.Value,
             RequestHeaderExtraHeadersPrefix = rhExtra.Value,
             AuthorizationModes = modes.Value, EnableAdmissionPlugins = enable.Value, DisableAdmissionPlugins = disable.Value,
-            AdmissionControlConfigFile = admission.Value, Tls = ServerTlsRules.Parse(minTls.Value, suites.Value),
+            AdmissionControlConfigFile = admission.Value, Tls = listener.Tls(),
             RuntimeConfig = new RuntimeConfig(runtime.Value), ServiceClusterIpRange = range.Value, ServiceNodePortRange = nodePorts.Value,
             KubeletClientCertificate = kubeletCert.Value,
             KubeletClientKey = kubeletKey.Value, KubeletCertificateAuthority = kubeletCa.Value,
             KubeletPreferredAddressTypes = addresses.Value,
-        });
+        })));
     }
 
     public FlagSet Set { get; }
+
+    public CommonFlags Common { get; }
 
     /// <exception cref="FlagException">A value that cannot be.</exception>
     public ServerOptions ToOptions()
@@ -175,6 +204,17 @@ internal sealed class ApiServerFlags
             throw new FlagException("--audit-webhook-config-file needs --audit-policy-file, which says what is sent");
         }
 
+        if (options.ServiceAccountJwksUri.Length > 0
+            && !(Uri.TryCreate(options.ServiceAccountJwksUri, UriKind.Absolute, out Uri? keys) && keys.Scheme == Uri.UriSchemeHttps))
+        {
+            throw new FlagException($"--service-account-jwks-uri: \"{options.ServiceAccountJwksUri}\" must be a URL with https://");
+        }
+
+        if (options.KubeletTimeout <= TimeSpan.Zero || options.KubeletTimeout > TimeSpan.FromDays(1))
+        {
+            throw new FlagException("--kubelet-timeout must be longer than 0s, and 24h at most");
+        }
+
         foreach (string mode in options.AuthorizationModes)
         {
             if (!Modes.Contains(mode))
@@ -188,26 +228,5 @@ internal sealed class ApiServerFlags
             ? throw new FlagException(
                 $"--secure-port {options.SecurePort} must be between 1 and 65535, inclusive. It cannot be turned off with 0")
             : options;
-    }
-
-    /// <summary>Upstream's flags that test harnesses and installers pass and that have no meaning for this server.</summary>
-    private static void AcceptOnly(FlagSet set)
-    {
-        set.Group("Accepted for compatibility, without effect");
-        set.Int("v", 0, "Log verbosity.");
-        set.String("vmodule", "", "Log verbosity per file.");
-        set.String("logging-format", "text", "Log format.");
-        set.Bool("allow-privileged", true, "Privileged containers are always allowed.");
-        set.Bool("profiling", false, "Profiling.");
-        set.Bool("enable-aggregator-routing", false, "Routing of aggregated APIs.");
-        set.List("feature-gates", [], "Feature gates.");
-        set.String("storage-backend", "etcd3", "The only one.");
-        set.String("storage-media-type", "application/json", "The only one.");
-        set.Bool("watch-cache", true, "Always on.");
-        set.List("watch-cache-sizes", [], "Sizes follow the load.");
-        set.Bool("enable-garbage-collector", true, "Always on.");
-        set.String("external-hostname", "", "Host name for links.");
-        set.Int("default-watch-cache-size", 100, "Sizes follow the load.");
-        set.Int("delete-collection-workers", 1, "Parallel deletes.");
     }
 }

@@ -6,7 +6,6 @@ using Kapell.Client;
 using Kapell.Etcd.Client;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -49,17 +48,19 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         await running;
     }
 
-    public async ValueTask DisposeAsync() => await etcd.DisposeAsync();
+    public async ValueTask DisposeAsync()
+    {
+        await _server.CloseAsync();
+        await etcd.DisposeAsync();
+    }
 
     private WebApplication BuildWeb(CancellationToken stopping)
     {
-        ServingTls tls = new(options, time, logs.CreateLogger("Kapell.ApiServer"));
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Services.AddLogging();
         builder.Services.AddSingleton<ILoggerFactory>(new QuietLogs(logs));
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(kestrel =>
         {
-            kestrel.AddServerHeader = false;
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.MinRequestBodyDataRate = null;
             kestrel.Limits.MinResponseDataRate = null;
@@ -70,16 +71,12 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
             kestrel.Limits.MaxRequestLineSize = HeaderBytesMax;
             kestrel.Limits.Http2.MaxRequestHeaderFieldSize = HeaderBytesMax;
             kestrel.ResponseHeaderEncodingSelector = static _ => Encoding.UTF8;
-            kestrel.Limits.Http2.MaxStreamsPerConnection = 1000;
             kestrel.Limits.Http2.InitialConnectionWindowSize = 1 << 20;
             kestrel.Limits.Http2.InitialStreamWindowSize = 256 * 1024;
             kestrel.AllowSynchronousIO = false;
-            kestrel.Listen(IPAddress.Parse(options.BindAddress), options.SecurePort, listen =>
-            {
-                listen.Protocols = HttpProtocols.Http1AndHttp2;
-                listen.UseHttps(tls.Configure);
-            });
         });
+        ServingTls.Listener(options, time, logs.CreateLogger("Kapell.ApiServer"))
+            .AddTo(builder.WebHost, new IPEndPoint(IPAddress.Parse(options.BindAddress), options.SecurePort));
         WebApplication app = builder.Build();
         app.Run(context => _server.HandleAsync(context, stopping));
         return app;

@@ -1,9 +1,10 @@
+using Kapell.Client;
 using Kapell.Etcd.Client;
 
 namespace Kapell.ApiServer.Server;
 
 /// <summary>What <c>/readyz</c> says about the server itself: unfinished start-up steps, the store, a shutdown.</summary>
-internal sealed class Readiness(IEtcdClient etcd, TimeProvider time)
+internal sealed class Readiness(TimeProvider time)
 {
     private readonly HashSet<string> _pendingHooks = [];
     private volatile bool _stopping;
@@ -38,9 +39,9 @@ internal sealed class Readiness(IEtcdClient etcd, TimeProvider time)
     public string? Shutdown() => _stopping ? "process is shutting down" : null;
 
     /// <returns>Null when the store answers.</returns>
-    public async Task<string?> StoreHealthAsync(CancellationToken cancel)
+    public async Task<string?> StoreHealthAsync(IEtcdClient etcd, TimeSpan patience, CancellationToken cancel)
     {
-        using CancellationTokenSource timeout = new(TimeSpan.FromSeconds(2), time);
+        using CancellationTokenSource timeout = new(Waits.ForTimer(patience), time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancel, timeout.Token);
         try
         {

@@ -66,6 +66,16 @@ internal sealed class ServerInstance(
         meter.Dispose();
     }
 
+    /// <summary>Sends the remaining spans and closes the clients that the server opened itself. Call it after the last request.</summary>
+    public async Task CloseAsync()
+    {
+        parts.Traces?.Dispose();
+        foreach (Etcd.Client.IEtcdClient store in parts.OtherStores)
+        {
+            await store.DisposeAsync();
+        }
+    }
+
     private async Task StartHooksAsync(CancellationToken stopping)
     {
         try

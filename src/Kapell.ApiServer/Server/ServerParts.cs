@@ -20,6 +20,12 @@ public sealed class ServerParts
     /// <summary>Null when no request is written down.</summary>
     internal (Audit.AuditPolicy Policy, IReadOnlyList<Audit.IAuditSink> Sinks)? Audit { get; set; }
 
+    /// <summary>Null without <c>--tracing-config-file</c>.</summary>
+    internal Tracing.RequestTraces? Traces { get; set; }
+
+    /// <summary>Clients of the stores of <c>--etcd-servers-overrides</c>, which the server closes at its end.</summary>
+    internal List<Etcd.Client.IEtcdClient> OtherStores { get; } = [];
+
     public List<ISubresourceEndpoint> Subresources { get; } = [];
 
     public List<IPathEndpoint> Paths { get; } = [];

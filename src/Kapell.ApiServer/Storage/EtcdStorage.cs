@@ -29,6 +29,17 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
 
     public IEtcdClient Etcd => etcd;
 
+    /// <summary>The storage of each storage key, with <c>--etcd-servers-overrides</c>; set before the first request.</summary>
+    public Func<string, EtcdStorage>? Homes { get; set; }
+
+    private LeaseManager Leases => leases;
+
+    /// <summary>The storage that keeps a resource. Revisions of different storages have nothing to do with each other.</summary>
+    public EtcdStorage Of(ResourceDefinition definition) => Homes?.Invoke(definition.StorageKey) ?? this;
+
+    /// <summary>False for a resource that another store keeps.</summary>
+    public bool Keeps(string storageKey) => Homes is null || Homes(storageKey) == this;
+
     public static string KeyOf(string ns, string name) => ns.Length == 0 ? name : ns + "/" + name;
 
     /// <summary>Converts objects of definitions with a webhook; set before the first request.</summary>
@@ -143,7 +154,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             End = EtcdRange.EndOfPrefix(Encoding.UTF8.GetBytes(listPrefix)), Limit = limit, Revision = revision,
         };
         long began = metrics.Start();
-        EtcdRangeResult result = await etcd.RangeAsync(range, cancellation);
+        EtcdRangeResult result = await Of(definition).Etcd.RangeAsync(range, cancellation);
         metrics.Done(began, "list", definition.GroupResource);
         await PrepareAsync(result.Entries, isPatient: false, cancellation);
         int skip = Encoding.UTF8.GetByteCount(PrefixOf(definition));
@@ -271,7 +282,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             try
             {
                 TimeSpan? life = definition.StorageKey == "events" ? eventTtl : definition.TimeToLive;
-                lease = life is { } time && time > TimeSpan.Zero ? await leases.GetAsync(time, cancellation) : 0;
+                lease = life is { } time && time > TimeSpan.Zero ? await Of(definition).Leases.GetAsync(time, cancellation) : 0;
             }
             catch (EtcdException e)
             {
@@ -287,7 +298,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             catch (StatusException e) when (lease != 0 && attempt == 0 && e.Message.Contains("lease not found", StringComparison.Ordinal))
             {
                 // The store lost it (restored from a backup): one fresh lease, then give up.
-                await leases.ForgetAsync(lease, cancellation);
+                await Of(definition).Leases.ForgetAsync(lease, cancellation);
             }
         }
     }
@@ -316,11 +327,12 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         long began = metrics.Start();
         try
         {
-            EtcdTxnResult result = await etcd.TxnAsync(txn, cancellation);
+            EtcdStorage home = Of(definition);
+            EtcdTxnResult result = await home.Etcd.TxnAsync(txn, cancellation);
             if (result.Succeeded)
             {
-                InterlockedMax(ref _lastWrite, result.Revision);
-                if (definition.Plural != "leases")
+                InterlockedMax(ref home._lastWrite, result.Revision);
+                if (definition.Plural != "leases" && home == this)
                 {
                     writers?.Note(result.Revision); // nodes renew hundreds of leases a second, and nobody asks who did
                 }
@@ -344,7 +356,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         long began = metrics.Start();
         try
         {
-            return await etcd.RangeAsync(range, cancellation);
+            return await Of(definition).Etcd.RangeAsync(range, cancellation);
         }
         catch (EtcdException e)
         {

@@ -7,9 +7,8 @@ namespace Kapell.ApiServer.Storage;
 /// Leases for objects that live for a time, shared by all writes of a short window, since leases cost the store more than keys
 /// (upstream: etcd3/lease_manager.go).
 /// </summary>
-internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time)
+internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time, long reuseSecondsMax)
 {
-    private const long ReuseSecondsMax = 60;
     private const double ReuseShare = 0.05;
     private const int ObjectsMax = 1000;
     private readonly SemaphoreSlim _one = new(1, 1);
@@ -19,7 +18,7 @@ internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time)
     public async Task<long> GetAsync(TimeSpan timeToLive, CancellationToken cancellation)
     {
         long seconds = Math.Max(1, (long)timeToLive.TotalSeconds);
-        long reuse = Math.Min(ReuseSecondsMax, (long)(ReuseShare * seconds));
+        long reuse = Math.Min(reuseSecondsMax, (long)(ReuseShare * seconds));
         await _one.WaitAsync(cancellation);
         try
         {

@@ -26,10 +26,10 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
     public async Task<(IReadOnlyList<StoredObject> Items, long Revision)> ListStoredAsync(ResourceDefinition resource, string ns,
         CancellationToken cancellation)
     {
-        long current = await storage.CurrentRevisionAsync(cancellation);
-        if (await mirror.WaitForAsync(current, FreshnessWait, cancellation))
+        long current = await storage.Of(resource).CurrentRevisionAsync(cancellation);
+        if (await mirror.Of(resource).WaitForAsync(current, FreshnessWait, cancellation))
         {
-            CacheSnapshot snapshot = mirror.For(resource).Snapshot(mirror.Revision);
+            CacheSnapshot snapshot = mirror.For(resource).Snapshot(mirror.Of(resource).Revision);
             StoredObject[] items = [.. ResourceCache.Range(snapshot.Items, ns, "")];
             await storage.ConvertAsync(resource, items, cancellation);
             return (items, snapshot.Revision);

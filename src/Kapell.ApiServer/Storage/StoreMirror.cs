@@ -55,10 +55,16 @@ internal sealed class StoreMirror
 
     public bool IsReady => Revision > 0;
 
-    public ResourceCache For(ResourceDefinition definition) => For(definition.StorageKey);
+    /// <summary>The mirrors of resources that other stores keep, by storage key; set before the first request.</summary>
+    public IReadOnlyDictionary<string, StoreMirror>? Others { get; set; }
+
+    /// <summary>The mirror whose <see cref="Revision"/> counts for a resource.</summary>
+    public StoreMirror Of(ResourceDefinition definition) => Others?.GetValueOrDefault(definition.StorageKey) ?? this;
+
+    public ResourceCache For(ResourceDefinition definition) => Of(definition).For(definition.StorageKey);
 
     /// <summary>See <see cref="ResourceCache.Trim"/>.</summary>
-    public long Trim() => _byKey.Values.Sum(static c => c.Trim());
+    public long Trim() => _byKey.Values.Sum(static c => c.Trim()) + (Others?.Values.Distinct().Sum(static m => m.Trim()) ?? 0);
 
     /// <summary>Waits until the caches have reached a revision; false when they have not in time.</summary>
     public async Task<bool> WaitForAsync(long revision, TimeSpan atMost, CancellationToken cancellation)
@@ -220,8 +226,11 @@ internal sealed class StoreMirror
         old.SetResult();
     }
 
-    /// <summary>Which cache an entry belongs to; null for keys of resources this server does not know.</summary>
-    private ResourceCache? Locate(EtcdEntry entry, out string storageKey, out string key)
+    /// <summary>Which cache an entry belongs to; null for keys of resources that this server does not know, or keeps elsewhere.</summary>
+    private ResourceCache? Locate(EtcdEntry entry, out string storageKey, out string key) =>
+        CacheOf(entry, out storageKey, out key) is { } cache && _storage.Keeps(storageKey) ? cache : null;
+
+    private ResourceCache? CacheOf(EtcdEntry entry, out string storageKey, out string key)
     {
         string path = Encoding.UTF8.GetString(entry.Key.Span[_storage.Prefix.Length..]);
         (storageKey, key) = ("", "");

@@ -164,7 +164,7 @@ internal sealed class KubeletTransport : IDisposable
         UseCookies = false,
         RequestHeaderEncodingSelector = static (_, _) => Encoding.UTF8,
         ResponseHeaderEncodingSelector = static (_, _) => Encoding.UTF8,
-        ConnectTimeout = ConnectTimeout,
+        ConnectTimeout = kind.IsKubelet ? _options.KubeletTimeout : ConnectTimeout,
         PooledConnectionIdleTimeout = TimeSpan.FromSeconds(60),
         ConnectCallback = async (context, cancellation) =>
             await ConnectAsync(kind with { Host = context.DnsEndPoint.Host, Port = context.DnsEndPoint.Port }, cancellation),

@@ -12,7 +12,7 @@ namespace Kapell.ApiServer.Subresources;
 /// <summary>serviceaccounts/token: issues a bound token (upstream: pkg/registry/core/serviceaccount/storage/token.go).</summary>
 internal sealed class TokenRequestEndpoint(
     ServiceAccountTokens tokens, IObjectLookup objects, IObjectStore store, ResourceSet resources, AdmissionChain admission,
-    TimeSpan lifeMax, TimeProvider time) : ISubresourceEndpoint
+    TimeSpan lifeMax, bool extendsProjected, TimeProvider time) : ISubresourceEndpoint
 {
     private const string ApiGroup = "authentication.k8s.io";
     private const long SecondsDefault = 3600;
@@ -69,7 +69,7 @@ internal sealed class TokenRequestEndpoint(
 
         TokenOrder order = new() { ServiceAccount = account, Audiences = audiences, Life = BoundedTime.Seconds(seconds) };
         order = await BindAsync(order, spec.Object("boundObjectRef"), cancellation);
-        if (seconds == SecondsOfProjected && order.Pod is not null && audiences.Any(tokens.ApiAudiences.Contains))
+        if (extendsProjected && seconds == SecondsOfProjected && order.Pod is not null && audiences.Any(tokens.ApiAudiences.Contains))
         {
             order = order with { Life = Extended, WarnAfter = BoundedTime.Seconds(seconds) };
         }

@@ -47,8 +47,8 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
 
         if (options.Revision is null)
         {
-            long now = await storage.CurrentRevisionAsync(cancellation);
-            return await mirror.WaitForAsync(now, FreshnessWait, cancellation)
+            long now = await storage.Of(selection.Definition).CurrentRevisionAsync(cancellation);
+            return await mirror.Of(selection.Definition).WaitForAsync(now, FreshnessWait, cancellation)
                 ? await FromCacheAsync(selection, options.Limit, cancellation)
                 : await FromStoreAsync(selection, options.Limit, "", 0, false, cancellation);
         }
@@ -57,8 +57,8 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         if (revision == 0)
         {
             // Any state will do, and upstream's cache does not cut such a list. But nobody expects to miss what he has just written here.
-            await SeeOwnWritesAsync(cancellation);
-            return mirror.IsReady ? await FromCacheAsync(selection, 0, cancellation)
+            await SeeOwnWritesAsync(selection.Definition, cancellation);
+            return mirror.Of(selection.Definition).IsReady ? await FromCacheAsync(selection, 0, cancellation)
                 : await FromStoreAsync(selection, options.Limit, "", 0, false, cancellation);
         }
 
@@ -68,24 +68,25 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             return await FromStoreAsync(selection, options.Limit, "", revision, false, cancellation);
         }
 
-        await EnsureReachedAsync(revision, cancellation);
+        await EnsureReachedAsync(selection.Definition, revision, cancellation);
         return await FromCacheAsync(selection, options.Limit, cancellation);
     }
 
     /// <summary>Waits a moment until the cache has what this server wrote last.</summary>
-    public Task SeeOwnWritesAsync(CancellationToken cancellation) => mirror.WaitForAsync(storage.LastWrite, OwnWriteWait, cancellation);
+    public Task SeeOwnWritesAsync(ResourceDefinition definition, CancellationToken cancellation) =>
+        mirror.Of(definition).WaitForAsync(storage.Of(definition).LastWrite, OwnWriteWait, cancellation);
 
     /// <exception cref="StatusException">504 when the store is not that far.</exception>
-    public async Task EnsureReachedAsync(long revision, CancellationToken cancellation)
+    public async Task EnsureReachedAsync(ResourceDefinition definition, long revision, CancellationToken cancellation)
     {
-        if (await mirror.WaitForAsync(revision, FutureWait, cancellation))
+        if (await mirror.Of(definition).WaitForAsync(revision, FutureWait, cancellation))
         {
             return;
         }
 
         // Writes outside our keys raise the store's revision without the cache seeing it.
-        long current = await storage.CurrentRevisionAsync(cancellation);
-        if (current < revision || !mirror.IsReady)
+        long current = await storage.Of(definition).CurrentRevisionAsync(cancellation);
+        if (current < revision || !mirror.Of(definition).IsReady)
         {
             throw TooLarge(revision, current);
         }
@@ -95,7 +96,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         CancellationToken cancellation)
     {
         ResourceCache cache = mirror.For(selection.Definition);
-        CacheSnapshot snapshot = cache.Snapshot(mirror.Revision);
+        CacheSnapshot snapshot = cache.Snapshot(mirror.Of(selection.Definition).Revision);
         (IReadOnlyList<StoredObject> items, ListMeta meta) = await FromCacheAsync(selection, limit, snapshot, "", cancellation);
         if (meta.Continue.Length > 0)
         {
@@ -195,7 +196,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         }
         catch (EtcdException e) when (e.Kind == EtcdErrorKind.FutureRevision && pinned)
         {
-            throw TooLarge(revision, mirror.Revision);
+            throw TooLarge(revision, mirror.Of(definition).Revision);
         }
         catch (EtcdException e)
         {

@@ -37,11 +37,11 @@ internal sealed class ResourceHandler(
             ListOptions read = ListOptions.Parse(context.Request.Query, watch: false);
             if (read.Revision is > 0)
             {
-                await lists.EnsureReachedAsync(read.Revision.Value, request.Cancel);
+                await lists.EnsureReachedAsync(request.Definition, read.Revision.Value, request.Cancel);
             }
             else
             {
-                await lists.SeeOwnWritesAsync(request.Cancel);
+                await lists.SeeOwnWritesAsync(request.Definition, request.Cancel);
             }
 
             found = mirror.IsReady ? mirror.For(request.Definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name)) : null;

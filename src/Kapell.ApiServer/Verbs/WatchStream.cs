@@ -95,7 +95,7 @@ internal sealed class WatchStream(
             // Read before the events are: the deletions of a retired resource's objects are then in the ring.
             bool isRetired = retirement.IsCancellationRequested;
             // Read before the events are: all of them up to here are then in the ring.
-            long progress = mirror.Revision;
+            long progress = mirror.Of(selection.Definition).Revision;
             if (!cache.TryRead(ref cursor, batch, EventsMax, out Task changed))
             {
                 // Fell behind, or everything was read anew: the client lists again.
@@ -110,7 +110,12 @@ internal sealed class WatchStream(
             foreach (CacheEvent e in batch)
             {
                 revision = Math.Max(revision, e.Revision);
-                Deliver(output, writer, selection, e, ref first);
+
+                // A watch may begin at a revision that the cache has not reached yet: the changes up to it are not news.
+                if (e.Revision > options.Revision.GetValueOrDefault())
+                {
+                    Deliver(output, writer, selection, e, ref first);
+                }
             }
 
             if (batch.Count > 0)
@@ -143,19 +148,20 @@ internal sealed class WatchStream(
     private async Task<(List<StoredObject> Initial, long Cursor, long Revision, bool AnnounceEnd)> OpenAsync(
         ResourceCache cache, Selection selection, ListOptions options, CancellationToken cancellation)
     {
+        StoreMirror home = mirror.Of(selection.Definition);
         long? asked = options.Revision;
         bool withState = options.SendInitialEvents ?? asked is null or 0;
         if (asked is null || (options.SendInitialEvents is not null && asked is null))
         {
-            long current = await storage.CurrentRevisionAsync(cancellation);
-            await mirror.WaitForAsync(current, FreshnessWait, cancellation);
+            long current = await storage.Of(selection.Definition).CurrentRevisionAsync(cancellation);
+            await home.WaitForAsync(current, FreshnessWait, cancellation);
         }
         else if (withState && asked > 0)
         {
-            await lists.EnsureReachedAsync(asked.Value, cancellation);
+            await lists.EnsureReachedAsync(selection.Definition, asked.Value, cancellation);
         }
 
-        if (!mirror.IsReady)
+        if (!home.IsReady)
         {
             throw new StatusException(Status.TooManyRequests("storage is (re)initializing", 1));
         }
@@ -164,14 +170,14 @@ internal sealed class WatchStream(
         {
             if (asked is null or 0)
             {
-                (CacheSnapshot now, long at) = cache.SnapshotWithCursor(mirror.Revision);
+                (CacheSnapshot now, long at) = cache.SnapshotWithCursor(home.Revision);
                 return ([], at, now.Revision, false);
             }
 
             return ([], cache.CursorAfter(asked.Value), asked.Value, false);
         }
 
-        (CacheSnapshot snapshot, long cursor) = cache.SnapshotWithCursor(mirror.Revision);
+        (CacheSnapshot snapshot, long cursor) = cache.SnapshotWithCursor(home.Revision);
         List<StoredObject> initial = [];
         await storage.ConvertAsync(selection.Definition, ResourceCache.Range(snapshot.Items, selection.Namespace, ""), cancellation);
         foreach (StoredObject item in ResourceCache.Range(snapshot.Items, selection.Namespace, ""))

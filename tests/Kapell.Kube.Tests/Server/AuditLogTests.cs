@@ -1,4 +1,6 @@
 using System.Diagnostics.Metrics;
+using System.IO.Compression;
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Audit;
 using Kapell.Client;
@@ -52,6 +54,34 @@ public sealed class AuditLogTests : IDisposable
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
         Assert.Equal(kept + " audit.log other.log", Names());
+    }
+
+    [Fact]
+    public async Task A_full_file_is_compressed_and_counts_among_the_old_ones()
+    {
+        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "audit-0.log.gz"), "", CancellationToken.None);
+        using CancellationTokenSource stop = new();
+        AuditLog log = new(new AuditLogOptions(Current, 1, 1, 0) { Form = new(Compresses: true) }, _time, _log);
+        Task running = Task.Run(() => log.RunAsync(stop.Token), CancellationToken.None);
+        await log.WriteAsync(new JsonObject { ["a"] = new string('a', Megabyte) }, stop.Token);
+        SpinWait.SpinUntil(() => Names() == Rotated + ".gz" || running.IsCompleted);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+        using StreamReader plain = new(
+            new GZipStream(File.OpenRead(Path.Combine(_folder.FullName, Rotated + ".gz")), CompressionMode.Decompress));
+        Assert.Equal(Megabyte + "{'a':''}\n".Length, (await plain.ReadToEndAsync(CancellationToken.None)).Length);
+    }
+
+    [Fact]
+    public void The_legacy_form_is_one_line_of_pairs()
+    {
+        JsonObject record = JsonNode.Parse("""
+            {"auditID":"1","stage":"ResponseComplete","requestURI":"/api","verb":"get","user":{"username":"u","groups":["a","b"]},
+             "sourceIPs":["192.0.2.1"],"userAgent":"x","responseStatus":{"code":200},"requestReceivedTimestamp":"T"}
+            """)!.AsObject();
+        Assert.Equal("""T AUDIT: id="1" stage="ResponseComplete" ip="192.0.2.1" method="get" user="u" groups="\"a\",\"b\"" as="<self>" """
+            + "asgroups=\"<lookup>\" user-agent=\"x\" namespace=\"<none>\" uri=\"/api\" response=\"200\"",
+            Encoding.UTF8.GetString(AuditLine.Of(record, new(IsLegacy: true))!));
     }
 
     [Fact]

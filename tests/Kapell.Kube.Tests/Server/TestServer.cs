@@ -23,7 +23,7 @@ internal sealed class TestServer : IAsyncDisposable
     private readonly ServerInstance _server;
     private readonly Task _running;
 
-    private TestServer(Func<ServerOptions, ServerOptions>? change, MemoryEtcd? store)
+    private TestServer(Func<ServerOptions, ServerOptions>? change, MemoryEtcd? store, MemoryEtcd? otherStore)
     {
         Store = store ?? new MemoryEtcd();
         File.WriteAllText(_tokenFile, Tokens);
@@ -32,7 +32,8 @@ internal sealed class TestServer : IAsyncDisposable
             EtcdServers = [], EtcdCompactionInterval = TimeSpan.Zero, TokenAuthFile = _tokenFile, AuthorizationModes = ["Node", "RBAC"],
             AdvertiseAddress = "192.0.2.1",
         };
-        _server = ApiServerBuilder.Build(change?.Invoke(options) ?? options, Store, Time, 1, new LoggerFactory([Log]), Backends);
+        _server = ApiServerBuilder.Build(change?.Invoke(options) ?? options, Store, Time, 1, new LoggerFactory([Log]), Backends,
+            _ => otherStore!);
         _running = _server.RunAsync(_stopping.Token);
     }
 
@@ -45,9 +46,11 @@ internal sealed class TestServer : IAsyncDisposable
     public FakeTimeProvider Time { get; } = new(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero));
 
     /// <summary>Starts a server and waits until it is ready; the namespace <c>default</c> then has its service account.</summary>
-    public static async Task<TestServer> StartAsync(Func<ServerOptions, ServerOptions>? change = null, MemoryEtcd? store = null)
+    /// <param name="otherStore">Stands for the stores of <c>--etcd-servers-overrides</c>.</param>
+    public static async Task<TestServer> StartAsync(
+        Func<ServerOptions, ServerOptions>? change = null, MemoryEtcd? store = null, MemoryEtcd? otherStore = null)
     {
-        TestServer server = new(change, store);
+        TestServer server = new(change, store, otherStore);
         while ((await server.Get("/readyz")).Code != 200)
         {
             await server.PassAsync();

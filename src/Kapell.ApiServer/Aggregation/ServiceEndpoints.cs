@@ -1,0 +1,31 @@
+using Kapell.Machinery;
+
+namespace Kapell.ApiServer.Aggregation;
+
+/// <summary>Takes a service's ready endpoints in turn, for an API server whose machine has no service proxy.</summary>
+/// <param name="slices">The EndpointSlices of a namespace.</param>
+internal sealed class ServiceEndpoints(Func<string, IEnumerable<KubeObject>> slices)
+{
+    private uint _turn;
+
+    /// <param name="port">A port of the service.</param>
+    /// <exception cref="StatusException">503 when no endpoint is ready for it.</exception>
+    public (string Address, int Port) Next(KubeObject service, int port)
+    {
+        string? name = service.Spec.Items("ports").Where(p => p.Long("port") == port).Select(static p => p.Text("name")).FirstOrDefault();
+        (string, int)[] ready =
+        [
+            .. from slice in slices(service.Namespace)
+               where slice.Labels.GetValueOrDefault("kubernetes.io/service-name") == service.Name
+               from target in slice.Root.Items("ports")
+               where target.Text("name") == name
+               from endpoint in slice.Root.Items("endpoints")
+               where !endpoint.Get("conditions").Has("ready") || endpoint.Get("conditions").Bool("ready")
+               from address in endpoint.Items("addresses").Take(1)
+               select (address.ToString(), (int)target.Long("port")),
+        ];
+        return ready.Length > 0 ? ready[Interlocked.Increment(ref _turn) % ready.Length]
+            : throw new StatusException(Status.ServiceUnavailable(
+                $"no endpoints available for port {port} of service \"{service.Name}\" in \"{service.Namespace}\"; check its pods"));
+    }
+}

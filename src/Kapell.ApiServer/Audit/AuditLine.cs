@@ -1,0 +1,51 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.Http;
+using Kapell.Base;
+using Kapell.Machinery;
+
+namespace Kapell.ApiServer.Audit;
+
+/// <summary>One record as a line of the audit log.</summary>
+internal static class AuditLine
+{
+    /// <returns>The line without its end; null for a record that is too large even without its objects.</returns>
+    public static byte[]? Of(JsonObject record, AuditLogForm form)
+    {
+        byte[] line = form.IsLegacy ? Encoding.UTF8.GetBytes(Legacy(record)) : JsonBytes.Of(record);
+        if (form.IsLegacy || form.RecordBytesMax == 0 || line.Length <= form.RecordBytesMax)
+        {
+            return line;
+        }
+
+        JsonObject shorter = record.DeepClone().AsObject(); // a webhook may have the same record
+        return Truncate(shorter) <= form.RecordBytesMax ? JsonBytes.Of(shorter) : null;
+    }
+
+    /// <summary>Takes the objects out of a record, and marks it as truncated.</summary>
+    /// <returns>Its new size in bytes.</returns>
+    public static int Truncate(JsonObject record)
+    {
+        record.Remove("requestObject");
+        record.Remove("responseObject");
+        record.ObjectOrNew("annotations")["audit.k8s.io/truncated"] = "true";
+        return JsonBytes.Of(record).Length;
+    }
+
+    // upstream: audit/format.go EventString
+    private static string Legacy(JsonObject record)
+    {
+        static string Groups(JsonNode? user) => string.Join(',', (user.Array("groups") ?? []).Select(static g => GoQuote.Of($"{g}")));
+        JsonNode? user = record["user"], impersonated = record["impersonatedUser"];
+        (string Key, string Value)[] pairs =
+        [
+            ("id", record.Text("auditID")), ("stage", record.Text("stage")), ("ip", $"{record["sourceIPs"]?[0]}"),
+            ("method", record.Text("verb")), ("user", user.Text("username")), ("groups", Groups(user)),
+            ("as", impersonated is null ? "<self>" : impersonated.Text("username")),
+            ("asgroups", impersonated is null ? "<lookup>" : Groups(impersonated)), ("user-agent", record.Text("userAgent")),
+            ("namespace", record["objectRef"]?["namespace"]?.ToString() ?? "<none>"), ("uri", record.Text("requestURI")),
+            ("response", record["responseStatus"]?["code"]?.ToString() ?? "<deferred>"),
+        ];
+        return $"{record.Text("requestReceivedTimestamp")} AUDIT: {string.Join(' ', pairs.Select(p => $"{p.Key}={GoQuote.Of(p.Value)}"))}";
+    }
+}

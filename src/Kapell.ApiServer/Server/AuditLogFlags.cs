@@ -1,0 +1,33 @@
+using Kapell.ApiServer.Http;
+using Kapell.Base;
+
+namespace Kapell.ApiServer.Server;
+
+/// <summary>The flags --audit-log-* that say in which form records are written.</summary>
+internal static class AuditLogFlags
+{
+    private const string Queued = "one writer takes the records from a queue of 10,000 as they come, and no request waits for the disk";
+
+    /// <returns>Reads them once they are parsed.</returns>
+    public static Func<AuditLogForm> Add(FlagSet set)
+    {
+        FlagValue<string> format = set.Choice("audit-log-format", "json", ["json", "legacy"], "json, or legacy for key=\"value\" pairs.");
+        set.Choice("audit-log-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "Version of the records.");
+        FlagValue<bool> compress = set.Bool("audit-log-compress", false, "Compress full files with gzip.");
+        FlagValue<bool> truncate = set.Bool("audit-log-truncate-enabled", false, "Whether large records lose their objects.");
+        FlagValue<long> bytes = set.Long("audit-log-truncate-max-event-size", 100 << 10, "Bytes from which a record is large.");
+        set.NoEffect("audit-log-mode", "blocking", Queued + "; blocking-strict is refused");
+        set.NoEffect("audit-log-truncate-max-batch-size", 10 << 20, Queued);
+        set.NoEffect("audit-log-batch-buffer-size", 10_000, Queued);
+        set.NoEffect("audit-log-batch-max-size", 1, Queued);
+        set.NoEffect("audit-log-batch-max-wait", TimeSpan.Zero, Queued);
+        set.NoEffect("audit-log-batch-throttle-enable", false, Queued);
+        set.NoEffect("audit-log-batch-throttle-qps", 0.0, Queued);
+        set.NoEffect("audit-log-batch-throttle-burst", 0, Queued);
+        return () => set.ValueOf("audit-log-mode") is not ("blocking" or "batch") and string mode
+            ? throw new FlagException($"--audit-log-mode={mode} is refused: a request does not fail when its record cannot be written to "
+                + "the file; write blocking or batch, or use a webhook with --audit-webhook-mode=blocking-strict")
+            : bytes.Value <= 0 ? throw new FlagException("--audit-log-truncate-max-event-size must be a positive number")
+            : new AuditLogForm(format.Value == "legacy", compress.Value, truncate.Value ? bytes.Value : 0);
+    }
+}

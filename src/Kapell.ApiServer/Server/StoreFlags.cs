@@ -1,0 +1,35 @@
+using Kapell.ApiServer.Http;
+using Kapell.Base;
+using Kapell.Machinery;
+
+namespace Kapell.ApiServer.Server;
+
+/// <summary>The flags for further stores, the stores' health checks and their leases.</summary>
+internal static class StoreFlags
+{
+    /// <returns>Adds the parsed values to options.</returns>
+    public static Func<ServerOptions, ServerOptions> Add(FlagSet set)
+    {
+        FlagValue<IReadOnlyList<string>> overrides = set.List("etcd-servers-overrides", [],
+            "GROUP/PLURAL#URL;URL keeps a built-in resource in another store, such as /events#https://events:2379. Objects are not moved.");
+        FlagValue<TimeSpan> live = set.Duration("etcd-healthcheck-timeout", TimeSpan.FromSeconds(2),
+            "How long a store may take to answer the check of /livez.");
+        FlagValue<TimeSpan> ready = set.Duration("etcd-readycheck-timeout", TimeSpan.FromSeconds(2), "The same for /readyz and /healthz.");
+        FlagValue<long> reuse = set.Long("lease-reuse-duration-seconds", 60,
+            "New events share one lease of the store for so long, and for a twentieth of --event-ttl at most.");
+        return options => live.Value <= TimeSpan.Zero || ready.Value <= TimeSpan.Zero
+            ? throw new FlagException("--etcd-healthcheck-timeout and --etcd-readycheck-timeout must be longer than 0s")
+            : options with
+            {
+                EtcdOverrides = [.. overrides.Value.Select(Override)], EtcdCheckTimeouts = (live.Value, ready.Value),
+                LeaseReuseSeconds = Math.Max(0, reuse.Value),
+            };
+    }
+
+    private static StoreOverride Override(string text) =>
+        text.Split('#') is [string resource, string servers] && resource.Split('/') is [string group, [_, ..] plural]
+            && servers.Split(';') is string[] urls && !urls.Contains("")
+            ? new StoreOverride(new GroupResource(group, plural), urls)
+            : throw new FlagException(
+                $"--etcd-servers-overrides: \"{text}\" is not GROUP/PLURAL#URL;URL, such as /events#http://host:2379");
+}

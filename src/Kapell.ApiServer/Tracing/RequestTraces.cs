@@ -1,0 +1,91 @@
+using System.Diagnostics;
+using Kapell.ApiServer.Http;
+using Microsoft.AspNetCore.Http;
+using OpenTelemetry;
+using OpenTelemetry.Exporter;
+using OpenTelemetry.Resources;
+using OpenTelemetry.Trace;
+
+namespace Kapell.ApiServer.Tracing;
+
+/// <summary>
+/// A span for each authenticated request, exported in batches by OpenTelemetry's protocol. No request waits for the collector, and what it
+/// does not take is dropped.
+/// </summary>
+/// <remarks>Names and attributes are upstream's: endpoints/filters/traces.go.</remarks>
+internal sealed class RequestTraces : IDisposable
+{
+    private const string SourceName = "Kapell.ApiServer";
+    private readonly ActivitySource _source = new(SourceName);
+    private readonly TracerProvider _provider;
+
+    /// <param name="instance">Tells this server's spans from those of the cluster's other API servers.</param>
+    public RequestTraces(TracingSettings settings, string instance)
+        : this(settings.SamplingPerMillion, instance, builder => builder.AddOtlpExporter(
+            exporter => (exporter.Endpoint, exporter.Protocol) = (settings.Collector, OtlpExportProtocol.Grpc)))
+    {
+    }
+
+    /// <param name="export">Adds the exporter.</param>
+    internal RequestTraces(long samplingPerMillion, string instance, Func<TracerProviderBuilder, TracerProviderBuilder> export) =>
+        _provider = export(Sdk.CreateTracerProviderBuilder()
+            .AddSource(SourceName)
+            .SetResourceBuilder(ResourceBuilder.CreateEmpty().AddService("apiserver", serviceInstanceId: instance))
+            .SetSampler(new ParentBasedSampler(new TraceIdRatioBasedSampler((double)samplingPerMillion / TracingSettings.Million))))
+            .Build();
+
+    /// <summary>Starts the request's span, and makes it the current one of the calling task.</summary>
+    /// <param name="arrived">The request's arrival, before authentication.</param>
+    public void Begin(HttpContext context, RequestInfo info, UserInfo user, DateTimeOffset arrived)
+    {
+        HttpRequest request = context.Request;
+        bool hasParent = ActivityContext.TryParse(
+            request.Headers.TraceParent.ToString(), request.Headers.TraceState.ToString(), isRemote: true, out ActivityContext parent);
+
+        // Only privileged clients continue their trace: any other could have all its requests sampled. Theirs is linked instead.
+        bool continues = hasParent && (user.Groups.Contains("system:masters") || user.Groups.Contains("system:monitoring"));
+        Activity.Current = null; // Kestrel's own activity has adopted the header already
+        Activity? span = _source.StartActivity(
+            ActivityKind.Server, continues ? parent : default, null, hasParent && !continues ? [new ActivityLink(parent)] : null, arrived,
+            $"{request.Method} {RouteOf(info)}");
+        if (span is { Recorded: true })
+        {
+            span.SetTag("http.request.method", request.Method).SetTag("url.path", info.Path).SetTag("url.scheme", "https")
+                .SetTag("client.address", ClientAddress.Of(context)).SetTag("user_agent.original", request.Headers.UserAgent.ToString())
+                .SetTag("audit-id", context.Response.Headers["Audit-Id"].ToString());
+        }
+
+        context.Features.Set(span);
+    }
+
+    /// <summary>Ends the request's span, if it has one.</summary>
+    public static void End(HttpContext context, DateTimeOffset now)
+    {
+        if (context.Features.Get<Activity>() is not { } span)
+        {
+            return;
+        }
+
+        span.SetTag("http.response.status_code", context.Response.StatusCode);
+        span.SetStatus(context.Response.StatusCode >= 500 ? ActivityStatusCode.Error : ActivityStatusCode.Unset);
+        span.SetEndTime(now.UtcDateTime).Stop();
+    }
+
+    /// <summary>Starts the span of a call that a sampled request makes; null for calls of other requests and of background tasks.</summary>
+    public Activity? BeginCall(string name) =>
+        Activity.Current is { Recorded: true } current && current.Source == _source
+            ? _source.StartActivity(name, ActivityKind.Client) : null;
+
+    /// <summary>Sends the remaining spans, for some seconds at most.</summary>
+    public void Dispose()
+    {
+        _provider.Dispose();
+        _source.Dispose();
+    }
+
+    /// <summary>The path with placeholders for names, so that spans have few different names.</summary>
+    private static string RouteOf(RequestInfo info) => !info.IsResourceRequest ? info.Path
+        : (info.Group.Length == 0 ? "/api/" : $"/apis/{info.Group}/") + info.Version
+            + (info.Namespace.Length > 0 && info.Resource != "namespaces" ? "/namespaces/{:namespace}/" : "/") + info.Resource
+            + (info.NameInPath ? "/{:name}" : "") + (info.Subresource.Length > 0 ? "/" + info.Subresource : "");
+}
