@@ -47,7 +47,7 @@ internal static class Components
         "proxy" or "kube-proxy" => Proxy,
         "apiserver-balancer" => ApiServerBalancer,
         "routes" => Routes,
-        "dns" => Dns,
+        "dns" or "coredns" => Dns,
         "loadbalancer" => LoadBalancer,
         "virtual-ip" => VirtualIp,
         "ingress" => Ingress,

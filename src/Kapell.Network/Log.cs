@@ -72,4 +72,10 @@ internal static partial class Log
 
     [LoggerMessage(22, LogLevel.Error, "the virtual address {Address}: {Why}")]
     public static partial void VirtualIpFailed(ILogger log, string address, string why);
+
+    [LoggerMessage(170, LogLevel.Warning, "--oom-score-adj was not applied: {Why} Lowering the score takes CAP_SYS_RESOURCE")]
+    public static partial void OomScoreKept(ILogger log, string why);
+
+    [LoggerMessage(171, LogLevel.Warning, "{Notice}")]
+    public static partial void SettingWithoutEffect(ILogger log, string notice);
 }

@@ -3,7 +3,9 @@ using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Informers;
+using Kapell.Component.Logging;
 using Kapell.Component.Ports;
+using Kapell.Component.Settings;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Dns;
@@ -24,9 +26,15 @@ public static class DnsCommand
                 return 0;
             }
 
-            using KubeClient? client = flags.Kubeconfig.Length == 0 ? null
-                : new(Kubeconfig.LoadRestConfig(flags.Kubeconfig).WithUserAgent("kapell-dns"), time, logs);
-            await RunAsync(flags.Options(), client, time, new Prng(seed), logs, stopping);
+            (logs as IConfigurableLogs)?.Configure(flags.Logging.Settings);
+            DnsOptions options = flags.Options();
+            flags.Notices.ForEach(notice => Log.SettingWithoutEffect(logs.CreateLogger("Kapell.Network.Dns"), notice));
+            RestConfig? server = flags.UsesServiceAccount ? InCluster.Load()
+                : flags.Kubeconfig.Length == 0 ? null : Kubeconfig.LoadRestConfig(flags.Kubeconfig);
+            using KubeClient? client = server is null ? null : new(server.WithUserAgent("kapell-dns"), time, logs);
+            using CancellationTokenSource late = new(Timeout.InfiniteTimeSpan, time);
+            await using CancellationTokenRegistration asked = stopping.Register(() => late.CancelAfter(Waits.ForTimer(options.LameDuck)));
+            await RunAsync(options, client, time, new Prng(seed), logs, options.LameDuck > TimeSpan.Zero ? late.Token : stopping);
             return 0;
         }
         catch (SocketException e)
@@ -72,6 +80,7 @@ public static class DnsCommand
             reading.Add(file.KeepAsync(live, ending.Token));
         }
 
+        List<StatusServer> ports = [];
         try
         {
             if (known is null)
@@ -80,14 +89,17 @@ public static class DnsCommand
                 await Task.WhenAny([informers!.WaitForSyncAsync(stopping), .. reading]); // without it there is a known zone
             }
 
-            server.Open();
-            await using StatusServer? status = options.Status is null ? null
-                : await StatusServer.StartAsync(options.Status, path => path switch
+            server.Open(options.IsDualStack);
+            foreach (IPEndPoint address in options.Status)
             {
-                "/health" or "/ready" or "/healthz" => (200, "text/plain; charset=utf-8", "OK"),
-                "/metrics" => (200, MetricsText.ContentType, metrics.Text(outside)),
-                _ => null,
-            }, stopping);
+                ports.Add(await StatusServer.StartAsync(address, path => path switch
+                {
+                    "/health" or "/ready" or "/healthz" => (200, "text/plain; charset=utf-8", "OK"),
+                    "/metrics" => (200, MetricsText.ContentType, metrics.Text(outside)),
+                    _ => null,
+                }, stopping));
+            }
+
             Log.DnsServes(log, options.Domain, server.Address.ToString());
             await await Task.WhenAny([server.RunAsync(ending.Token), .. reading]);
         }
@@ -97,6 +109,10 @@ public static class DnsCommand
         finally
         {
             await ending.CancelAsync();
+            foreach (StatusServer port in ports)
+            {
+                await port.DisposeAsync();
+            }
         }
     }
 }

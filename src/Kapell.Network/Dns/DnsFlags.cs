@@ -1,5 +1,7 @@
 using System.Net;
 using Kapell.Base;
+using Kapell.Component.Logging;
+using Kapell.Component.Settings;
 
 namespace Kapell.Network.Dns;
 
@@ -19,6 +21,7 @@ internal sealed class DnsFlags
     private readonly FlagValue<string> _status;
     private readonly FlagValue<string> _state;
     private readonly FlagValue<bool> _shares;
+    private readonly FlagValue<string> _corefile;
 
     public DnsFlags()
     {
@@ -35,10 +38,21 @@ internal sealed class DnsFlags
         _state = _flags.String("state-file", "", "Keeps the last known names here, and answers from it as long as the API server is away.");
         _shares = _flags.Bool("permit-port-sharing", false,
             "Let another server listen on the same address (SO_REUSEPORT), such as the one that takes over.");
+        _corefile = _flags.String("conf", "",
+            "A Corefile, instead of the flags for address, domain, servers and status. In a pod no --kubeconfig is needed with it.");
+        Logging = new LoggingFlags(_flags);
         _flags.Examples.Add("kapell dns --kubeconfig=/etc/kubernetes/dns.conf --resolv-conf=/etc/resolv.conf");
     }
 
     public string Kubeconfig => _kubeconfig.Value;
+
+    /// <summary>True when the server stands in for CoreDNS in its pod, and has no kubeconfig.</summary>
+    public bool UsesServiceAccount => Kubeconfig.Length == 0 && _corefile.Value.Length > 0 && InCluster.IsAvailable;
+
+    public LoggingFlags Logging { get; }
+
+    /// <summary>Sentences for the log about settings without effect. <see cref="Options"/> adds those of the Corefile.</summary>
+    public List<string> Notices { get; } = [];
 
     public string Help() => _flags.Help();
 
@@ -46,21 +60,25 @@ internal sealed class DnsFlags
     public bool Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
-        return !_flags.HelpWanted && (_kubeconfig.Value.Length + _state.Value.Length > 0 ? true
+        Notices.AddRange(_flags.Notices);
+        return !_flags.HelpWanted && (_kubeconfig.Value.Length + _state.Value.Length > 0 || UsesServiceAccount ? true
             : throw new FlagException(
                 "--kubeconfig is needed: the API server to work for; or --state-file, with names that another server kept"));
     }
 
     public DnsOptions Options()
     {
+        if (_corefile.Value.Length > 0)
+        {
+            return FromCorefile();
+        }
+
         IPAddress address = IPAddress.TryParse(_address.Value, out IPAddress? given) ? given
             : throw new FlagException($"--bind-address: \"{_address.Value}\" is not an address");
         List<IPEndPoint> upstream = [.. Servers("upstream", _upstream.Value)];
         if (_resolvConf.Value.Length > 0 && File.Exists(_resolvConf.Value))
         {
-            upstream.AddRange(File.ReadLines(_resolvConf.Value).Select(l => l.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries))
-                .Where(w => w is ["nameserver", ..] && w.Length > 1 && IPAddress.TryParse(w[1].Split('%')[0], out _))
-                .Select(w => new IPEndPoint(IPAddress.Parse(w[1].Split('%')[0]), DnsPort)));
+            upstream.AddRange(ServersIn(_resolvConf.Value));
         }
 
         // To ask ourselves would go round in a circle.
@@ -69,10 +87,32 @@ internal sealed class DnsFlags
         {
             Address = new IPEndPoint(address, _port.Value), Domain = _domain.Value, Upstream = upstream, StubDomains = Stubs(_stubs.Value),
             StateFile = _state.Value, SharesPort = _shares.Value,
-            Status = _status.Value.Length == 0 ? null : Servers("status-address", _status.Value) is [IPEndPoint one] ? one
+            Status = _status.Value.Length == 0 ? [] : Servers("status-address", _status.Value) is [IPEndPoint one] ? [one]
                 : throw new FlagException("--status-address: one address is expected"),
         };
     }
+
+    private DnsOptions FromCorefile()
+    {
+        string[] replaced = ["bind-address", "port", "cluster-domain", "upstream", "resolv-conf", "stub-domains", "status-address"];
+        if (Array.Find(replaced, _flags.WasSet) is { } flag)
+        {
+            throw new FlagException($"--{flag} cannot stand beside --conf; write the setting into the Corefile");
+        }
+
+        Corefile file = new(_corefile.Value, ServersIn);
+        DnsOptions options = file.Parse(File.ReadAllText(_corefile.Value));
+        Notices.AddRange(file.Notices);
+        return options.Upstream.FirstOrDefault(u => IPAddress.IsLoopback(u.Address) && u.Port == options.Address.Port) is { } self
+            ? throw new FlagException($"--conf {_corefile.Value}: forward leads to {self}, which is this server; name the real upstream "
+                + "servers there, or in the kubelet's resolvConf")
+            : options with { StateFile = _state.Value, SharesPort = _shares.Value };
+    }
+
+    private static IEnumerable<IPEndPoint> ServersIn(string resolvConf) =>
+        File.ReadLines(resolvConf).Select(l => l.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries))
+            .Where(w => w is ["nameserver", ..] && w.Length > 1 && IPAddress.TryParse(w[1].Split('%')[0], out _))
+            .Select(w => new IPEndPoint(IPAddress.Parse(w[1].Split('%')[0]), DnsPort));
 
     private static Dictionary<string, IReadOnlyList<IPEndPoint>> Stubs(string text)
     {

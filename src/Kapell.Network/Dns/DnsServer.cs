@@ -20,8 +20,14 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
     private readonly IdleSockets _connections = new(ConnectionsMax);
 
     /// <exception cref="SocketException">The address is taken or not there.</exception>
-    public void Open()
+    /// <param name="isDualStack">IPv6 sockets take IPv4 too.</param>
+    public void Open(bool isDualStack = false)
     {
+        if (isDualStack)
+        {
+            _udp.DualMode = _tcp.DualMode = true;
+        }
+
         if (sharesPort && OperatingSystem.IsLinux())
         {
             _udp.SetRawSocketOption(SocketLevel, ReusePort, BitConverter.GetBytes(1));

@@ -14,18 +14,40 @@ namespace Kapell.Network.Proxy;
 /// <summary><c>kapell proxy</c>, with kube-proxy's flags.</summary>
 public static class ProxyCommand
 {
-    // A port that is taken stops no proxy (upstream: --bind-address-hard-fail).
+    // A port that is taken stops the proxy only with --bind-address-hard-fail.
     private static async Task<StatusServer?> ServeAsync(IPEndPoint? address, Func<string, (int Code, string Type, string Body)?> answer,
-        ILogger log, CancellationToken stopping)
+        ComponentPages? pages, bool isDemanded, ILogger log, CancellationToken stopping)
     {
         try
         {
-            return address is null ? null : await StatusServer.StartAsync(address, answer, stopping);
+            return address is null ? null : await StatusServer.StartAsync(address, answer, pages, stopping);
         }
         catch (Exception e) when (e is IOException or SocketException)
         {
+            if (isDemanded)
+            {
+                throw new FlagException($"--bind-address-hard-fail: {address}: {e.GetBaseException().Message}; choose another address");
+            }
+
             Log.StatusPortFailed(log, address!.ToString(), e.GetBaseException().Message);
             return null;
+        }
+    }
+
+    private static void PrepareKernel(ProxyFlags flags, ILogger log)
+    {
+        KernelSettings kernel = new("/");
+        kernel.SetConntrack(flags.Conntrack.Sysctls(Environment.ProcessorCount));
+        try
+        {
+            if (flags.OomScore is { } score)
+            {
+                kernel.SetOomScore(score);
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            Log.OomScoreKept(log, e.Message);
         }
     }
 
@@ -43,7 +65,13 @@ public static class ProxyCommand
         {
             if (!flags.Parse(args))
             {
-                await output.WriteAsync(flags.Help());
+                await output.WriteAsync(flags.Common.Answer);
+                return 0;
+            }
+
+            if (flags.Written.IsWanted)
+            {
+                flags.Written.Write(ProxySettingsFile.Format.Describe(flags.Set));
                 return 0;
             }
 
@@ -60,22 +88,34 @@ public static class ProxyCommand
                 return 0;
             }
 
-            Prng random = new(seed);
+            flags.Common.Start(logs);
             ILogger log = logs.CreateLogger("Kapell.Network.Proxy");
+            PrepareKernel(flags, log);
+            if (flags.InitOnly)
+            {
+                return 0;
+            }
+
+            Prng random = new(seed);
+            ComponentPages pages = new("kube-proxy", flags.Set, flags.Common.Version, ["/healthz", "/metrics", "/proxyMode"], time)
+            {
+                Configuration = (ProxySettingsFile.Group, ProxySettingsFile.Format.Describe(flags.Set)),
+            };
             using KubeClient client = new(
-                Kubeconfig.LoadRestConfig(flags.Kubeconfig).WithUserAgent("kube-proxy/v1.35.0 (linux/amd64) kapell"), time, logs);
+                flags.Connection.Load(flags.Connection.Kubeconfig.Value).WithUserAgent("kube-proxy/v1.35.0 (linux/amd64) kapell"),
+                time, logs);
             InformerFactory informers = new(client, time, random.Split(), logs);
             ServiceProxy proxy = new(informers, nft, options, time, random.Split(), log);
             using MeterText? metrics = flags.MetricsAddress is null ? null : new MeterText();
             await using StatusServer? health = await ServeAsync(flags.HealthAddress,
-                path => path is "/healthz" or "/livez" ? HealthOf(proxy) : null, log, stopping);
+                path => path is "/healthz" or "/livez" ? HealthOf(proxy) : null, null, flags.DemandsPorts, log, stopping);
             await using StatusServer? numbers = await ServeAsync(flags.MetricsAddress, path => path switch
             {
                 "/metrics" => (200, MetricsText.ContentType, metrics!.Write()),
                 "/proxyMode" => (200, "text/plain; charset=utf-8", "nftables"),
                 "/healthz" => HealthOf(proxy),
                 _ => null,
-            }, log, stopping);
+            }, pages, flags.DemandsPorts, log, stopping);
             using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
             PolicyController? policies = options.PolicyTable.Length > 0
                 ? new PolicyController(informers, nft, options.PolicyTable, time, log) : null;

@@ -14,6 +14,9 @@ internal static class NftNames
     /// <summary>Addresses that only some senders may use.</summary>
     public const string GuardedIps = "guarded_ips";
 
-    /// <summary>The mark of packets whose sender is replaced by the node. The same bit as kube-proxy's.</summary>
+    /// <summary>kube-proxy's bit in the mark of packets whose sender is replaced by the node.</summary>
+    public const int UsualMarkBit = 14;
+
+    /// <summary>Sets <see cref="UsualMarkBit"/>. <see cref="NftScript"/> writes the bit of the options in its place.</summary>
     public const string MarkRule = "meta mark set meta mark or 0x4000";
 }

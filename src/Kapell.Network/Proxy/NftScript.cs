@@ -16,6 +16,8 @@ internal sealed class NftScript(ProxyOptions options)
     private const string NoTable = "add table {0} {1}\ndelete table {0} {1}\n";
     private readonly Dictionary<(IpFamily Family, Lookup Lookup), int> _slots = [];
     private readonly HashSet<(IpFamily, Lookup, int)> _picks = [];
+    private readonly uint _mark = 1u << options.MarkBit;
+    private readonly string _markRule = $"meta mark set meta mark or 0x{1u << options.MarkBit:x}";
 
     /// <summary>The whole ruleset, in place of whatever a proxy of this cluster left behind.</summary>
     public string Everything(RuleTable table)
@@ -74,7 +76,8 @@ internal sealed class NftScript(ProxyOptions options)
         {
             foreach (string rule in chain.Rules)
             {
-                text.Append($"add rule {chain.Family.Table} {options.Table} {chain.Name} {rule}\n");
+                string marking = rule.Replace(NftNames.MarkRule, _markRule, StringComparison.Ordinal);
+                text.Append($"add rule {chain.Family.Table} {options.Table} {chain.Name} {marking}\n");
             }
         }
 
@@ -145,7 +148,7 @@ internal sealed class NftScript(ProxyOptions options)
                 text.Append($"add chain {table} {pick}\nadd rule {table} {pick} ");
                 text.Append(count == 1 ? $"goto to_{lookup.Slot(0)}\n" : $"numgen random mod {count} vmap {{ {all} }}\n");
                 string masquerading = lookup.Pick(count, masquerade: true);
-                text.Append($"add chain {table} {masquerading}\nadd rule {table} {masquerading} {NftNames.MarkRule}\nadd rule {table} "
+                text.Append($"add chain {table} {masquerading}\nadd rule {table} {masquerading} {_markRule}\nadd rule {table} "
                     + $"{masquerading} goto {pick}\n");
             }
         }
@@ -158,6 +161,7 @@ internal sealed class NftScript(ProxyOptions options)
         string cluster = Ranges(options.ClusterRanges, family);
         string nodePortAddresses = Ranges(options.NodePortAddresses, family);
         string onNode = nodePortAddresses.Length > 0 ? $"{ip} daddr {nodePortAddresses}" : "fib daddr type local";
+        onNode += family == IpFamily.V4 && !options.NodePortsOnLoopback ? " ip daddr != 127.0.0.0/8" : "";
         string address = Lookup.Ips.KeyOf(family);
         string port = Lookup.Ports.KeyOf(family);
         string foreign = options.PodInterfacePrefix.Length > 0 && options.PodInterface.Length > 0
@@ -195,7 +199,7 @@ internal sealed class NftScript(ProxyOptions options)
             }
             chain postrouting {
               type nat hook postrouting priority 100; policy accept;
-              meta mark and 0x4000 != 0 meta mark set meta mark and 0xffffbfff masquerade fully-random
+              meta mark and 0x{{_mark:x}} != 0 meta mark set meta mark and 0x{{~_mark:x}} masquerade fully-random
               {{ip}} saddr . {{ip}} daddr @{{NftNames.Hairpin}} masquerade
               {{(family == IpFamily.V4 ? "ct status dnat ip saddr 127.0.0.0/8 masquerade" : "")}}
             }

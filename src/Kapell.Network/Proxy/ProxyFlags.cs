@@ -9,12 +9,11 @@ internal sealed class ProxyFlags
 {
     private readonly FlagSet _flags = new("kapell proxy",
         "Makes the addresses of services lead to their endpoints on this node, with nftables. Needs root.");
-    private readonly FlagValue<string> _kubeconfig;
     private readonly FlagValue<string> _hostname;
     private readonly FlagValue<string> _mode;
     private readonly FlagValue<string> _cluster;
     private readonly FlagValue<string> _service;
-    private readonly FlagValue<string> _nodePorts;
+    private readonly FlagValue<IReadOnlyList<string>> _nodePorts;
     private readonly FlagValue<bool> _masqueradeAll;
     private readonly FlagValue<bool> _cleanup;
     private readonly FlagValue<string> _table;
@@ -26,41 +25,29 @@ internal sealed class ProxyFlags
     private readonly FlagValue<string> _config;
     private readonly FlagValue<string> _health;
     private readonly FlagValue<string> _metrics;
-
-    /// <summary>
-    /// What upstream's file says, and the flag that means it. <c>nftables</c> has the settings of the mode that is served.
-    /// </summary>
-    private static readonly SettingsFile Settings = new("kubeproxy.config.k8s.io/v1alpha1", "KubeProxyConfiguration",
-        new Dictionary<string, string>
-    {
-        ["clientConnection.kubeconfig"] = "kubeconfig", ["hostnameOverride"] = "hostname-override", ["mode"] = "proxy-mode",
-        ["clusterCIDR"] = "cluster-cidr",
-        ["nodePortAddresses"] = "nodeport-addresses", ["nftables.masqueradeAll"] = "masquerade-all",
-        ["healthzBindAddress"] = "healthz-bind-address",
-        ["metricsBindAddress"] = "metrics-bind-address", ["detectLocal.bridgeInterface"] = "pod-bridge-interface",
-        ["detectLocal.interfaceNamePrefix"] = "pod-interface-name-prefix",
-    }, new Dictionary<string, string>
-    {
-        // What every version of this proxy does, or what belongs to modes that it does not serve.
-        ["bindAddress"] = "*", ["iptables.*"] = "*", ["ipvs.*"] = "*", ["winkernel.*"] = "*", ["conntrack.*"] = "*",
-        ["detectLocalMode"] = "ClusterCIDR", ["enableProfiling"] = "false",
-        ["bindAddressHardFail"] = "false", ["clientConnection.*"] = "*", ["logging.*"] = "*", ["configSyncPeriod"] = "*",
-        ["nftables.*"] = "*", ["oomScoreAdj"] = "*",
-    });
+    private readonly FlagValue<bool> _hardFail, _initOnly, _loopback;
+    private readonly FlagValue<int> _markBit, _oomScore;
 
     public ProxyFlags()
     {
         _config = _flags.String("config", "", "A file with a KubeProxyConfiguration. Flags come first.");
-        _kubeconfig = _flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
+        Written = new WrittenSettings(_flags);
+        Connection = new ConnectionFlags(_flags, burst: 10);
         _hostname = _flags.String("hostname-override", "", "The node's name; empty for the machine's.");
         _mode = _flags.String("proxy-mode", "nftables", "Only nftables is served by this version.");
         _cluster = _flags.String("cluster-cidr", "", "Where the cluster's pods are; several ranges are separated by commas.");
-        _nodePorts = _flags.String("nodeport-addresses", "", "Ranges of the node's addresses on which node ports answer; empty for all.");
+        _nodePorts = _flags.List("nodeport-addresses", [], "Ranges of the node's addresses on which node ports answer; empty for all.");
         _masqueradeAll = _flags.Bool("masquerade-all", false, "Replace the sender of every connection to a service by the node.");
         _health = _flags.String("healthz-bind-address", "0.0.0.0:10256",
             "Where /healthz and /livez say whether the rules are in place; empty for none.");
         _metrics = _flags.String("metrics-bind-address", "127.0.0.1:10249", "Where /metrics and /proxyMode are; empty for none.");
         _cleanup = _flags.Bool("cleanup", false, "Remove all rules of the proxy and end.");
+        _hardFail = _flags.Bool("bind-address-hard-fail", false, "End when one of these two addresses is taken, instead of going on.");
+        _loopback = _flags.Bool("iptables-localhost-nodeports", true, "Node ports may answer on 127.0.0.0/8.");
+        _markBit = _flags.Int("iptables-masquerade-bit", NftNames.UsualMarkBit, "The bit of the packet mark, 0 to 31, that asks for SNAT.");
+        _oomScore = _flags.Int("oom-score-adj", 0, "The process's oom_score_adj, -1000 to 1000. Unless given, it stays as inherited.");
+        _initOnly = _flags.Bool("init-only", false, "Set the sysctls of the --conntrack flags and end, for a privileged init container.");
+        Conntrack = new ConntrackFlags(_flags);
         _flags.Group("This program's own");
         _service = _flags.String("service-cluster-ip-range", "",
             "Where services get their addresses. What is sent there to no service is refused, and never leaves the node.");
@@ -73,6 +60,8 @@ internal sealed class ProxyFlags
             "The address of this node's own DNS server. The service kube-dns leads there, unless its endpoints are pods.");
         _apiServer = _flags.String("node-apiserver-address", "",
             "ADDRESS:PORT of this node's apiserver-balancer. The service kubernetes leads there.");
+        Common = new CommonFlags(_flags, isControlPlane: false);
+        UnusedProxyFlags.Add(_flags);
         _flags.Examples.Add("kapell proxy --kubeconfig=/etc/kubernetes/proxy.conf --cluster-cidr=10.244.0.0/16 "
             + "--service-cluster-ip-range=10.96.0.0/12");
     }
@@ -80,24 +69,38 @@ internal sealed class ProxyFlags
     /// <summary>After the name of the proxy's tables: those of network policies.</summary>
     public const string PolicySuffix = "-policies";
 
-    public string Kubeconfig => _kubeconfig.Value;
+    public FlagSet Set => _flags;
+
+    public CommonFlags Common { get; }
+
+    public ConnectionFlags Connection { get; }
+
+    public ConntrackFlags Conntrack { get; }
+
+    public WrittenSettings Written { get; }
+
+    public bool InitOnly => _initOnly.Value;
+
+    public bool DemandsPorts => _hardFail.Value;
+
+    /// <summary>Null when the flag was not given.</summary>
+    public int? OomScore => !_flags.WasSet("oom-score-adj") ? null
+        : _oomScore.Value is >= -1000 and <= 1000 ? _oomScore.Value : throw new FlagException("--oom-score-adj must be from -1000 to 1000");
 
     public bool Cleanup => _cleanup.Value;
 
-    public string Help() => _flags.Help();
-
-    /// <summary>False when only the help was wanted.</summary>
+    /// <summary>False when only <see cref="CommonFlags.Answer"/> was wanted.</summary>
     public bool Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
-        if (_flags.HelpWanted)
+        if (Common.Answer is not null)
         {
             return false;
         }
 
         if (_config.Value.Length > 0)
         {
-            Settings.Read(_config.Value, _flags);
+            ProxySettingsFile.Format.Read(_config.Value, _flags);
         }
 
         if (_mode.Value is not ("" or "nftables"))
@@ -105,7 +108,7 @@ internal sealed class ProxyFlags
             throw new FlagException($"--proxy-mode={_mode.Value}: only nftables is served by this version");
         }
 
-        return _kubeconfig.Value.Length > 0 || _cleanup.Value ? true
+        return Connection.Kubeconfig.Value.Length > 0 || Connection.NeedsNoKubeconfig || Cleanup || InitOnly || Written.IsWanted ? true
             : throw new FlagException("--kubeconfig is needed: the API server to work for");
     }
 
@@ -113,7 +116,7 @@ internal sealed class ProxyFlags
     {
         NodeName = (_hostname.Value.Length > 0 ? _hostname.Value : Environment.MachineName).ToLowerInvariant(), Table = _table.Value,
         ServiceRanges = Ranges("service-cluster-ip-range", _service.Value), ClusterRanges = Ranges("cluster-cidr", _cluster.Value),
-        NodePortAddresses = Ranges("nodeport-addresses", _nodePorts.Value), PodInterface = _interface.Value,
+        NodePortAddresses = Ranges("nodeport-addresses", string.Join(',', _nodePorts.Value)), PodInterface = _interface.Value,
         PodInterfacePrefix = _prefix.Value,
         NodeDnsAddress = _dns.Value.Length == 0 || IPAddress.TryParse(_dns.Value, out _) ? _dns.Value
             : throw new FlagException($"--node-dns-address: \"{_dns.Value}\" is not an address"),
@@ -121,6 +124,9 @@ internal sealed class ProxyFlags
             : IPEndPoint.TryParse(_apiServer.Value, out IPEndPoint? server) && server.Port > 0 ? server
             : throw new FlagException($"--node-apiserver-address: \"{_apiServer.Value}\" is not ADDRESS:PORT"),
         MasqueradeAll = _masqueradeAll.Value, PolicyTable = _policies.Value ? _table.Value + PolicySuffix : "",
+        NodePortsOnLoopback = _loopback.Value,
+        MarkBit = _markBit.Value is >= 0 and <= 31 ? _markBit.Value
+            : throw new FlagException("--iptables-masquerade-bit must be from 0 to 31"),
     };
 
     /// <summary>Null when nothing is to be served there.</summary>

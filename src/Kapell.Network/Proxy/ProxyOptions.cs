@@ -35,4 +35,10 @@ internal sealed record ProxyOptions
     public IPEndPoint? NodeApiServer { get; init; }
 
     public bool MasqueradeAll { get; init; }
+
+    /// <summary>The bit of the packet mark that asks for masquerading.</summary>
+    public int MarkBit { get; init; } = NftNames.UsualMarkBit;
+
+    /// <summary>False keeps node ports off 127.0.0.0/8.</summary>
+    public bool NodePortsOnLoopback { get; init; } = true;
 }

@@ -184,7 +184,7 @@ internal sealed class ServiceProxy
         {
             await _ruleset.ApplyAsync(anew ? _script.Everything(_table) : _script.Changes(changes), stopping);
             await ForgetUdpAsync(changes, stopping);
-            if (anew && _options.PodInterface.Length > 0)
+            if (anew && _options is { PodInterface.Length: > 0, NodePortsOnLoopback: true })
             {
                 await _ruleset.OpenLoopbackAsync(_options.PodInterface, stopping);
             }
