@@ -11,7 +11,7 @@ internal static class ImageBuilder
     public const string PauseReference = "registry.k8s.io/pause:3.10";
     public const string BusyboxReference = "docker.io/library/busybox:latest";
     public const string NginxReference = "docker.io/library/nginx:latest";
-    private const string SearchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    public const string SearchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
     private const int Executable = 0b111_101_101;
 
     /// <summary>
@@ -52,11 +52,14 @@ internal static class ImageBuilder
     public static void BuildPause(string folder)
     {
         Directory.CreateDirectory(folder);
-        ImageArchive.Write(PauseFile(folder), PauseReference, new JsonObject
-        {
-            ["Entrypoint"] = new JsonArray("/pause"), ["User"] = "65535:65535",
-        }, [LayerEntry.File("pause", PauseProgram.Build(), Executable)]);
+        WritePause(PauseFile(folder), PauseReference);
     }
+
+    /// <summary>Writes the sandbox image for x86-64 under any name.</summary>
+    public static void WritePause(string path, string reference) => ImageArchive.Write(path, reference, new JsonObject
+    {
+        ["Entrypoint"] = new JsonArray("/pause"), ["User"] = "65535:65535",
+    }, [LayerEntry.File("pause", PauseProgram.Build(), Executable)]);
 
     public static async Task BuildAllAsync(string folder, TextWriter output, CancellationToken stopping)
     {

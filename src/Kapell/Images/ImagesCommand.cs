@@ -31,10 +31,12 @@ internal static class ImagesCommand
         FlagValue<IReadOnlyList<string>> environment = flags.List("env", [], "NAME=VALUE for every container.",
             static e => e.IndexOf('=') > 0 ? null : $"\"{e}\" is not NAME=VALUE");
         FlagValue<string> user = flags.String("user", "", "The user or id that containers run as; empty is root.");
+        ComponentImages components = new(flags);
         flags.Group("import FILE");
         FlagValue<string> name = flags.String("name", "", "The image's name, for an archive that has none.");
         flags.Examples.Add("kapell images build");
         flags.Examples.Add("kapell images build redis --package redis-server --command 'redis-server --protected-mode no'");
+        flags.Examples.Add("kapell images build --components --dir images");
         flags.Examples.Add("docker save my/app:1 | kapell images import -");
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments.Count == 0)
@@ -52,6 +54,11 @@ internal static class ImagesCommand
 
         switch (flags.Arguments[0])
         {
+            case "build" when components.AreWanted && (argument is not null || packages.Value.Count + copies.Value.Count > 0):
+                throw new FlagException("--components builds a fixed set of images; leave out NAME, --package and --copy");
+            case "build" when components.AreWanted:
+                await components.BuildAsync(folder, output, stopping);
+                return 0;
             case "build" when argument is not null:
                 await BuildAsync(folder, new PackageImageOptions(
                     ImageStore.Normalize(argument), packages.Value,

@@ -15,7 +15,11 @@ namespace Kapell.Cli.Images;
 internal sealed record PackageImageOptions(
     string Reference, IReadOnlyList<string> Packages, IReadOnlyList<(string Folder, string Target)> Copies, string Command,
     IReadOnlyList<string> Environment, string User,
-    string Entrypoint = "");
+    string Entrypoint = "")
+{
+    /// <summary>Several images of the same files, each with its OCI runtime config, instead of <see cref="Reference"/>.</summary>
+    public IReadOnlyList<(string Reference, JsonObject Config)>? Variants { get; init; }
+}
 
 /// <summary>
 /// Makes an image from Debian packages: apt works out what they need on an empty system, and dpkg installs that into a folder. The
@@ -158,8 +162,18 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
             await layer.CopyToAsync(gzip, stopping);
         }
 
-        const string Programs = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-        JsonArray environment = new([.. options.Environment.Prepend(Programs).Select(static e => (JsonNode)e)]);
+        using LayoutWriter layout = new(path);
+        await using FileStream content = File.OpenRead(packed);
+        JsonObject descriptor = layout.Blob(content, LayoutWriter.LayerType + "+gzip");
+        string madeBy = "kapell images build " + string.Join(' ', options.Packages);
+        layout.Complete([.. (options.Variants ?? [(options.Reference, Config())]).Select(image => layout.Image(image.Reference,
+            layout.Blob(Encoding.UTF8.GetBytes(ImageArchive.Config(image.Config, diff, madeBy).ToJsonString()), LayoutWriter.ConfigType),
+            [descriptor.DeepClone().AsObject()]))]);
+    }
+
+    private JsonObject Config()
+    {
+        JsonArray environment = new([.. options.Environment.Prepend(ImageBuilder.SearchPath).Select(static e => (JsonNode)e)]);
         JsonObject config = new() { ["Env"] = environment };
         ImageStart.Set(config, options.Entrypoint, options.Command, Program());
         if (options.User.Length > 0)
@@ -167,11 +181,6 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
             config["User"] = options.User;
         }
 
-        JsonObject image = ImageArchive.Config(config, diff, "kapell images build " + string.Join(' ', options.Packages));
-        using LayoutWriter layout = new(path);
-        await using FileStream content = File.OpenRead(packed);
-        JsonObject descriptor = layout.Blob(content, LayoutWriter.LayerType + "+gzip");
-        layout.Complete([layout.Image(options.Reference, layout.Blob(Encoding.UTF8.GetBytes(image.ToJsonString()), LayoutWriter.ConfigType),
-            [descriptor])]);
+        return config;
     }
 }
