@@ -71,10 +71,11 @@ internal static class ApiServerBuilder
             Served = () => catalogue?.Current.Resources ?? resources,
             Options = options, Store = new ObjectStore(storage, mirror, time), Resources = resources, Time = time,
             Seed = random.NextUInt64(), Logs = logs,
-            Network = network,
+            Network = network, Meter = meter,
         };
         parts.OtherStores.AddRange(OtherStores.Add(parts, context, storage, mirror,
             servers => Open(connect?.Invoke(servers) ?? new EtcdClient(ClientOptions(options, servers), time))));
+        ObjectCounts.Publish(meter, mirror, context.Served);
         IAuthorizer authorizer = AddSecurity(parts, context);
         AddAudit(parts, context);
         parts.Subresources.Add(new ComponentStatusEndpoint(
@@ -96,7 +97,7 @@ internal static class ApiServerBuilder
             Endpoints = !options.AggregatorRouting ? null : new ServiceEndpoints(space => ResourceCache
                 .Range(mirror.For(slices).Snapshot(0).Items, space, "").Select(static slice => slice.ToKubeObject())),
         };
-        AggregationKeeper aggregation = new(context.Store, catalogue, proxy, time);
+        AggregationKeeper aggregation = new(context.Store, catalogue, proxy, new AvailabilityMetrics(meter), time);
         parts.Background.Add(("apiservice-keeper", async stopping =>
         {
             await mirror.WaitForAsync(1, Timeout.InfiniteTimeSpan, stopping);
@@ -409,7 +410,8 @@ internal static class ApiServerBuilder
             mutating,
             new WebhookAdmission(
                 () => Extensions("MutatingAdmissionWebhook", "mutatingwebhookconfigurations"),
-                () => Extensions("ValidatingAdmissionWebhook", "validatingwebhookconfigurations"), objects, client, versions, access),
+                () => Extensions("ValidatingAdmissionWebhook", "validatingwebhookconfigurations"), objects, client, versions, access,
+                new WebhookMetrics(context.Meter, context.Time)),
             mutating.Again,
             new PolicyAdmission(
                 Policies("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "validatingadmissionpolicies",

@@ -58,8 +58,9 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        await _writer.ApplyAsync(
-            key.Namespace, SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices, _endpointsMax), cancellation);
+        SliceChanges changes = SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices, _endpointsMax);
+        TriggerTime.Stamp(changes, service, pods, slices);
+        await _writer.ApplyAsync(key.Namespace, changes, cancellation);
         return ReconcileResult.Done;
     }
 
