@@ -123,6 +123,9 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--client-ca-file={Pki("ca.crt")}", $"--pod-max-pids={PodPidsMax}",
         .. options.SeccompDefault ? (string[])["--seccomp-default"] : [],
         "--cgroup-driver=cgroupfs", $"--cluster-dns={ClusterDns.Address(options.ServiceCidr)}", "--cluster-domain=cluster.local",
+
+        // The machine is often somebody's own, whose disk others fill: that keeps new pods away, and must not end those that run.
+        "--evict-for=memory.available,pid.available", "--healthz-port=0",
         .. node.Flags,
     ];
 

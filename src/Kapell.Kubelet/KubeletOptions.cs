@@ -6,6 +6,8 @@ namespace Kapell.Kubelet;
 /// <summary>What the flags ask for, read once.</summary>
 internal sealed record KubeletOptions
 {
+    public const int UsualHealthPort = 10248;
+
     public required string NodeName { get; init; }
 
     public IReadOnlyList<string> NodeIps { get; init; } = [];
@@ -63,7 +65,87 @@ internal sealed record KubeletOptions
 
     public IReadOnlyDictionary<string, decimal> Reserved { get; init; } = new Dictionary<string, decimal>();
 
-    public EvictionThresholds EvictionHard { get; init; } = EvictionThresholds.Usual;
+    /// <summary>The cgroup of all pods is limited to what is not reserved.</summary>
+    public bool LimitsPods { get; init; } = true;
+
+    public IReadOnlyList<ReservedCgroup> ReservedCgroups { get; init; } = [];
+
+    /// <summary>Cgroups are slices of systemd.</summary>
+    public bool SystemdCgroups { get; init; }
+
+    /// <summary>CPU limits are enforced.</summary>
+    public bool CpuQuota { get; init; } = true;
+
+    public EvictionSettings Eviction { get; init; } = new();
+
+    public GarbageSettings Garbage { get; init; } = new();
+
+    public AllocationSettings Allocation { get; init; } = new();
+
+    /// <summary>Lowest priority first; empty: the kubelet does not delay a shutdown.</summary>
+    public IReadOnlyList<ShutdownStage> ShutdownStages { get; init; } = [];
+
+    public ApiAccess Api { get; init; } = new();
+
+    public string ProviderId { get; init; } = "";
+
+    /// <summary>A cloud controller manager initializes the node and owns its addresses.</summary>
+    public bool HasCloudController { get; init; }
+
+    /// <summary><c>--node-ip</c> as it was given, for a cloud controller manager.</summary>
+    public string NodeIpFlag { get; init; } = "";
+
+    public TimeSpan StatusEvery { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>How often a status is sent that has not changed.</summary>
+    public TimeSpan ReportEvery { get; init; } = TimeSpan.FromMinutes(5);
+
+    public int StatusImagesMax { get; init; } = 50;
+
+    /// <summary>Empty: the runtime's socket serves images too.</summary>
+    public string ImageEndpoint { get; init; } = "";
+
+    public TimeSpan RuntimeTimeout { get; init; } = TimeSpan.FromMinutes(2);
+
+    public string LockFile { get; init; } = "";
+
+    public bool RefusesSwap { get; init; }
+
+    public bool RefusesCgroupV1 { get; init; }
+
+    public bool ChecksKernel { get; init; }
+
+    /// <summary>Null: the process keeps its score.</summary>
+    public int? OomScore { get; init; }
+
+    /// <summary>0: no limit but <see cref="MaxPods"/>.</summary>
+    public int PodsPerCore { get; init; }
+
+    public TimeSpan SyncEvery { get; init; } = TimeSpan.FromMinutes(1);
+
+    public TimeSpan RestartBackOffMax { get; init; } = TimeSpan.FromMinutes(5);
+
+    public TimeSpan ContainerLogsEvery { get; init; } = TimeSpan.FromSeconds(10);
+
+    public string CredentialProviderConfig { get; init; } = "";
+
+    public string CredentialProviderDir { get; init; } = "";
+
+    public bool Serves { get; init; } = true;
+
+    public bool ServesDebugging { get; init; } = true;
+
+    public bool AcceptsTokens { get; init; } = true;
+
+    public bool RotatesServerCertificate { get; init; }
+
+    /// <summary>0: none.</summary>
+    public int ReadOnlyPort { get; init; }
+
+    public string HealthAddress { get; init; } = "127.0.0.1";
+
+    /// <summary>0: none. Null: the usual one on a real machine and none on a simulated one, of which a process may have many.</summary>
+    public int? HealthPort { get; init; }
 
     public IReadOnlyList<string> AllowedUnsafeSysctls { get; init; } = [];
 

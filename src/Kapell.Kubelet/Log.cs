@@ -41,4 +41,19 @@ internal static partial class Log
 
     [LoggerMessage(20, LogLevel.Warning, "{Fault}; requests with it are refused")]
     public static partial void CertificateRefused(ILogger log, string fault);
+
+    [LoggerMessage(30, LogLevel.Information, "{Note}")]
+    public static partial void Setting(ILogger log, string note);
+
+    [LoggerMessage(31, LogLevel.Information, "{Kubeconfig} cannot be used ({Why}): requesting a certificate with {Bootstrap}")]
+    public static partial void Bootstrapping(ILogger log, string kubeconfig, string why, string bootstrap);
+
+    [LoggerMessage(32, LogLevel.Information, "{File} holds a new certificate, valid until {Until:u}")]
+    public static partial void CertificateRenewed(ILogger log, string file, DateTime until);
+
+    [LoggerMessage(33, LogLevel.Information, "removed the unused image {Image} ({Bytes} bytes)")]
+    public static partial void ImageRemoved(ILogger log, string image, ulong bytes);
+
+    [LoggerMessage(34, LogLevel.Warning, "the device plugin of {Resource} is gone, and its devices count as unhealthy: {Why}")]
+    public static partial void DevicePluginGone(ILogger log, string resource, string why);
 }

@@ -19,6 +19,8 @@ internal static partial class Native
         return Statx(-100, path, 0, 2, buffer) == 0 ? BitConverter.ToUInt16(buffer, ModeOffset) & TypeMask : 0;
     }
 
+    public static bool IsSocket(string path) => FileType(path) == 0xC000;
+
     /// <summary>What an ordinary user may still write where a folder lies; null when it cannot be seen.</summary>
     public static (ulong BytesFree, ulong Bytes, ulong FilesFree, ulong Files)? Room(string folder)
     {

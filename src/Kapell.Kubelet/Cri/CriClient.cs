@@ -7,17 +7,22 @@ namespace Kapell.Kubelet.Cri;
 /// <summary>The two services of the container runtime interface, over whatever carries the calls.</summary>
 internal sealed class CriClient : IDisposable
 {
-    private readonly IDisposable? _owned;
+    private readonly IDisposable[] _owned = [];
 
     /// <param name="address">How messages name the runtime.</param>
-    /// <param name="owned">Disposed with the client.</param>
-    public CriClient(CallInvoker runtime, string address, TimeProvider time, IDisposable? owned = null)
+    public CriClient(CallInvoker runtime, string address, TimeProvider time)
+        : this(runtime, runtime, address, TimeLimits.Usual, time)
     {
-        TimeLimits limited = new(runtime, time);
+    }
+
+    private CriClient(GrpcChannel runtime, GrpcChannel images, string address, TimeSpan timeout, TimeProvider time)
+        : this(runtime.CreateCallInvoker(), images.CreateCallInvoker(), address, timeout, time) => _owned = [runtime, images];
+
+    private CriClient(CallInvoker runtime, CallInvoker images, string address, TimeSpan timeout, TimeProvider time)
+    {
         Address = address;
-        _owned = owned;
-        Runtime = new RuntimeService.RuntimeServiceClient(limited);
-        Images = new ImageService.ImageServiceClient(limited);
+        Runtime = new RuntimeService.RuntimeServiceClient(new TimeLimits(runtime, timeout, time));
+        Images = new ImageService.ImageServiceClient(new TimeLimits(images, timeout, time));
     }
 
     public string Address { get; }
@@ -28,14 +33,16 @@ internal sealed class CriClient : IDisposable
 
     /// <summary>A client of the runtime behind a unix socket.</summary>
     /// <param name="endpoint"><c>unix:///run/containerd/containerd.sock</c> or a bare path.</param>
-    public static CriClient Open(string endpoint, TimeProvider time)
+    /// <param name="imageEndpoint">Empty: the same socket serves images.</param>
+    public static CriClient Open(string endpoint, TimeProvider time, string imageEndpoint = "", TimeSpan? timeout = null)
     {
         GrpcChannel channel = UnixChannel.Open(endpoint);
-        return new CriClient(channel.CreateCallInvoker(), UnixChannel.PathOf(endpoint), time, channel);
+        return new CriClient(channel, imageEndpoint.Length > 0 ? UnixChannel.Open(imageEndpoint) : channel, UnixChannel.PathOf(endpoint),
+            timeout ?? TimeLimits.Usual, time);
     }
 
     /// <summary>The text an event or status shows: the runtime's words, prefixed as Go's gRPC client prints them.</summary>
     public static string Text(RpcException error) => $"rpc error: code = {error.StatusCode} desc = {error.Status.Detail}";
 
-    public void Dispose() => _owned?.Dispose();
+    public void Dispose() => Array.ForEach(_owned, static channel => channel.Dispose());
 }

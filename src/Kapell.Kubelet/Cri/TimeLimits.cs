@@ -8,20 +8,20 @@ namespace Kapell.Kubelet.Cri;
 /// Gives every call to the runtime a time limit, so that a runtime that stops answering holds nobody forever.
 /// // Kubernetes: pkg/kubelet/cri/remote/remote_runtime.go, remote_image.go
 /// </summary>
-internal sealed class TimeLimits(CallInvoker inner, TimeProvider time) : UnaryInvoker
+internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, TimeProvider time) : UnaryInvoker
 {
     /// <summary>Upstream's default of <c>--runtime-request-timeout</c>.</summary>
     public static readonly TimeSpan Usual = TimeSpan.FromMinutes(2);
 
     /// <summary>Null: this call may take as long as it needs.</summary>
-    public static TimeSpan? For(object request) => request switch
+    private TimeSpan? For(object request) => request switch
     {
         PullImageRequest => null,
         ExecSyncRequest { Timeout: <= 0 } => null,
-        ExecSyncRequest exec => Usual + Seconds(exec.Timeout),
-        StopContainerRequest stop => Usual + Seconds(stop.Timeout),
-        RunPodSandboxRequest => Usual * 2,
-        _ => Usual,
+        ExecSyncRequest exec => usual + Seconds(exec.Timeout),
+        StopContainerRequest stop => usual + Seconds(stop.Timeout),
+        RunPodSandboxRequest => usual * 2,
+        _ => usual,
     };
 
     protected override async Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
+using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Client;
+using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Devices.V1;
 using Kapell.Kubelet.Plugins;
 using Kapell.Kubelet.Plugins.Registration;
@@ -18,38 +20,41 @@ namespace Kapell.Kubelet.Devices;
 internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<string, GrpcChannel> connect, TimeProvider time) : IPluginKind
 {
     private const string Version = "v1.DRAPlugin";
+    private const string BetaVersion = "v1beta1.DRAPlugin";
     private static readonly GroupVersionResource Slices = new("resource.k8s.io", "v1", "resourceslices");
 
     // Long enough for a driver to start again.
     private static readonly TimeSpan GoneAfter = TimeSpan.FromSeconds(30);
-    private readonly ConcurrentDictionary<string, GrpcChannel> _drivers = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (GrpcChannel Channel, bool IsBeta)> _drivers = new(StringComparer.Ordinal);
     private long? _changedAt = time.GetTimestamp(); // null: slices and drivers fit
 
     public string Type => "DRAPlugin";
 
-    public DRAPlugin.DRAPluginClient? Find(string name) =>
-        _drivers.TryGetValue(name, out GrpcChannel? channel) ? new DRAPlugin.DRAPluginClient(channel) : null;
+    public DRAPlugin.DRAPluginClient? Find(string name) => !_drivers.TryGetValue(name, out var driver) ? null
+        : new DRAPlugin.DRAPluginClient(driver.IsBeta ? new BetaCalls(driver.Channel.CreateCallInvoker()) : driver.Channel.CreateCallInvoker());
 
     public Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation)
     {
-        if (!info.SupportedVersions.Contains(Version))
+        bool isBeta = !info.SupportedVersions.Contains(Version);
+        if (isBeta && !info.SupportedVersions.Contains(BetaVersion))
         {
-            throw new PluginRefusedException($"this kubelet speaks {Version} only, not {string.Join(", ", info.SupportedVersions)}");
+            throw new PluginRefusedException(
+                $"this kubelet speaks {Version} and {BetaVersion} only, not {string.Join(", ", info.SupportedVersions)}");
         }
 
-        GrpcChannel channel = connect(endpoint);
-        _drivers.AddOrUpdate(info.Name, channel, (_, old) =>
+        (GrpcChannel, bool) driver = (connect(endpoint), isBeta);
+        _drivers.AddOrUpdate(info.Name, driver, (_, old) =>
         {
-            old.Dispose();
-            return channel;
+            old.Channel.Dispose();
+            return driver;
         });
         return Task.CompletedTask;
     }
 
     public void Remove(string name)
     {
-        _drivers.TryRemove(name, out GrpcChannel? gone);
-        gone?.Dispose();
+        _drivers.TryRemove(name, out var gone);
+        gone.Channel?.Dispose();
     }
 
     public async Task SettleAsync(bool changed, CancellationToken cancellation)
@@ -68,5 +73,15 @@ internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<st
         }
 
         _changedAt = null;
+    }
+
+    /// <summary>v1beta1 has the messages of v1 under another name of the service.</summary>
+    private sealed class BetaCalls(CallInvoker inner) : UnaryInvoker
+    {
+        protected override async Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
+            TRequest request) => await inner.AsyncUnaryCall(
+            new Method<TRequest, TResponse>(
+                method.Type, "k8s.io.kubelet.pkg.apis.dra." + BetaVersion, method.Name, method.RequestMarshaller, method.ResponseMarshaller),
+            null, options, request);
     }
 }

@@ -141,7 +141,10 @@ internal sealed class OpenFolder : IDisposable
     public void Walk(Action<SafeFileHandle, string?, bool> visit) => Walk(Handle, visit);
 
     /// <summary>How many bytes of the disk everything in here takes. What is nested deeper than anybody nests is not counted.</summary>
-    public long BytesUsed() => BytesUsed(Handle, 0);
+    public long BytesUsed() => Used().Bytes;
+
+    /// <summary>The same bytes, and how many files and folders take them.</summary>
+    public (long Bytes, long Inodes) Used() => Used(Handle, 0);
 
     public void Dispose() => Handle.Dispose();
 
@@ -196,9 +199,9 @@ internal sealed class OpenFolder : IDisposable
         }
     }
 
-    private static long BytesUsed(SafeFileHandle folder, int depth)
+    private static (long Bytes, long Inodes) Used(SafeFileHandle folder, int depth)
     {
-        long sum = 0;
+        long sum = 0, inodes = 0;
         foreach (byte[] name in FileCalls.List(folder))
         {
             using SafeFileHandle entry = FileCalls.OpenName(folder, name);
@@ -208,13 +211,15 @@ internal sealed class OpenFolder : IDisposable
             }
 
             sum += FileCalls.Look(entry).Blocks * 512;
+            inodes++;
             if (depth < DepthMax)
             {
                 using SafeFileHandle inner = FileCalls.OpenFolder(folder, name);
-                sum += inner.IsInvalid ? 0 : BytesUsed(inner, depth + 1);
+                (long bytes, long files) = inner.IsInvalid ? default : Used(inner, depth + 1);
+                (sum, inodes) = (sum + bytes, inodes + files);
             }
         }
 
-        return sum;
+        return (sum, inodes);
     }
 }

@@ -8,7 +8,9 @@ internal sealed class BackOff(TimeSpan initial, TimeSpan max)
 {
     private readonly Dictionary<string, Entry> _entries = new(StringComparer.Ordinal);
 
-    public static BackOff ForContainers() => new(TimeSpan.FromSeconds(10), TimeSpan.FromMinutes(5));
+    public static BackOff ForContainers() => ForContainers(TimeSpan.FromMinutes(5));
+
+    public static BackOff ForContainers(TimeSpan max) => new(max.TotalSeconds < 10 ? max : TimeSpan.FromSeconds(10), max);
 
     public TimeSpan Get(string key) => _entries.TryGetValue(key, out Entry entry) ? entry.Wait : TimeSpan.Zero;
 
@@ -32,7 +34,7 @@ internal sealed class BackOff(TimeSpan initial, TimeSpan max)
 
     public void Forget(string key) => _entries.Remove(key);
 
-    private bool Expired(DateTimeOffset eventTime, Entry entry) => eventTime - entry.UpdatedAt > max * 2;
+    private bool Expired(DateTimeOffset eventTime, Entry entry) => eventTime - entry.UpdatedAt > TimeSpan.FromMinutes(10);
 
     private readonly record struct Entry(TimeSpan Wait, DateTimeOffset UpdatedAt);
 }

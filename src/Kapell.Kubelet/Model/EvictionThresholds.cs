@@ -6,68 +6,113 @@ namespace Kapell.Kubelet.Model;
 /// <summary>How much of a resource is left, and how much there is.</summary>
 internal readonly record struct NodeSignal(decimal Available, decimal Capacity);
 
+/// <summary>A quantity, or a percentage of a capacity.</summary>
+internal readonly record struct ThresholdAmount(decimal Value, bool IsPercent)
+{
+    public decimal Of(decimal capacity) => IsPercent ? capacity * Value / 100 : Value;
+}
+
+/// <summary>The amount below which a signal is a pressure.</summary>
+/// <param name="Grace">How long the signal may be below it before pods are evicted; null for a hard threshold.</param>
+/// <param name="MinimumReclaim">A crossed threshold counts until the signal is this far above it.</param>
+internal sealed record Threshold(string Signal, ThresholdAmount Amount, TimeSpan? Grace = null, ThresholdAmount MinimumReclaim = default)
+{
+    public string Condition => Signal switch
+    {
+        EvictionThresholds.Memory or EvictionThresholds.PodMemory => "MemoryPressure",
+        EvictionThresholds.Pids => "PIDPressure",
+        _ => "DiskPressure",
+    };
+}
+
 /// <summary>
-/// Below these limits a node takes no more pods. Signals and their conditions are upstream's; a signal that nobody measures is below no
-/// limit. // Kubernetes: pkg/kubelet/eviction/helpers.go signalToNodeCondition, defaults_linux.go
+/// The eviction thresholds of a node. A signal that nobody measures crosses none.
+/// // Kubernetes: pkg/kubelet/eviction/helpers.go ParseThresholdConfig, defaults_linux.go
 /// </summary>
-internal sealed class EvictionThresholds
+internal sealed class EvictionThresholds(IReadOnlyList<Threshold> configured)
 {
     /// <summary>Upstream's, which has none for processes; without one the last of them would be the kubelet's own.</summary>
     public const string Default =
         "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.available<15%,imagefs.inodesFree<5%,pid.available<5%";
 
-    private static readonly Dictionary<string, string> Conditions = new(StringComparer.Ordinal)
-    {
-        ["memory.available"] = "MemoryPressure", ["nodefs.available"] = "DiskPressure", ["nodefs.inodesFree"] = "DiskPressure",
-        ["imagefs.available"] = "DiskPressure",
-        ["imagefs.inodesFree"] = "DiskPressure", ["pid.available"] = "PIDPressure",
-    };
+    public const string Memory = "memory.available";
+    public const string Pids = "pid.available";
 
-    private readonly List<(string Signal, decimal Amount, bool IsPercent)> _limits = [];
+    /// <summary>What is left in the cgroup of all pods. It has the hard threshold of <see cref="Memory"/>.</summary>
+    public const string PodMemory = "allocatableMemory.available";
+
+    public static IReadOnlyList<string> Signals { get; } =
+        [Memory, "nodefs.available", "nodefs.inodesFree", "imagefs.available", "imagefs.inodesFree", Pids];
 
     public static EvictionThresholds Usual { get; } = Parse("eviction-hard", Default);
+
+    /// <summary>The thresholds in force: 0% and 100% turn one off, as upstream has it.</summary>
+    public IReadOnlyList<Threshold> All { get; } =
+    [
+        .. configured.Where(static t => t.Amount is not { IsPercent: true, Value: 0 or 100 })
+            .SelectMany(static t => t is { Signal: Memory, Grace: null } ? [t, t with { Signal = PodMemory }] : (Threshold[])[t]),
+    ];
+
+    private IReadOnlyList<Threshold> Configured => configured;
 
     /// <param name="text">Such as <c>memory.available&lt;100Mi,nodefs.available&lt;10%</c>; empty: no limits.</param>
     /// <exception cref="FlagException">With what is wrong.</exception>
     public static EvictionThresholds Parse(string flag, string text)
     {
-        EvictionThresholds thresholds = new();
+        List<Threshold> all = [];
         foreach (string part in text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
             string[] sides = part.Split('<');
-            if (sides.Length != 2 || !Conditions.ContainsKey(sides[0]))
+            if (sides.Length != 2 || !IsSignal(sides[0]))
             {
-                throw new FlagException($"--{flag}: \"{part}\" is not SIGNAL<AMOUNT; signals are {string.Join(", ", Conditions.Keys)}");
+                throw new FlagException($"--{flag}: \"{part}\" is not SIGNAL<AMOUNT; signals are {string.Join(", ", Signals)}");
             }
 
-            bool isPercent = sides[1].EndsWith('%');
-            if (!(isPercent ? TryParsePercent(sides[1], out decimal amount) : ResourceAmounts.TryParse(sides[1], out amount)))
-            {
-                throw new FlagException($"--{flag}: \"{sides[1]}\" is neither a quantity nor a percentage");
-            }
-
-            thresholds._limits.Add((sides[0], amount, isPercent));
+            all.Add(new Threshold(sides[0], AmountOf(flag, sides[1])));
         }
 
-        return thresholds;
+        return new EvictionThresholds(all);
     }
 
-    private static bool TryParsePercent(string text, out decimal percent) =>
-        decimal.TryParse(text[..^1], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out percent) && percent <= 100;
+    public EvictionThresholds WithDefaults() =>
+        new([.. configured, .. Usual.Configured.Where(usual => configured.All(t => t.Signal != usual.Signal))]);
 
-    /// <summary>The conditions that hold now, each with the signal that is below its limit.</summary>
-    public IReadOnlyDictionary<string, string> Met(IReadOnlyDictionary<string, NodeSignal> signals)
+    /// <exception cref="FlagException">A threshold has no grace period.</exception>
+    public EvictionThresholds WithSoft(EvictionThresholds soft, IReadOnlyDictionary<string, string> grace) =>
+        new([.. configured, .. soft.Configured.Select(t => t with { Grace = GraceOf(t.Signal, grace.GetValueOrDefault(t.Signal, "")) })]);
+
+    /// <exception cref="FlagException">A signal or an amount is wrong.</exception>
+    public EvictionThresholds WithMinimumReclaim(IReadOnlyDictionary<string, string> reclaim)
     {
-        Dictionary<string, string> met = new(StringComparer.Ordinal);
-        foreach ((string signal, decimal amount, bool isPercent) in _limits)
-        {
-            if (signals.TryGetValue(signal, out NodeSignal now) && now.Capacity > 0
-                && now.Available < (isPercent ? now.Capacity * amount / 100 : amount))
-            {
-                met.TryAdd(Conditions[signal], signal);
-            }
-        }
+        Dictionary<string, ThresholdAmount> amounts = reclaim.ToDictionary(
+            static r => IsSignal(r.Key) ? r.Key : throw new FlagException($"--eviction-minimum-reclaim: \"{r.Key}\" is not a signal"),
+            static r => AmountOf("eviction-minimum-reclaim", r.Value));
+        return new EvictionThresholds([.. configured.Select(t => t with { MinimumReclaim = amounts.GetValueOrDefault(t.Signal) })]);
+    }
 
-        return met;
+    /// <summary>The amount that the hard threshold of a signal keeps from pods.</summary>
+    public decimal HardAmount(string signal, decimal capacity) =>
+        All.Where(t => t.Signal == signal && t.Grace is null).Select(t => t.Amount.Of(capacity)).DefaultIfEmpty().Max();
+
+    // Upstream accepts thresholds for containerfs, and then uses those of nodefs or imagefs instead.
+    private static bool IsSignal(string name) => Signals.Contains(name) || name is "containerfs.available" or "containerfs.inodesFree";
+
+    private static ThresholdAmount AmountOf(string flag, string text) =>
+        text.EndsWith('%') && decimal.TryParse(text[..^1], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal percent)
+            && percent <= 100 ? new ThresholdAmount(percent, true)
+        : ResourceAmounts.TryParse(text, out decimal amount) && amount >= 0 ? new ThresholdAmount(amount, false)
+        : throw new FlagException($"--{flag}: \"{text}\" is neither a quantity nor a percentage");
+
+    private static TimeSpan GraceOf(string signal, string text)
+    {
+        string wrong = $"--eviction-soft-grace-period: the soft threshold of {signal} needs a duration, such as {signal}=1m30s";
+        try
+        {
+            return GoDuration.Parse(text) is { Ticks: >= 0 } grace ? grace : throw new FlagException(wrong);
+        }
+        catch (Exception e) when (e is FormatException or OverflowException)
+        {
+            throw new FlagException(wrong);
+        }
     }
 }

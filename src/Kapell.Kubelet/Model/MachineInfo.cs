@@ -19,6 +19,9 @@ internal sealed record MachineInfo
     /// </summary>
     public required long OomScoreMin { get; init; }
 
+    /// <summary>How many processes and threads the kernel allows.</summary>
+    public decimal Pids { get; init; } = 1 << 22;
+
     public string MachineId { get; init; } = "";
 
     public string BootId { get; init; } = "";
@@ -36,6 +39,7 @@ internal sealed record MachineInfo
         return new MachineInfo
         {
             MemoryBytes = Memory(), Cpus = CpuLimit(), StorageBytes = new DriveInfo(rootDir).TotalSize, OomScoreMin = LowestScore(),
+            Pids = Number(Lines("/proc/sys/kernel/pid_max").FirstOrDefault()),
             MachineId = Lines("/etc/machine-id").FirstOrDefault("").Trim(),
             BootId = Lines("/proc/sys/kernel/random/boot_id").FirstOrDefault("").Trim(),
             KernelVersion = Lines("/proc/sys/kernel/osrelease").FirstOrDefault("").Trim(),

@@ -69,6 +69,9 @@ internal sealed class ContainerSpec
 internal sealed class Pod
 {
     public const string StaticSource = "file";
+
+    /// <summary>The priority of the class system-cluster-critical.</summary>
+    public const long CriticalPriority = 2_000_000_000;
     private const string ConfigSource = "kubernetes.io/config.source";
     private const string ConfigMirror = "kubernetes.io/config.mirror";
 
@@ -115,6 +118,17 @@ internal sealed class Pod
     public bool IsDeleting => Object.IsDeleting;
 
     public bool IsStatic => Object.Annotations.TryGetValue(ConfigSource, out string? source) && source == StaticSource;
+
+    /// <summary>No admission plugin has resolved the class of a static pod.</summary>
+    public long Priority => Spec.Long("priority", Spec.Text("priorityClassName") switch
+    {
+        "system-node-critical" => CriticalPriority + 1000,
+        "system-cluster-critical" => CriticalPriority,
+        _ => 0,
+    });
+
+    /// <summary>A critical pod is neither evicted nor refused for a pressure.</summary>
+    public bool IsCritical => IsStatic || Priority >= CriticalPriority;
 
     public bool IsMirror => Object.Annotations.ContainsKey(ConfigMirror);
 

@@ -36,7 +36,10 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
     public IEnumerable<Pod> Pods => _workers.Values.Select(w => w.Worker.Pod);
 
-    public IEnumerable<Pod> Admitted => _workers.Values.Where(w => w.Worker.HoldsRoom).Select(w => w.Worker.Pod);
+    public IEnumerable<Pod> Admitted => Running.Select(w => w.Pod);
+
+    /// <summary>The workers of the pods that were let in and whose containers may still run.</summary>
+    public IEnumerable<PodWorker> Running => _workers.Values.Select(w => w.Worker).Where(w => w.HoldsRoom);
 
     public Pod? Find(string ns, string name) =>
         Pods.Where(p => p.Namespace == ns && p.Name == name).OrderBy(p => p.IsDeleting).FirstOrDefault();
@@ -187,13 +190,13 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
     private void LookAtUsage()
     {
-        foreach (PodWorker worker in _workers.Values.Select(w => w.Worker).Where(w => w.HoldsRoom))
+        foreach (PodWorker worker in Running.Where(w => services.Options.Eviction.StorageIsolation && w.Termination is null))
         {
             try
             {
                 if (EmptyDirUsage.Excess(worker.Pod, services.Options.PodDir(worker.Pod.Uid)) is { } excess)
                 {
-                    worker.Evict(excess);
+                    worker.Terminate(new Termination("Evicted", excess));
                 }
             }
             catch (Exception e)
@@ -225,13 +228,15 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private void ReadStaticPods()
     {
         string folder = services.Options.StaticPodDir;
-        if (folder.Length == 0 || !Directory.Exists(folder))
+        if (folder.Length == 0 || !Path.Exists(folder))
         {
             return;
         }
 
+        // Editors and kubeadm write under a name that begins with a dot, and then rename.
         HashSet<string> seen = [];
-        foreach (string file in Directory.EnumerateFiles(folder).Where(f => Path.GetExtension(f) is ".json" or ".yaml" or ".yml"))
+        foreach (string file in File.Exists(folder) ? [folder] : Directory.EnumerateFiles(folder)
+            .Where(f => Path.GetExtension(f) is ".json" or ".yaml" or ".yml" && !Path.GetFileName(f).StartsWith('.')))
         {
             string uid = "";
             try
@@ -253,6 +258,13 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
                     ? JsonBytes.ParseObject(bytes)
                     : YamlToJson.Convert(bytes, out _) as JsonObject ?? throw new JsonException("a pod is expected");
                 Pod pod = StaticPod(manifest, uid);
+                if (_workers.Any(w => w.Value.Worker is { IsRemoved: true, Pod: var old } && old.Object.Key == pod.Object.Key))
+                {
+                    // The pod of the file's last version must end first: it holds the same ports and folders of the machine.
+                    _static.Remove(file);
+                    continue;
+                }
+
                 _static[file] = uid;
                 Ensure(pod).Update(pod);
             }

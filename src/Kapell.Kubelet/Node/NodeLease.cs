@@ -9,7 +9,7 @@ namespace Kapell.Kubelet.Node;
 /// <summary>Keeps the node's lease alive: by it the control plane sees that this kubelet still runs.</summary>
 internal sealed class NodeLease(KubeClient client, KubeletOptions options, TimeProvider time, Prng random, ILogger log)
 {
-    private const int LeaseSeconds = 40;
+    
     private static readonly TimeSpan RetryMin = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(3);
     private readonly ObjectKey _key = new("kube-node-lease", options.NodeName);
@@ -72,7 +72,7 @@ internal sealed class NodeLease(KubeClient client, KubeletOptions options, TimeP
 
         lease["spec"] = new JsonObject
         {
-            ["holderIdentity"] = options.NodeName, ["leaseDurationSeconds"] = LeaseSeconds,
+            ["holderIdentity"] = options.NodeName, ["leaseDurationSeconds"] = (int)Math.Round(options.LeaseInterval.TotalSeconds * 4),
             ["renewTime"] = time.GetUtcNow().UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'"),
         };
         return lease;

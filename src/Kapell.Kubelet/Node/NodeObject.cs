@@ -11,7 +11,7 @@ namespace Kapell.Kubelet.Node;
 /// <summary>Writes the Node object and its status. A function of its arguments. // Kubernetes: pkg/kubelet/nodestatus/setters.go</summary>
 internal static class NodeObject
 {
-    private const int ImagesMax = 50;
+    
     private const int NamesPerImageMax = 5;
     private const string KubeletVersion = Client.KubernetesVersion.Reported;
 
@@ -29,10 +29,23 @@ internal static class NodeObject
         }
 
         JsonObject spec = [];
-        if (options.Taints.Count > 0)
+        if (options.ProviderId.Length > 0)
+        {
+            spec["providerID"] = options.ProviderId;
+        }
+
+        JsonObject annotations = new() { ["volumes.kubernetes.io/controller-managed-attach-detach"] = "true" };
+        if (options is { HasCloudController: true, NodeIpFlag: not ("" or "::" or "0.0.0.0") })
+        {
+            annotations["alpha.kubernetes.io/provided-node-ip"] = options.NodeIpFlag;
+        }
+
+        IReadOnlyList<(string, string, string)> wanted = !options.HasCloudController ? options.Taints
+            : [.. options.Taints, ("node.cloudprovider.kubernetes.io/uninitialized", "true", "NoSchedule")];
+        if (wanted.Count > 0)
         {
             JsonArray taints = [];
-            foreach ((string key, string value, string effect) in options.Taints)
+            foreach ((string key, string value, string effect) in wanted)
             {
                 JsonObject taint = new() { ["key"] = key, ["effect"] = effect };
                 if (value.Length > 0)
@@ -52,20 +65,25 @@ internal static class NodeObject
             ["metadata"] = new JsonObject
             {
                 ["name"] = options.NodeName, ["labels"] = labels,
-                ["annotations"] = new JsonObject { ["volumes.kubernetes.io/controller-managed-attach-detach"] = "true" },
+                ["annotations"] = annotations,
             },
             ["spec"] = spec,
         };
     }
 
-    public static decimal Allocatable(KubeletOptions options, MachineInfo machine, string resource) => resource switch
+    /// <summary>The capacity less what is reserved and less the hard eviction threshold.</summary>
+    public static decimal Allocatable(KubeletOptions options, MachineInfo machine, string resource)
     {
-        "cpu" => machine.Cpus - options.Reserved.GetValueOrDefault("cpu"),
-        // The hard eviction threshold.
-        "memory" => machine.MemoryBytes - options.Reserved.GetValueOrDefault("memory") - (100 * 1024 * 1024),
-        "ephemeral-storage" => Math.Floor((machine.StorageBytes * 0.9m) - options.Reserved.GetValueOrDefault("ephemeral-storage")),
-        _ => 0,
-    };
+        (decimal capacity, string signal) = resource switch
+        {
+            "cpu" => (machine.Cpus, ""),
+            "memory" => (machine.MemoryBytes, EvictionThresholds.Memory),
+            "ephemeral-storage" => (machine.StorageBytes, "nodefs.available"),
+            _ => (0, ""),
+        };
+        decimal threshold = options.Eviction.ReducesAllocatable ? options.Eviction.Thresholds.HardAmount(signal, capacity) : 0;
+        return Math.Max(0, capacity - options.Reserved.GetValueOrDefault(resource) - Math.Ceiling(threshold));
+    }
 
     public static JsonObject Status(
         KubeletOptions options, MachineInfo machine, RuntimeHealth health, RuntimeAbilities abilities, IReadOnlyList<NodeImage> images,
@@ -77,6 +95,11 @@ internal static class NodeObject
             options, Allocatable(options, machine, "cpu"), Allocatable(options, machine, "memory"),
             Allocatable(options, machine, "ephemeral-storage"), "");
         AddExtended(previous, capacity, allocatable);
+        if (!options.Eviction.StorageIsolation)
+        {
+            (capacity["ephemeral-storage"], allocatable["ephemeral-storage"]) = (null, null);
+        }
+
         JsonArray addresses = [];
         foreach (string ip in options.NodeIps)
         {
@@ -84,6 +107,11 @@ internal static class NodeObject
         }
 
         addresses.Add((JsonNode)new JsonObject { ["type"] = "Hostname", ["address"] = options.NodeName });
+        if (options.HasCloudController && previous.Items("addresses").Any())
+        {
+            addresses = JsonArray.Create(previous.Get("addresses"))!;
+        }
+
         return new JsonObject
         {
             ["capacity"] = capacity, ["allocatable"] = allocatable, ["addresses"] = addresses,
@@ -97,7 +125,7 @@ internal static class NodeObject
                 ["machineID"] = machine.MachineId, ["operatingSystem"] = "linux", ["osImage"] = machine.OsImage,
                 ["systemUUID"] = machine.MachineId,
             },
-            ["images"] = Images(images),
+            ["images"] = Images(images, options.StatusImagesMax),
             ["features"] = new JsonObject { ["supplementalGroupsPolicy"] = abilities.SupplementalGroupsPolicy },
             ["runtimeHandlers"] = Handlers(abilities),
         };
@@ -191,10 +219,10 @@ internal static class NodeObject
         return list;
     }
 
-    private static JsonArray Images(IReadOnlyList<NodeImage> images)
+    private static JsonArray Images(IReadOnlyList<NodeImage> images, int most)
     {
         JsonArray list = [];
-        foreach (NodeImage image in images.OrderByDescending(i => i.SizeBytes).Take(ImagesMax))
+        foreach (NodeImage image in images.OrderByDescending(i => i.SizeBytes).Take(most))
         {
             JsonArray names = [];
             foreach (string name in image.Names.Take(NamesPerImageMax))

@@ -2,28 +2,22 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
-using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
-using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
 
 /// <summary>Registers the node and keeps its status true.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class NodeReporter(
-    RuntimeMonitor runtime, RuntimeAbilities abilities, KubeClient client, KubeletOptions options, MachineInfo machine,
-    KubeletEvents events,
-        Func<IReadOnlyList<(string Driver, string Handle)>> volumes, NodeHost host, TimeProvider time, ILogger log)
+internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services, KubeClient client, KubeletOptions options)
 {
-    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan SendAnywayEvery = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan NotReadyLookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan FirstLookWithin = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryMin = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(3);
-    private readonly NodePressure _pressure = new(options.EvictionHard, time);
+    private readonly KubeletEvents _events = services.Events;
+    private readonly TimeProvider _time = services.Time;
     private IReadOnlySet<string> _pressures = new HashSet<string>();
     private JsonElement _previous;
     private DateTimeOffset _sentAt;
@@ -34,13 +28,14 @@ internal sealed class NodeReporter(
 
     public async Task RunAsync(CancellationToken cancellation)
     {
-        events.Node("Normal", "Starting", "Starting kubelet.");
+        _events.Node("Normal", "Starting", "Starting kubelet.");
         bool registered = !options.RegisterNode;
         TimeSpan pause = RetryMin;
-        await Task.WhenAny(runtime.Looked, time.DelayAsync(FirstLookWithin, cancellation)); // So that a good node begins as Ready.
+        await Task.WhenAny(runtime.Looked, _time.DelayAsync(FirstLookWithin, cancellation)); // So that a good node begins as Ready.
         while (true)
         {
             TimeSpan wait;
+            Task changed = services.NodeChanged.Next;
             try
             {
                 if (!registered)
@@ -49,34 +44,35 @@ internal sealed class NodeReporter(
                     registered = true;
                 }
 
-                RuntimeHealth health = runtime.Health;
+                RuntimeHealth health =
+                    services.IsShuttingDown ? runtime.Health with { Ready = false, NotReadyMessage = "node is shutting down" } : runtime.Health;
                 await SendAsync(health, cancellation);
                 pause = RetryMin;
-                wait = health.Ready ? LookEvery : NotReadyLookEvery;
+                wait = health.Ready ? options.StatusEvery : NotReadyLookEvery;
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
-                Log.TaskFailed(log, "updating the node's status", Log.Text(e));
+                Log.TaskFailed(services.Logger, "updating the node's status", Log.Text(e));
                 registered = registered && e is not StatusException { IsNotFound: true };
                 wait = pause;
                 pause = pause * 2 < RetryMax ? pause * 2 : RetryMax;
             }
 
-            await time.DelayAsync(wait, cancellation);
+            await await Task.WhenAny(_time.DelayAsync(wait, cancellation), changed);
         }
     }
 
     private async Task RegisterAsync(CancellationToken cancellation)
     {
-        JsonObject node = NodeObject.New(options, machine);
+        JsonObject node = NodeObject.New(options, services.Machine);
         JsonObject withStatus = (JsonObject)node.DeepClone();
-        withStatus["status"] = NodeObject.Status(options, machine, runtime.Health, abilities, [], LookAtPressure(), default,
-            time.GetUtcNow());
+        withStatus["status"] = NodeObject.Status(options, services.Machine, runtime.Health, services.RuntimeAbilities, [], LookAtPressure(), default,
+            _time.GetUtcNow());
         try
         {
             KubeObject created = await client.CreateAsync(Resources.Nodes, "", withStatus, cancellation);
             _previous = created.Status;
-            Log.Registered(log, options.NodeName);
+            Log.Registered(services.Logger, options.NodeName);
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
@@ -94,15 +90,20 @@ internal sealed class NodeReporter(
 
     private async Task SendAsync(RuntimeHealth health, CancellationToken cancellation)
     {
-        DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset now = _time.GetUtcNow();
         // Others write to the status too.
         KubeObject there = await client.GetAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation);
         _previous = there.Status;
-        JsonObject status = NodeObject.Status(options, machine, health, abilities, runtime.Images, LookAtPressure(), _previous, now);
+        JsonObject status = NodeObject.Status(options, services.Machine, health, services.RuntimeAbilities, runtime.Images, LookAtPressure(), _previous, now);
+        foreach ((string resource, int capacity, int allocatable) in services.DevicePlugins.Counts())
+        {
+            (status["capacity"]![resource], status["allocatable"]![resource]) = ($"{capacity}", $"{allocatable}");
+        }
+
         // Whoever detaches volumes waits until they are not named here.
-        status["volumesInUse"] = new JsonArray([.. volumes().Select(static v => (JsonNode)$"kubernetes.io/csi/{v.Driver}^{v.Handle}")]);
+        status["volumesInUse"] = new JsonArray([.. services.CsiVolumes.InUse().Select(static v => (JsonNode)$"kubernetes.io/csi/{v.Driver}^{v.Handle}")]);
         string shape = Shape(status);
-        if (shape == _sentShape && now - _sentAt < SendAnywayEvery && _server?.IsOverwrittenBy(there, () => _sent) == false)
+        if (shape == _sentShape && now - _sentAt < options.ReportEvery && _server?.IsOverwrittenBy(there, () => _sent) == false)
         {
             return;
         }
@@ -115,23 +116,23 @@ internal sealed class NodeReporter(
         if (health.Ready != _wasReady)
         {
             _wasReady = health.Ready;
-            events.Node("Normal", health.Ready ? "NodeReady" : "NodeNotReady",
+            _events.Node("Normal", health.Ready ? "NodeReady" : "NodeNotReady",
                 $"Node {options.NodeName} status is now: {(health.Ready ? "NodeReady" : "NodeNotReady")}");
         }
     }
 
     private IReadOnlySet<string> LookAtPressure()
     {
-        IReadOnlySet<string> now = _pressure.Look(host.Signals(options, runtime.ImageFolder));
+        IReadOnlySet<string> now = services.Pressure.Look(services.Signals()).Conditions;
         foreach (string pressure in now.Except(_pressures))
         {
-            events.Node("Warning", "NodeHas" + pressure,
+            _events.Node("Warning", "NodeHas" + pressure,
                 $"Node {options.NodeName} status is now: NodeHas{pressure}. It takes no more pods");
         }
 
         foreach (string pressure in _pressures.Except(now))
         {
-            events.Node("Normal", "NodeHasNo" + pressure, $"Node {options.NodeName} status is now: NodeHasNo{pressure}");
+            _events.Node("Normal", "NodeHasNo" + pressure, $"Node {options.NodeName} status is now: NodeHasNo{pressure}");
         }
 
         return _pressures = now;

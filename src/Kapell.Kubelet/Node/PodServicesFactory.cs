@@ -1,7 +1,9 @@
 using System.Runtime.Versioning;
 using Kapell.Client;
+using Kapell.Kubelet.Allocation;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Csi;
+using Kapell.Kubelet.DevicePlugins;
 using Kapell.Kubelet.Devices;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Model;
@@ -43,23 +45,29 @@ internal static class PodServicesFactory
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
         VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log);
-        ImagePuller images = new(cri, events, objects, options, time);
-        ICgroups cgroups = host.Cgroups();
+        CredentialProviders providers = new(
+            CredentialProviderConfig.Read(options.CredentialProviderConfig, options.CredentialProviderDir),
+            new HostPrograms(options.CredentialProviderDir, time), time, log);
+        ImagePuller images = new(cri, events, objects, providers, options, time);
+        ICgroups cgroups = host.Cgroups(options, time);
+        ChangeSignal changed = new();
+        DevicePluginSet plugins = new(options.RootDir, host.ConnectPlugin, changed, time, log);
+        PodAllocations allocations = new(options, new NodeInventory(options.Allocation, host.Topology(machine)), plugins, cri, log);
         return new PodServices
         {
             Options = options, Client = client, Reader = reader, Volumes = volumes,
-            Plugins = new PluginRegistry(options.RootDir, [drivers, deviceDrivers], host.ConnectPlugin, time,
+            Plugins = new PluginRegistry(options.RootDir, [drivers, deviceDrivers, plugins], host.ConnectPlugin, time,
                 (what, why) => Log.TaskFailed(log, what, Log.Text(why))), Devices = devices,
             CsiDrivers = drivers, CsiVolumes = driven, Mounts = mounts, Probes = new ProbeManager(handlers, events, time, log),
             Statuses = new StatusManager(client, time, log),
             Runtime = new PodRuntime(
                 cri, reader, images, new EnvironmentBuilder(objects, options, Allocatable), mounts, devices, features, handlers,
-                runtimeHandlers, events,
-                options, machine, time, log),
+                runtimeHandlers, allocations, events, options, machine, time, log),
             Allocatable = Allocatable, Cgroups = cgroups, RuntimeAbilities = features,
             Features = new FeatureAdmission(features, host.HasAppArmor),
-            QosCgroups = new QosCgroups(cgroups, options.CgroupRoot, Allocatable("cpu")), Events = events, Machine = machine,
-            NodeUsage = host.Usage, Time = time, Logger = log,
+            QosCgroups = new QosCgroups(cgroups, options, machine), Events = events, Machine = machine,
+            DevicePlugins = plugins, Allocations = allocations, NodeChanged = changed, Pressure = new NodePressure(options.Eviction, time),
+            Signals = () => host.Signals(options, features.ImageFolder), NodeUsage = host.Usage, Time = time, Logger = log,
         };
     }
 }

@@ -24,9 +24,6 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, O
 
     public IReadOnlyList<NodeImage> Images { get; private set; } = [];
 
-    /// <summary>Where the runtime keeps images; empty when it does not say.</summary>
-    public string ImageFolder { get; private set; } = "";
-
     /// <summary>Completes when the runtime has answered, or failed to, for the first time.</summary>
     public Task Looked => _looked.Task;
 
@@ -96,7 +93,7 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, O
         _question.Answered();
         ListImagesResponse images = await cri.Images.ListImagesAsync(new ListImagesRequest(), cancellationToken: cancellation);
         ImageFsInfoResponse stored = await cri.Images.ImageFsInfoAsync(new ImageFsInfoRequest(), cancellationToken: cancellation);
-        ImageFolder = stored.ImageFilesystems.FirstOrDefault()?.FsId?.Mountpoint ?? "";
+        features.ImageFolder = stored.ImageFilesystems.FirstOrDefault()?.FsId?.Mountpoint ?? "";
         Images = [.. images.Images.Select(i => new NodeImage([.. i.RepoDigests, .. i.RepoTags], (long)i.Size))];
     }
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.Versioning;
 using Kapell.Kubelet.Model;
+using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Usage;
 
 namespace Kapell.Kubelet.Node;
@@ -10,13 +11,22 @@ namespace Kapell.Kubelet.Node;
 internal static class SignalReader
 {
     /// <param name="images">Where the runtime keeps images; empty when it does not say.</param>
-    public static IReadOnlyDictionary<string, NodeSignal> Read(string rootDir, string images)
+    public static IReadOnlyDictionary<string, NodeSignal> Read(KubeletOptions options, string images)
     {
         Dictionary<string, NodeSignal> signals = new(StringComparer.Ordinal);
         NodeUsage usage = NodeUsage.Read();
-        signals["memory.available"] = new NodeSignal((decimal)usage.AvailableBytes,
-            (decimal)(usage.AvailableBytes + usage.WorkingSetBytes));
-        AddDisk(signals, "nodefs", rootDir);
+        CgroupUsageReader cgroups = new();
+        NodeSignal machine = new((decimal)usage.AvailableBytes, (decimal)(usage.AvailableBytes + usage.WorkingSetBytes));
+
+        // A node in a container has the limit of its root cgroup, while /proc/meminfo shows the whole machine.
+        signals[EvictionThresholds.Memory] =
+            cgroups.MemoryLeft("/") is { } own && own.Capacity < machine.Capacity && own.Available < machine.Available ? own : machine;
+        if (options.LimitsPods && cgroups.MemoryLeft(CgroupPaths.OnDisk(options, options.CgroupRoot + "/kubepods")) is { } pods)
+        {
+            signals[EvictionThresholds.PodMemory] = pods;
+        }
+
+        AddDisk(signals, "nodefs", options.RootDir);
         AddDisk(signals, "imagefs", images);
         AddProcesses(signals);
         return signals;

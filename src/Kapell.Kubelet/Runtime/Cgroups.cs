@@ -13,6 +13,8 @@ internal interface ICgroups
 
     /// <summary>Removes the group and what is left below it; false while processes are still in it.</summary>
     bool Remove(string path);
+
+    bool Exists(string path) => true;
 }
 
 /// <summary>Where a pod's cgroup is: <c>/kubepods/burstable/pod&lt;uid&gt;</c>, guaranteed pods directly under <c>/kubepods</c>.</summary>
@@ -25,6 +27,13 @@ internal static class CgroupPaths
         QosClass.Burstable => $"{root}/kubepods/burstable/pod{pod.Uid}",
         _ => $"{root}/kubepods/besteffort/pod{pod.Uid}",
     };
+
+    /// <summary>The cgroup as the file system and the runtime name it.</summary>
+    public static string OnDisk(KubeletOptions options, string path) => options.SystemdCgroups ? SystemdSlices.PathOf(path) : path;
+
+    /// <summary>The cgroup on disk that containerd makes for a container or a sandbox.</summary>
+    public static string OfContainer(KubeletOptions options, Pod pod, string id) =>
+        OnDisk(options, ForPod(options.CgroupRoot, pod)) + (options.SystemdCgroups ? $"/cri-containerd-{id}.scope" : "/" + id);
 
     /// <summary>Every place the pod's cgroup can be: of an orphan the class is not known any more.</summary>
     public static IEnumerable<string> AllFor(string root, string uid) =>
@@ -73,6 +82,8 @@ internal sealed class CgroupsV1(string mount) : ICgroups
     // The runtime leaves a group in the hybrid set-up's unified tree too, where we made none.
     public bool Remove(string path) => Trees().Aggregate(true, (done, tree) => CgroupFolder.Remove(tree + path) && done);
 
+    public bool Exists(string path) => Trees().Any(tree => Directory.Exists(tree + path));
+
     private IEnumerable<string> Hierarchies() => Trees().Where(t => !File.Exists(Path.Combine(t, "cgroup.controllers")));
 
     private IEnumerable<string> Trees() => Directory.Exists(mount)
@@ -113,8 +124,7 @@ internal sealed class CgroupsV2(string mount) : ICgroups
             Directory.CreateDirectory(folder);
         }
 
-        // Kubernetes: cm CpuSharesToCPUWeight: [2, 262144] onto [1, 10000].
-        CgroupFolder.Write(folder, "cpu.weight", (1 + ((limits.CpuShares - 2) * 9999 / 262142)).ToString(CultureInfo.InvariantCulture));
+        CgroupFolder.Write(folder, "cpu.weight", limits.CpuWeight.ToString(CultureInfo.InvariantCulture));
         CgroupFolder.Write(folder, "cpu.max",
             limits.CpuQuota > 0 ? $"{limits.CpuQuota} {ResourceSettings.PeriodMicroseconds}"
                 : $"max {ResourceSettings.PeriodMicroseconds}");
@@ -126,6 +136,8 @@ internal sealed class CgroupsV2(string mount) : ICgroups
     }
 
     public bool Remove(string path) => CgroupFolder.Remove(mount + path);
+
+    public bool Exists(string path) => Directory.Exists(mount + path);
 
     private static void EnableControllers(string folder)
     {

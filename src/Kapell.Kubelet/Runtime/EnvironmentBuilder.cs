@@ -23,7 +23,8 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
         }
 
         IReadOnlyDictionary<string, string> services = ServiceVariables.For(
-            pod.Namespace, await objects.ServicesAsync(cancellation), pod.Spec.Bool("enableServiceLinks", absent: true));
+            pod.Namespace, await (pod.IsStatic ? objects.KnownServicesAsync(cancellation) : objects.ServicesAsync(cancellation)),
+            pod.Spec.Bool("enableServiceLinks", absent: true));
         Dictionary<string, string> known = new(services, StringComparer.Ordinal); // What $(NAME) may refer to: nearer sources win.
         foreach ((string name, string value) in result)
         {

@@ -14,7 +14,8 @@ namespace Kapell.Kubelet.Runtime;
 /// Makes sure of a container's image by its pull policy, with back-off and upstream's events. // Kubernetes:
 /// pkg/kubelet/images/image_manager.go
 /// </summary>
-internal sealed class ImagePuller(CriClient cri, KubeletEvents events, IObjectSource objects, KubeletOptions options, TimeProvider time)
+internal sealed class ImagePuller(
+    CriClient cri, KubeletEvents events, IObjectSource objects, CredentialProviders providers, KubeletOptions options, TimeProvider time)
 {
     private readonly SemaphoreSlim _pulls = new(options.RegistryPullMax);
     private readonly Lock _lock = new();
@@ -166,6 +167,6 @@ internal sealed class ImagePuller(CriClient cri, KubeletEvents events, IObjectSo
             }
         }
 
-        return keyring.Lookup(image);
+        return [.. keyring.Lookup(image), .. await providers.LookupAsync(image, cancellation)];
     }
 }

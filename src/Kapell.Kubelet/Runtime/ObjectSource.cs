@@ -15,6 +15,9 @@ internal interface IObjectSource
 
     /// <summary>All services; waits until they have been read once, for a container's environment cannot be put right later.</summary>
     Task<IReadOnlyList<KubeObject>> ServicesAsync(CancellationToken cancellation);
+
+    /// <summary>The services for a static pod, which may be the API server itself: none while they cannot be read.</summary>
+    Task<IReadOnlyList<KubeObject>> KnownServicesAsync(CancellationToken cancellation) => ServicesAsync(cancellation);
 }
 
 /// <summary>
@@ -25,11 +28,26 @@ internal sealed class ApiObjectSource(KubeClient client, Informer services, Time
 {
     private static readonly TimeSpan FreshFor = TimeSpan.FromSeconds(2);
     private const int EntriesMax = 2000;
+
+    // An API server that is up answers within this time after the start.
+    private readonly DateTimeOffset _patientUntil = time.GetUtcNow().AddSeconds(2);
     private readonly ConcurrentDictionary<(GroupVersionResource, string, string), (KubeObject? Object, DateTimeOffset At)> _cache = new();
 
     public async Task<IReadOnlyList<KubeObject>> ServicesAsync(CancellationToken cancellation)
     {
         await services.WaitForSyncAsync(cancellation);
+        return services.List();
+    }
+
+    public async Task<IReadOnlyList<KubeObject>> KnownServicesAsync(CancellationToken cancellation)
+    {
+        if (!services.HasSynced && time.GetUtcNow() < _patientUntil)
+        {
+            using CancellationTokenSource done = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+            await await Task.WhenAny(services.WaitForSyncAsync(done.Token), time.DelayAsync(_patientUntil - time.GetUtcNow(), done.Token));
+            await done.CancelAsync();
+        }
+
         return services.List();
     }
 

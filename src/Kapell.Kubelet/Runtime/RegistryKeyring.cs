@@ -48,7 +48,8 @@ internal sealed class RegistryKeyring
         return found.Count == 0 && isDefault && _entries.TryGetValue(DefaultRegistry, out List<AuthConfig>? usual) ? usual : found;
     }
 
-    private void AddAll(JsonElement registries)
+    /// <summary>Takes a map from patterns of images to their credentials.</summary>
+    public void AddAll(JsonElement registries)
     {
         if (registries.ValueKind != JsonValueKind.Object)
         {
@@ -84,7 +85,7 @@ internal sealed class RegistryKeyring
     }
 
     /// <summary>The host part by part, where a star stands for one part; the port as it is; the path as a beginning.</summary>
-    private static bool Matches(string pattern, string image)
+    public static bool Matches(string pattern, string image)
     {
         (string[] wanted, string wantedPort, string wantedPath) = Split(pattern);
         (string[] have, string port, string path) = Split(image);

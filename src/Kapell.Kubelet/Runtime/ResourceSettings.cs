@@ -21,7 +21,7 @@ internal static class ResourceSettings
 
     public static long Quota(decimal cores) => cores <= 0 ? 0 : Math.Max(QuotaMin, ResourceAmounts.Whole(cores * PeriodMicroseconds));
 
-    public static LinuxContainerResources For(Pod pod, ContainerSpec spec, decimal memoryCapacity, long oomScoreMin)
+    public static LinuxContainerResources For(Pod pod, ContainerSpec spec, decimal memoryCapacity, long oomScoreMin, bool cpuQuota = true)
     {
         JsonElement requests = spec.Json.Get("resources", "requests");
         JsonElement limits = spec.Json.Get("resources", "limits");
@@ -34,7 +34,7 @@ internal static class ResourceSettings
             CpuShares = Shares(cpuRequest == 0 && limits.Has("cpu") && !requests.Has("cpu") ? cpuLimit : cpuRequest),
             OomScoreAdj = Math.Max(oomScoreMin, OomScore(pod, ResourceAmounts.Of(requests, "memory"), memoryCapacity)),
         };
-        if (cpuLimit > 0)
+        if (cpuLimit > 0 && cpuQuota)
         {
             result.CpuPeriod = PeriodMicroseconds;
             result.CpuQuota = Quota(cpuLimit);
@@ -65,14 +65,14 @@ internal static class ResourceSettings
 
     /// <summary>What the pod's own cgroup gets: the sum of its containers', a limit only when every container has one.</summary>
     /// <param name="pidsMax">Below 1: no limit.</param>
-    public static PodLimits ForPod(Pod pod, long pidsMax)
+    public static PodLimits ForPod(Pod pod, long pidsMax, bool cpuQuota = true)
     {
         IReadOnlyDictionary<string, Quantity> limits = PodAmounts.Limits(pod.Spec);
         bool allCpu = HasAll(pod, "cpu"), allMemory = HasAll(pod, "memory");
         decimal cpu = Request(pod, "cpu"), cpuLimit = ResourceAmounts.Of(limits, "cpu"), memory = ResourceAmounts.Of(limits, "memory");
         return new PodLimits(
-            Shares(cpu > 0 ? cpu : allCpu ? cpuLimit : 0), allCpu ? Quota(cpuLimit) : 0, allMemory ? ResourceAmounts.Whole(memory) : 0,
-            pidsMax > 0 ? pidsMax : PodLimits.Unlimited);
+            Shares(cpu > 0 ? cpu : allCpu ? cpuLimit : 0), allCpu && cpuQuota ? Quota(cpuLimit) : 0,
+            allMemory ? ResourceAmounts.Whole(memory) : 0, pidsMax > 0 ? pidsMax : PodLimits.Unlimited);
     }
 
     /// <summary>What the pod asks of the node, its overhead included.</summary>
@@ -91,4 +91,7 @@ internal readonly record struct PodLimits(long CpuShares, long CpuQuota, long Me
 {
     /// <summary>Takes a limit away that was set before; 0 leaves it.</summary>
     public const long Unlimited = -1;
+
+    /// <summary>The shares for version 2: [2, 262144] onto [1, 10000]. // Kubernetes: cm CpuSharesToCPUWeight</summary>
+    public long CpuWeight => 1 + ((CpuShares - 2) * 9999 / 262142);
 }

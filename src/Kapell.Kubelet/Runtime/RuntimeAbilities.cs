@@ -27,4 +27,7 @@ internal sealed class RuntimeAbilities
     /// <summary>Whether a mount can be read-only with all that is mounted below it.</summary>
     /// <param name="handler">Empty for the runtime's default.</param>
     public bool RecursiveReadOnly(string handler) => Handlers.Any(h => h.Name == handler && h.Features?.RecursiveReadOnlyMounts == true);
+
+    /// <summary>Where the runtime keeps images; empty when it does not say.</summary>
+    public string ImageFolder { get; set; } = "";
 }

@@ -41,11 +41,17 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly ILogger _log;
     private readonly WebApplication _app;
     private readonly ClientHandshake? _handshake;
+    private readonly JsonObject _configz;
+    private readonly Func<X509Certificate2?>? _requested;
 
+    /// <param name="configuration">The settings in force, for <c>/configz</c>.</param>
+    /// <param name="requested">Gives the certificate that the cluster has signed; while it has none, handshakes fail.</param>
     public KubeletServer(KubeletOptions options, PodServices services, CriClient cri, NodeAgent agent, TimeProvider time,
-        ILoggerFactory logs)
+        ILoggerFactory logs, JsonObject? configuration = null, Func<X509Certificate2?>? requested = null)
     {
         _options = options;
+        _configz = new JsonObject { ["kubeletconfig"] = configuration ?? [] };
+        _requested = requested;
         _agent = agent;
         _time = time;
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
@@ -73,8 +79,12 @@ internal sealed class KubeletServer : IAsyncDisposable
     {
         try
         {
-            await _app.StartAsync(cancellation);
-            return new Uri(_app.Urls.First()).Port;
+            if (_options.Serves || _options.ReadOnlyPort > 0)
+            {
+                await _app.StartAsync(cancellation);
+            }
+
+            return _options.Serves ? new Uri(_app.Urls.Last()).Port : _options.Port;
         }
         catch (IOException e)
         {
@@ -97,6 +107,16 @@ internal sealed class KubeletServer : IAsyncDisposable
         kestrel.Limits.MaxRequestBodySize = null; // exec streams have no length.
         kestrel.Limits.MinRequestBodyDataRate = null;
         kestrel.Limits.MinResponseDataRate = null;
+        if (_options.ReadOnlyPort > 0)
+        {
+            kestrel.Listen(IPAddress.Parse(_options.Address), _options.ReadOnlyPort, static l => l.Protocols = HttpProtocols.Http1);
+        }
+
+        if (!_options.Serves)
+        {
+            return;
+        }
+
         X509Certificate2 own = _options.TlsCertFile.Length > 0
             ? TlsCertificate.FromPemFile(_options.TlsCertFile, _options.TlsKeyFile)
             : SelfSigned.Make($"{_options.NodeName}@kubelet", [_options.NodeName, .. _options.NodeIps], _time.GetUtcNow());
@@ -105,7 +125,15 @@ internal sealed class KubeletServer : IAsyncDisposable
             listen.Protocols = HttpProtocols.Http1; // Upgrades to SPDY and WebSocket are HTTP/1.1.
             listen.UseHttps(https =>
             {
-                https.ServerCertificate = own;
+                if (_requested is null)
+                {
+                    https.ServerCertificate = own;
+                }
+                else
+                {
+                    https.ServerCertificateSelector = (_, _) => _requested();
+                }
+
                 https.HandshakeTimeout = ServerTlsRules.HandshakeMax;
                 https.ClientCertificateMode = ClientCertificateMode.NoCertificate;
                 https.SslProtocols = _options.Tls.Protocols;
@@ -122,23 +150,30 @@ internal sealed class KubeletServer : IAsyncDisposable
     {
         try
         {
+            string path = context.Request.Path.Value ?? "/";
+            string[] parts = path.Split('/', StringSplitOptions.RemoveEmptyEntries);
+            if (!context.Request.IsHttps)
+            {
+                await RouteReadOnlyAsync(context, parts);
+                return;
+            }
+
             ClientIdentity? who = await _authenticator.FindAsync(
-                _handshake?.Good(context.Features.Get<CallerCertificate>()), context.Request.Headers.Authorization.ToString(),
-                context.RequestAborted);
+                _handshake?.Good(context.Features.Get<CallerCertificate>()),
+                _options.AcceptsTokens ? context.Request.Headers.Authorization.ToString() : "", context.RequestAborted);
             if (who is null)
             {
                 await TextAsync(context, 401, "Unauthorized");
                 return;
             }
 
-            string path = context.Request.Path.Value ?? "/";
             if (await _authorizer.RefusalAsync(who, context.Request.Method, path, context.RequestAborted) is { } refusal)
             {
                 await TextAsync(context, 403, refusal);
                 return;
             }
 
-            await RouteAsync(context, path.Split('/', StringSplitOptions.RemoveEmptyEntries));
+            await RouteAsync(context, parts);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
@@ -156,13 +191,22 @@ internal sealed class KubeletServer : IAsyncDisposable
 
     private Task RouteAsync(HttpContext context, string[] path) => path switch
     {
-        ["healthz" or "livez" or "readyz", ..] => TextAsync(context, 200, "ok"),
+        ["containerLogs" or "exec" or "attach" or "portForward" or "runningpods" or "configz", ..] when !_options.ServesDebugging =>
+            TextAsync(context, 405, "Debug endpoints are disabled."),
+        ["configz"] => JsonAsync(context, _configz),
         ["containerLogs", string ns, string pod, string container] => LogsAsync(context, ns, pod, container),
         ["exec" or "attach", string ns, string pod, string container] => StreamAsync(context, path[0], ns, pod, container),
         ["exec" or "attach", string ns, string pod, _, string container] => StreamAsync(context, path[0], ns, pod, container),
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
-        ["pods" or "runningpods"] => PodsAsync(context),
+        ["runningpods"] => PodsAsync(context),
+        _ => RouteReadOnlyAsync(context, path),
+    };
+
+    private Task RouteReadOnlyAsync(HttpContext context, string[] path) => path switch
+    {
+        ["healthz" or "livez" or "readyz", ..] => TextAsync(context, 200, "ok"),
+        ["pods"] => PodsAsync(context),
         ["stats", "summary"] => _stats.SummaryAsync(context),
         ["metrics"] => _stats.KubeletAsync(context),
         ["metrics", "resource"] => _stats.ResourceAsync(context),
@@ -201,8 +245,13 @@ internal sealed class KubeletServer : IAsyncDisposable
         }
 
         JsonObject list = new() { ["kind"] = "PodList", ["apiVersion"] = "v1", ["metadata"] = new JsonObject(), ["items"] = items };
+        return JsonAsync(context, list);
+    }
+
+    private static Task JsonAsync(HttpContext context, JsonObject json)
+    {
         context.Response.ContentType = "application/json";
-        return context.Response.Body.WriteAsync(JsonBytes.Of(list), context.RequestAborted).AsTask();
+        return context.Response.Body.WriteAsync(JsonBytes.Of(json), context.RequestAborted).AsTask();
     }
 
     internal static async Task TextAsync(HttpContext context, int code, string text)

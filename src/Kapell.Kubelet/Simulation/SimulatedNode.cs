@@ -43,7 +43,7 @@ public sealed class SimulatedNode : NodeHost
         KernelVersion = SimulatedRuntime.Name, OsImage = SimulatedRuntime.Name,
     };
 
-    internal override ICgroups Cgroups() => new NoCgroups();
+    internal override ICgroups Cgroups(KubeletOptions options, TimeProvider time) => new NoCgroups();
 
     internal override IHandlers Handlers(CriClient cri, TimeProvider time) => new SimulatedHandlers(_runtime, new Handlers(cri, time));
 

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Usage;
 
@@ -14,6 +15,26 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
     {
         string any = _unified ? mount + path : Path.Combine(mount, "memory") + path;
         return !Directory.Exists(any) ? null : _unified ? ReadUnified(any) : ReadSplit(path);
+    }
+
+    /// <summary>
+    /// What is left below the cgroup's memory limit; null without one. Cached files count as free, as in MemAvailable: the kernel drops
+    /// them before it kills anything.
+    /// </summary>
+    public NodeSignal? MemoryLeft(string path)
+    {
+        const long NoLimit = 1L << 62; // version 1 shows the largest multiple of a page
+        string folder = (_unified ? mount : Path.Combine(mount, "memory")) + path, all = _unified ? "" : "total_";
+        long limit = First(folder + (_unified ? "/memory.max" : "/memory.limit_in_bytes"));
+        if (limit is 0 or > NoLimit)
+        {
+            return null;
+        }
+
+        Dictionary<string, long> stat = Pairs(folder + "/memory.stat");
+        long used = First(folder + (_unified ? "/memory.current" : "/memory.usage_in_bytes"))
+            - stat.GetValueOrDefault(all + "inactive_file") - stat.GetValueOrDefault(all + "active_file");
+        return new NodeSignal(Math.Clamp(limit - used, 0, limit), limit);
     }
 
     /// <summary>One process of the cgroup itself, or 0.</summary>

@@ -10,4 +10,7 @@ internal sealed record ContainerUsage(
     public double CpuSeconds => Kernel?.CpuSeconds ?? ((Stats.Cpu?.UsageCoreNanoSeconds?.Value ?? 0) / 1e9);
 
     public double WorkingSetBytes => Kernel is { } kernel ? kernel.WorkingSetBytes : Stats.Memory?.WorkingSetBytes?.Value ?? 0;
+
+    /// <summary>The container's writable layer, as the runtime last measured it.</summary>
+    public StorageUse Layer => new((long)(Stats.WritableLayer?.UsedBytes?.Value ?? 0), (long)(Stats.WritableLayer?.InodesUsed?.Value ?? 0));
 }

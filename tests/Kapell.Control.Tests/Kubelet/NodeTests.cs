@@ -89,8 +89,7 @@ public sealed class NodeTests
                 await Task.WhenAll(
                     pods.RunAsync(cancellation), services.RunAsync(cancellation), agent.RunAsync(cancellation),
                     monitor.RunAsync(cancellation), shared.Statuses.RunAsync(cancellation),
-                    new NodeReporter(monitor, shared.RuntimeAbilities, client, options, node.Look(options), events, () => [], node,
-                        context.Time, log).RunAsync(cancellation),
+                    new NodeReporter(monitor, shared, client, options).RunAsync(cancellation),
                     new NodeLease(client, options, context.Time, new Prng(3), log).RunAsync(cancellation));
             }
             finally

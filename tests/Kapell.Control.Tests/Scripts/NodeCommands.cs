@@ -11,6 +11,7 @@ using Kapell.Client.Informers;
 using Kapell.Kubelet;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.Flags;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
@@ -103,15 +104,13 @@ internal sealed class NodeCommands(Stage stage)
         if (options.RegisterNode)
         {
             parts.AddRange(monitor.RunAsync, shared.Plugins.RunAsync, new NodeLease(client, options, time, new Prng(3), log).RunAsync,
-                new NodeReporter(monitor, shared.RuntimeAbilities, client, options, Node.Look(options), events,
-                    shared.CsiVolumes.InUse, Node,
-                    time, log).RunAsync);
+                new NodeReporter(monitor, shared, client, options).RunAsync);
         }
 
-        // Only on request: after five minutes it removes images if the disk of this machine is full.
+        // Only on request: it adds calls to the runtime.
         if (flags.Contains("--container-log", StringComparison.Ordinal))
         {
-            parts.Add(new Housekeeping(cri, options, events, time, log).RunAsync);
+            parts.Add(new Housekeeping(cri, options, time, log).RunAsync);
         }
 
         Task all = Task.WhenAll(parts.Select(p => p(stopping)));

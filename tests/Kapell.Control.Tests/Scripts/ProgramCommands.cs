@@ -3,6 +3,7 @@ using System.Reflection;
 using System.Text.Json.Nodes;
 using Kapell.Controllers;
 using Kapell.Kubelet;
+using Kapell.Kubelet.Flags;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Simulation.Fleet;
 using Kapell.Scheduler;

@@ -107,7 +107,7 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
 
     internal override MachineInfo Look(KubeletOptions options) => _machine.Look(options);
 
-    internal override ICgroups Cgroups() => this;
+    internal override ICgroups Cgroups(KubeletOptions options, TimeProvider time) => this;
 
     internal override IHandlers Handlers(CriClient cri, TimeProvider time) => new SimulatedHandlers(_runtime, new Handlers(cri, time));
 

@@ -21,6 +21,7 @@ internal sealed class KubeletFixture : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-kubelet-");
     private readonly Task _running;
+    private readonly List<Task> _parts = [];
     private readonly IHandlers _handlers;
 
     public KubeletFixture(SimulationRules? rules = null, Func<KubeletOptions, KubeletOptions>? change = null)
@@ -56,6 +57,9 @@ internal sealed class KubeletFixture : IAsyncDisposable
 
     public NodeAgent Agent { get; }
 
+    /// <summary>Runs one more part of the kubelet until the end of the test.</summary>
+    public void Run(Func<CancellationToken, Task> part) => _parts.Add(part(_stop.Token));
+
     public JsonElement Status(Pod pod) => Services.Statuses.Latest(pod);
 
     public string Phase(Pod pod) => Status(pod).Text("phase");
@@ -79,6 +83,7 @@ internal sealed class KubeletFixture : IAsyncDisposable
         await _stop.CancelAsync();
         Node.Faults.Heal("*");
         await _running;
+        await Task.WhenAny(Task.WhenAll(_parts)); // They end by being cancelled.
         await Services.Probes.StopAllAsync();
         _handlers.Dispose();
         Cri.Dispose();

@@ -1,0 +1,34 @@
+namespace Kapell.Kubelet.Certificates;
+
+/// <summary>Sends requests over connections that can be exchanged while clients use them, as a new client certificate needs.</summary>
+internal sealed class SwitchingHandler : HttpMessageHandler
+{
+    private HttpMessageInvoker? _inner;
+
+    /// <summary>New requests use the handler; watches that are open go on over their old connection until they end.</summary>
+    public void Use(HttpMessageHandler handler) => Interlocked.Exchange(ref _inner, new HttpMessageInvoker(handler))?.Dispose();
+
+    protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+    {
+        HttpMessageInvoker inner = Volatile.Read(ref _inner)
+            ?? throw new HttpRequestException("the kubelet waits for its first client certificate");
+        try
+        {
+            return await inner.SendAsync(request, cancellationToken);
+        }
+        catch (ObjectDisposedException e) when (inner != Volatile.Read(ref _inner))
+        {
+            throw new HttpRequestException("the client certificate changed during the request", e);
+        }
+    }
+
+    protected override void Dispose(bool disposing)
+    {
+        if (disposing)
+        {
+            _inner?.Dispose();
+        }
+
+        base.Dispose(disposing);
+    }
+}

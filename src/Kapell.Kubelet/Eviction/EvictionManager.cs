@@ -1,0 +1,147 @@
+using System.Runtime.Versioning;
+using Kapell.Client;
+using Kapell.Kubelet.Model;
+using Kapell.Kubelet.Pods;
+using Kapell.Kubelet.Usage;
+using Kapell.Machinery;
+
+namespace Kapell.Kubelet.Eviction;
+
+/// <summary>
+/// Watches the node's signals and evicts pods, one at a time, until no threshold is crossed. <see cref="NodePressure"/> says when, and
+/// <see cref="EvictionRanking"/> which. // Kubernetes: pkg/kubelet/eviction/eviction_manager.go
+/// </summary>
+/// <param name="workers">The workers of the pods that were let in and may still run.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class EvictionManager(PodServices services, UsageReader usage, GarbageCollector garbage, Func<IEnumerable<PodWorker>> workers)
+{
+    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MeasureEvery = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan EndsWithin = TimeSpan.FromSeconds(30);
+
+    private readonly EvictionSettings _settings = services.Options.Eviction;
+    private DateTimeOffset _limitsAt;
+    private DateTimeOffset _idleUntil;
+    private (PodWorker Worker, DateTimeOffset Until, bool IsSoft)? _victim;
+
+    public async Task RunAsync(CancellationToken cancellation)
+    {
+        while (true)
+        {
+            try
+            {
+                await StepAsync(cancellation);
+            }
+            catch (Exception e) when (!cancellation.IsCancellationRequested)
+            {
+                Failures.Count("kubelet");
+                Log.TaskFailed(services.Logger, "looking for pods to evict", Log.Text(e));
+                _idleUntil = services.Time.GetUtcNow() + MeasureEvery;
+            }
+
+            await services.Time.DelayAsync(LookEvery, cancellation);
+        }
+    }
+
+    private async Task StepAsync(CancellationToken cancellation)
+    {
+        DateTimeOffset now = services.Time.GetUtcNow();
+        IReadOnlyDictionary<string, NodeSignal> signals = services.Signals();
+        IReadOnlyList<Threshold> due = services.Pressure.Look(signals).Due;
+        if (_victim is (PodWorker victim, DateTimeOffset until, bool isSoft) && now < until
+            && !(isSoft && due.Any(static t => t.Grace is null)))
+        {
+            // The signals show what an eviction freed only one look after the pod's files are gone.
+            _victim = victim.IsCleanedUp ? null : _victim;
+            return;
+        }
+
+        _victim = null;
+        if (now < _idleUntil || await EnforceLimitsAsync(now, cancellation) || due.Count == 0)
+        {
+            return;
+        }
+
+        services.Events.Node("Warning", "EvictionThresholdMet", "Attempting to reclaim " + EvictionRanking.ResourceOf(due[0].Signal));
+        bool ownImageDisk = signals.TryGetValue("imagefs.available", out NodeSignal images)
+            && signals.TryGetValue("nodefs.available", out NodeSignal root) && images.Capacity != root.Capacity;
+        if (due[0].Condition == "DiskPressure")
+        {
+            await ReclaimAsync(withImages: !ownImageDisk || due[0].Signal.StartsWith("imagefs", StringComparison.Ordinal), cancellation);
+            signals = services.Signals();
+            due = services.Pressure.Look(signals).Due;
+        }
+
+        if (due is [Threshold threshold, ..])
+        {
+            await EvictAsync(threshold, signals[threshold.Signal], ownImageDisk, cancellation);
+        }
+    }
+
+    private async Task ReclaimAsync(bool withImages, CancellationToken cancellation)
+    {
+        try
+        {
+            await garbage.ReclaimAsync(withImages, cancellation);
+        }
+        catch (Exception e) when (!cancellation.IsCancellationRequested)
+        {
+            // A runtime on a full disk may fail to remove anything: then pods must go all the more.
+            Log.TaskFailed(services.Logger, "removing unused images and containers", Log.Text(e));
+        }
+    }
+
+    private async Task EvictAsync(Threshold threshold, NodeSignal left, bool ownImageDisk, CancellationToken cancellation)
+    {
+        // A hard threshold may choose a pod again that a soft one has chosen, and shortens its grace period.
+        PodWorker[] candidates = [.. workers().Where(w => w.Termination is not { } end || (threshold.Grace is null && end.GraceSeconds > 0))];
+        IReadOnlyList<PodConsumption> all = await MeasureAsync(candidates, threshold.Condition == "DiskPressure", cancellation);
+        if (EvictionRanking.Rank(all, threshold.Signal, ownImageDisk).FirstOrDefault() is not { } first)
+        {
+            _idleUntil = services.Time.GetUtcNow() + MeasureEvery;
+            return;
+        }
+
+        Termination verdict = EvictionRanking.Verdict(first, threshold, left, _settings.PodGraceSecondsMax);
+        PodWorker worker = candidates.First(w => w.Pod.Uid == first.Pod.Uid);
+        worker.Terminate(verdict);
+        _victim = (worker, (services.Time.GetUtcNow() + EndsWithin).PlusSeconds(verdict.GraceSeconds ?? 0), threshold.Grace is not null);
+    }
+
+    /// <returns>True when a pod was evicted for its own limit, which may end the node's pressure too.</returns>
+    private async Task<bool> EnforceLimitsAsync(DateTimeOffset now, CancellationToken cancellation)
+    {
+        if (!_settings.StorageIsolation || now - _limitsAt < MeasureEvery)
+        {
+            return false;
+        }
+
+        _limitsAt = now;
+        PodWorker[] limited = [.. workers().Where(static w => w.Termination is null && EvictionRanking.HasStorageLimit(w.Pod))];
+        bool any = false;
+        foreach (PodConsumption use in await MeasureAsync(limited, withStorage: true, cancellation))
+        {
+            if (EvictionRanking.OverStorageLimit(use.Pod, use.Storage) is { } verdict)
+            {
+                limited.First(w => w.Pod.Uid == use.Pod.Uid).Terminate(verdict);
+                any = true;
+            }
+        }
+
+        return any;
+    }
+
+    private async Task<IReadOnlyList<PodConsumption>> MeasureAsync(PodWorker[] of, bool withStorage, CancellationToken cancellation)
+    {
+        ILookup<string, ContainerUsage> containers = (of.Length == 0 ? [] : await usage.ContainersAsync(cancellation)).ToLookup(static c => c.PodUid);
+        return [.. of.Select(static w => w.Pod).Select(pod =>
+        {
+            Dictionary<string, decimal> memory = containers[pod.Uid].GroupBy(static c => c.Name)
+                .ToDictionary(static g => g.Key, static g => (decimal)g.Sum(static c => c.WorkingSetBytes));
+            return new PodConsumption(
+                pod, usage.OfPod(pod)?.WorkingSetBytes ?? memory.Values.Sum(), memory,
+                containers[pod.Uid].Sum(static c => c.Kernel?.Processes ?? 0),
+                withStorage ? usage.StorageOf(pod, containers[pod.Uid]) : PodStorage.None);
+        })];
+    }
+}

@@ -1,0 +1,71 @@
+namespace Kapell.Kubelet.Flags;
+
+/// <summary>Upstream's flags and fields that have no effect here or are refused, each with its reason.</summary>
+internal static class UnusedSettings
+{
+    public static void Declare(SettingTable table)
+    {
+        table.Flags.Group("Accepted without effect");
+        table.NoEffect(
+            "application-metrics-count-limit container-hints containerd containerd-namespace enable-load-reader? "
+            + "event-storage-age-limit event-storage-event-limit global-housekeeping-interval housekeeping-interval log-cadvisor-usage? "
+            + "storage-driver-buffer-duration storage-driver-db storage-driver-host storage-driver-password storage-driver-secure? "
+            + "storage-driver-table storage-driver-user",
+            "there is no cAdvisor; usage is read from the kernel when it is asked for");
+        table.NoEffect("boot-id-file machine-id-file", "the ids are read from /proc and /etc/machine-id");
+        table.NoEffect(
+            "authentication-token-webhook-cache-ttl/authentication.webhook.cacheTTL "
+            + "authorization-webhook-cache-authorized-ttl/authorization.webhook.cacheAuthorizedTTL "
+            + "authorization-webhook-cache-unauthorized-ttl/authorization.webhook.cacheUnauthorizedTTL",
+            "a token is cached for 2m, a permission for 5m and a denial for 30s");
+        table.NoEffect("contention-profiling?/enableContentionProfiling /enableProfilingHandler /enableDebugFlagsHandler",
+            "Go's profiler and its /debug paths do not exist here");
+        table.NoEffect("/enableSystemLogHandler /enableSystemLogQuery", "the machine's own logs are not served");
+        table.NoEffect("event-qps/eventRecordQPS event-burst/eventBurst", "events are limited for each object, and sent one at a time");
+        table.NoEffect("registry-qps/registryPullQPS registry-burst/registryBurst", "pulls are limited by --max-parallel-image-pulls");
+        table.NoEffect("kube-api-content-type/contentType", "the kubelet talks JSON");
+        table.NoEffect("feature-gates/featureGates", "the features are fixed: docs/nodes.md lists what is missing");
+        table.NoEffect("file-check-frequency/fileCheckFrequency", "static pods are read every second");
+        table.NoEffect("http-check-frequency/httpCheckFrequency manifest-url-header/staticPodURLHeader", "no pods are read from a URL");
+        table.NoEffect("hairpin-mode/hairpinMode pod-cidr/podCIDR", "the runtime's CNI configuration sets up the network of pods");
+        table.NoEffect("make-iptables-util-chains?/makeIPTablesUtilChains /iptablesMasqueradeBit /iptablesDropBit",
+            "the kubelet writes no firewall rules");
+        table.NoEffect("kernel-memcg-notification?/kernelMemcgNotification", "free memory is polled every two seconds");
+        table.NoEffect("kubelet-cgroups/kubeletCgroups runtime-cgroups system-cgroups/systemCgroups",
+            "processes stay in the cgroup that their service manager chose");
+        table.NoEffect("max-open-files/maxOpenFiles", "the process raises its limit to the hard one");
+        table.NoEffect("experimental-mounter-path", "file systems are mounted with the machine's mount");
+        table.NoEffect("volume-plugin-dir/volumePluginDir", "there are no FlexVolume drivers, only CSI");
+        table.NoEffect("volume-stats-agg-period/volumeStatsAggPeriod", "volumes are measured when their usage is asked for");
+        table.NoEffect("/configMapAndSecretChangeDetectionStrategy", "config maps and secrets of volumes are read again every 30s");
+        table.NoEffect("/containerLogMaxWorkers", "logs are rotated one after another");
+        table.NoEffect("/showHiddenMetricsForVersion", "no metrics are hidden");
+        table.NoEffect("/memoryThrottlingFactor /memoryReservationPolicy qos-reserved/qosReserved",
+            "upstream needs an alpha feature gate for it, and those features are missing");
+        table.NoEffect("/userNamespaces.idsPerPod", "pods with user namespaces are refused");
+        table.NoEffect("/singleProcessOOMKill", "the runtime decides whether an OOM kill takes the whole container");
+        table.NoEffect("/preloadedImagesVerificationAllowlist", "an image that is on the node is given to every pod");
+        table.NoEffect("/tracing", "the kubelet sends no traces");
+        table.NoEffect("/tlsCurvePreferences", "the system's TLS library chooses the curves");
+        table.NoEffect(
+            "log-flush-frequency/logging.flushFrequency log-json-info-buffer-size/logging.options.json.infoBufferSize "
+            + "log-text-info-buffer-size/logging.options.text.infoBufferSize log-json-split-stream?/logging.options.json.splitStream "
+            + "log-text-split-stream?/logging.options.text.splitStream",
+            "each line of the log goes to standard error at once");
+        table.NoEffect("v/logging.verbosity vmodule/logging.vmodule", "the log has one level");
+        table.NoEffect("version?", "alone on the command line it prints the version");
+
+        table.Flags.Group("Refused");
+        table.Refused("logging-format/logging.format", "the log is text", "text");
+        table.Refused("cgroups-per-qos?/cgroupsPerQOS", "every pod gets a cgroup below that of its class", "true", "1", "t");
+        table.Refused("cpu-cfs-quota-period/cpuCFSQuotaPeriod", "another period is an alpha feature upstream, and missing here", "100ms");
+        table.Refused("enable-controller-attach-detach?/enableControllerAttachDetach",
+            "only the controller manager attaches volumes", "true", "1", "t");
+        table.Refused("exit-on-lock-contention?", "the kubelet does not watch its lock file; stop it with a signal", "false", "0", "f");
+        table.Refused("manifest-url/staticPodURL", "static pods come only from --pod-manifest-path");
+        table.Refused("runonce?/runOnce", "upstream has removed this mode too", "false", "0", "f");
+        table.Refused("/memorySwap.swapBehavior", "containers get no share of the swap", "NoSwap");
+        table.Refused("/imagePullCredentialsVerificationPolicy", "an image that is on the node is given to every pod", "NeverVerify");
+        table.Refused("/defaultPodSysctls", "a pod gets only the sysctls that it names");
+    }
+}

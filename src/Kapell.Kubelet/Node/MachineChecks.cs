@@ -1,0 +1,63 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Kubelet.Node;
+
+/// <summary>Checks at the start that the machine is as the flags demand, and adapts the options to it.</summary>
+/// <param name="root">The folder that holds <c>proc</c>, <c>sys</c> and <c>run</c>; empty for the real ones.</param>
+internal sealed class MachineChecks(ILogger log, string root = "")
+{
+    // Kubernetes: pkg/kubelet/cm/container_manager_linux.go setupKernelTunables
+    private static readonly (string Name, string Value)[] Tunables =
+    [
+        ("vm.overcommit_memory", "1"), ("vm.panic_on_oom", "0"), ("kernel.panic", "10"), ("kernel.panic_on_oops", "1"),
+        ("kernel.keys.root_maxkeys", "1000000"), ("kernel.keys.root_maxbytes", "25000000"),
+    ];
+
+    /// <param name="runtimeWantsSystemd">The runtime's own cgroup driver; null when it does not say.</param>
+    /// <exception cref="KubeletStartException">With the flag that the machine contradicts.</exception>
+    public KubeletOptions Fit(KubeletOptions options, bool? runtimeWantsSystemd)
+    {
+        Require(!options.RefusesSwap || Lines("/proc/swaps").Length <= 1, "this machine has swap: run swapoff -a, or set --fail-swap-on=false");
+        Require(!options.RefusesCgroupV1 || File.Exists(root + "/sys/fs/cgroup/cgroup.controllers"),
+            "this machine has cgroups of version 1: boot it with version 2, or set --fail-cgroupv1=false");
+        string[] wrong = [.. Tunables.Where(t => options.ChecksKernel && !Lines("/proc/sys/" + t.Name.Replace('.', '/')).Contains(t.Value))
+            .Select(static t => $"{t.Name}={t.Value}")];
+        Require(wrong.Length == 0, $"--protect-kernel-defaults: the kernel has other settings; run sysctl -w {string.Join(' ', wrong)}");
+        SetOomScore(options.OomScore);
+
+        bool systemd = runtimeWantsSystemd ?? options.SystemdCgroups;
+        if (systemd && !Directory.Exists(root + "/run/systemd/system"))
+        {
+            Log.Setting(log, "the cgroup driver is cgroupfs, because systemd does not run on this machine");
+            systemd = false;
+        }
+
+        return options with { SystemdCgroups = systemd, HealthPort = options.HealthPort ?? KubeletOptions.UsualHealthPort };
+    }
+
+    private static void Require(bool holds, string message)
+    {
+        if (!holds)
+        {
+            throw new KubeletStartException(message);
+        }
+    }
+
+    private void SetOomScore(int? score)
+    {
+        try
+        {
+            if (score is { } value)
+            {
+                File.WriteAllText(root + "/proc/self/oom_score_adj", value.ToString(CultureInfo.InvariantCulture));
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            Log.TaskFailed(log, "setting the kubelet's OOM score", e.Message); // Lowering it needs CAP_SYS_RESOURCE.
+        }
+    }
+
+    private string[] Lines(string path) => File.Exists(root + path) ? File.ReadAllLines(root + path) : [];
+}

@@ -1,0 +1,237 @@
+using System.Net;
+using System.Runtime.Versioning;
+using Grpc.Core;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Client.Events;
+using Kapell.Client.Informers;
+using Kapell.Component.Ports;
+using Kapell.Kubelet.Certificates;
+using Kapell.Kubelet.Cri;
+using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.DevicePlugins;
+using Kapell.Kubelet.Eviction;
+using Kapell.Kubelet.Flags;
+using Kapell.Kubelet.Model;
+using Kapell.Kubelet.Node;
+using Kapell.Kubelet.Pods;
+using Kapell.Kubelet.Probing;
+using Kapell.Kubelet.Runtime;
+using Kapell.Kubelet.Shutdown;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Kubelet.Server;
+
+/// <summary>One run of the kubelet: puts its parts together, opens its ports, and runs until it is stopped or a part ends.</summary>
+[SupportedOSPlatform("linux")]
+internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider time, Prng random, ILoggerFactory logs)
+{
+    private readonly ILogger _log = logs.CreateLogger("Kapell.Kubelet");
+
+    public async Task RunAsync(KubeletOptions options, CancellationToken stopping)
+    {
+        flags.Notes.ForEach(note => Log.Setting(_log, note));
+        await using FileStream? held = await LockAsync(options.LockFile, stopping);
+        using ApiConnection? api = options.Api.Kubeconfig.Length == 0 ? null
+            : new ApiConnection(options.Api, options.NodeName, KubeClient.OpenTransport, time, random.Split(), logs);
+        Directory.CreateDirectory(options.RootDir);
+        using CriClient cri = host.Connect(options, time);
+        VersionResponse version = await ConnectAsync(cri, time, stopping);
+        options = await host.FitAsync(options, cri, _log, stopping);
+        MachineInfo machine = host.Look(options);
+        options = options.PodsPerCore == 0 ? options
+            : options with { MaxPods = (int)Math.Min(options.MaxPods, options.PodsPerCore * Math.Ceiling(machine.Cpus)) };
+        CheckReserved(options, machine);
+
+        using KubeClient? client = api?.NewClient(limited: true), heartbeats = api?.NewClient(limited: false);
+        EventRecorder? recorder = client is null ? null : new EventRecorder(client, "kubelet", options.NodeName, time, _log);
+        Informer? pods = client is null ? null : new Informer(
+            client, Resources.Pods, new InformerOptions { FieldSelector = "spec.nodeName=" + options.NodeName }, time, random.Split(), _log);
+        Informer? services = client is null ? null
+            : new Informer(client, Resources.Services, InformerOptions.Everything, time, random.Split(), _log);
+        using IHandlers handlers = host.Handlers(cri, time);
+        PodServices shared = PodServicesFactory.Create(
+            options, host, cri, machine, client, client is null ? new NoObjects() : new ApiObjectSource(client, services!, time),
+            new KubeletEvents(recorder, options.NodeName, _log), handlers, time, _log);
+        using DevicePluginSet plugins = shared.DevicePlugins;
+        shared.RuntimeAbilities.Update(await cri.Runtime.StatusAsync(new StatusRequest(), cancellationToken: stopping), version);
+        shared.Volumes.Prepare();
+        shared.QosCgroups.LimitReserved();
+        Directory.CreateDirectory(options.PodLogsDir);
+        NodeAgent agent = new(shared, pods, client is null ? null : new MirrorPods(client, pods!, shared.Statuses, options, _log));
+        shared.Admitted = () => agent.Admitted;
+
+        CertificateRotation? serving = !options.RotatesServerCertificate ? null
+            : new CertificateRotation(new CertificateStore(options.Api.CertificateDir, "kubelet-server"), time, random.Split(), _log);
+        await using KubeletServer server =
+            new(options, shared, cri, agent, time, logs, flags.Table.Configuration(), serving is null ? null : () => serving.Current);
+        options = options with { Port = await server.StartAsync(stopping) };
+        await using RegistrationSocket registration = await ListenForPluginsAsync(plugins, stopping);
+        Log.Serving(_log, options.Address, options.Port, options.NodeName, version.RuntimeName, version.RuntimeVersion);
+
+        RuntimeMonitor monitor = new(cri, shared.RuntimeAbilities, agent.Relist, time, _log);
+        List<Func<CancellationToken, Task>> parts = [agent.RunAsync, monitor.RunAsync, .. NodeParts(shared, cri, agent)];
+        if (client is not null)
+        {
+            parts.AddRange(pods!.RunAsync, services!.RunAsync, recorder!.RunAsync, api!.RunAsync,
+                new NodeReporter(monitor, shared, heartbeats!, options).RunAsync,
+                new NodeLease(heartbeats!, options, time, random.Split(), _log).RunAsync);
+        }
+
+        if (serving is not null)
+        {
+            SigningRequests requests = new(options.NodeName, [options.NodeName, .. options.NodeIps], time);
+            parts.Add(c => serving.RunAsync(asked => requests.RequestAsync(client!, asked), static _ => { }, once: false, c));
+        }
+
+        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        await UntilStoppedAsync([.. parts.Select(part => part(stop.Token))], stop, shared.Probes, stopping);
+    }
+
+    private static void CheckReserved(KubeletOptions options, MachineInfo machine)
+    {
+        if (Array.Find(["cpu", "memory"], r => NodeObject.Allocatable(options, machine, r) == 0 && options.Reserved.ContainsKey(r)) is { } all)
+        {
+            throw new KubeletStartException($"all {all} of this machine is reserved: lower --system-reserved or --kube-reserved");
+        }
+
+        decimal kept = machine.MemoryBytes - NodeObject.Allocatable(options, machine, "memory");
+        if (options.Allocation.StaticMemory && options.Allocation.ReservedMemory.Values.Sum() != kept)
+        {
+            throw new KubeletStartException(
+                $"--reserved-memory must add up to {kept} bytes: the reserved memory and the hard threshold of memory.available");
+        }
+    }
+
+    /// <summary>The parts that need no API server.</summary>
+    private List<Func<CancellationToken, Task>> NodeParts(PodServices shared, CriClient cri, NodeAgent agent)
+    {
+        KubeletOptions options = shared.Options;
+        GarbageCollector garbage = new(cri, shared);
+        List<Func<CancellationToken, Task>> parts =
+        [
+            shared.Statuses.RunAsync, new Housekeeping(cri, options, time, _log).RunAsync, shared.Plugins.RunAsync, garbage.RunAsync,
+            new EvictionManager(shared, new UsageReader(cri, shared, () => agent.Pods), garbage, () => agent.Running).RunAsync,
+        ];
+        if (options.Allocation.StaticCpus)
+        {
+            parts.Add(c => shared.Allocations.RunAsync(time, c));
+        }
+
+        if (options.ShutdownStages.Count > 0 && host.Shutdowns(time) is { } shutdowns)
+        {
+            parts.Add(new NodeShutdown(shared, shutdowns, () => agent.Running).RunAsync);
+        }
+
+        if (options.HealthPort is > 0 and int port)
+        {
+            parts.Add(c => ServeHealthAsync(new IPEndPoint(IPAddress.Parse(options.HealthAddress), port), c));
+        }
+
+        return parts;
+    }
+
+    // A port that is taken does not stop the kubelet: several may run on one machine.
+    private async Task ServeHealthAsync(IPEndPoint address, CancellationToken stopping)
+    {
+        for (bool isFirst = true; ; isFirst = false)
+        {
+            try
+            {
+                await using StatusServer server = await StatusServer.StartAsync(
+                    address, static path => path.Split('/') is ["", "healthz", ..] ? (200, "text/plain; charset=utf-8", "ok") : null, stopping);
+                await Task.Delay(Timeout.InfiniteTimeSpan, time, stopping);
+            }
+            catch (Exception e) when (e is IOException or System.Net.Sockets.SocketException)
+            {
+                if (isFirst)
+                {
+                    Log.TaskFailed(_log, "opening --healthz-port, which is tried again", e.Message);
+                }
+            }
+
+            await time.DelayAsync(TimeSpan.FromSeconds(5), stopping);
+        }
+    }
+
+    private async Task<RegistrationSocket> ListenForPluginsAsync(DevicePluginSet plugins, CancellationToken stopping)
+    {
+        RegistrationSocket socket = new(plugins, (what, why) => Log.TaskFailed(_log, what, why.Message));
+        try
+        {
+            await (host.HasDevicePlugins ? socket.StartAsync(stopping) : Task.CompletedTask);
+        }
+        catch (Exception e) when (e is IOException or ArgumentException)
+        {
+            Log.TaskFailed(_log, "listening for device plugins", e.Message); // Pods without devices run all the same.
+        }
+
+        return socket;
+    }
+
+    private async Task<FileStream?> LockAsync(string file, CancellationToken stopping)
+    {
+        const int WouldBlock = 11; // EWOULDBLOCK of flock(2)
+        for (bool isFirst = true; file.Length > 0; isFirst = false)
+        {
+            try
+            {
+                return new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+            }
+            catch (IOException e) when (e.HResult == WouldBlock)
+            {
+                if (isFirst)
+                {
+                    Log.Setting(_log, $"waiting for the lock of {file}");
+                }
+
+                await time.DelayAsync(TimeSpan.FromSeconds(1), stopping);
+            }
+        }
+
+        return null;
+    }
+
+    // The first task that ends ends all; an end that nobody asked for is passed on.
+    private static async Task UntilStoppedAsync(List<Task> tasks, CancellationTokenSource stop, ProbeManager probes,
+        CancellationToken stopping)
+    {
+        await Task.WhenAny(tasks);
+        await stop.CancelAsync();
+        try
+        {
+            await Task.WhenAll(tasks);
+        }
+        catch (Exception e) when (stopping.IsCancellationRequested
+            && e is OperationCanceledException or RpcException { StatusCode: StatusCode.Cancelled })
+        {
+            // Stopped as asked.
+        }
+        finally
+        {
+            await probes.StopAllAsync();
+        }
+    }
+
+    private static async Task<VersionResponse> ConnectAsync(CriClient cri, TimeProvider time, CancellationToken stopping)
+    {
+        long begun = time.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                return await cri.Runtime.VersionAsync(new VersionRequest { Version = "0.1.0" }, cancellationToken: stopping);
+            }
+            catch (RpcException e) when (!stopping.IsCancellationRequested)
+            {
+                if (time.GetElapsedTime(begun) > TimeSpan.FromSeconds(20))
+                {
+                    throw new KubeletStartException(
+                        $"the container runtime does not answer at {cri.Address} ({e.Status.Detail}): is containerd running?");
+                }
+
+                await time.DelayAsync(TimeSpan.FromMilliseconds(100), stopping);
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using Kapell.Kubelet.Files;
+using Kapell.Machinery;
+
+namespace Kapell.Kubelet.Shutdown;
+
+/// <summary>systemd-logind's inhibitor lock and its signal PrepareForShutdown, through systemd's own tools.</summary>
+/// <param name="settingsFolder">logind's folder of drop-ins.</param>
+internal sealed class Logind(HostPrograms programs, string settingsFolder = "/etc/systemd/logind.conf.d") : IShutdownSignals
+{
+    private const string Service = "org.freedesktop.login1";
+
+    public async Task<IDisposable> DelayAsync(TimeSpan most, CancellationToken cancellation)
+    {
+        await AllowDelayAsync(most, cancellation);
+
+        // The lock lasts as long as cat, which ends with its input: so also when the kubelet is killed.
+        Process holder = programs.Start(
+            "systemd-inhibit", ["--what=shutdown", "--mode=delay", "--who=kubelet", "--why=Pods need time to stop", "sh", "-c", "echo; exec cat"]);
+        Lease lease = new(holder);
+        try
+        {
+            return await holder.StandardOutput.ReadLineAsync(cancellation) is not null ? lease
+                : throw new IOException("systemd-inhibit: " + (await holder.StandardError.ReadToEndAsync(cancellation)).Trim());
+        }
+        catch
+        {
+            lease.Dispose();
+            throw;
+        }
+    }
+
+    public async IAsyncEnumerable<bool> ListenAsync([EnumeratorCancellation] CancellationToken cancellation)
+    {
+        using Process monitor = programs.Start(
+            "busctl", ["monitor", "--json=short", $"--match=type='signal',sender='{Service}',member='PrepareForShutdown'"]);
+        try
+        {
+            while (await monitor.StandardOutput.ReadLineAsync(cancellation) is { } line)
+            {
+                using JsonDocument message = JsonDocument.Parse(line);
+
+                // A signal with a destination reaches a monitor whoever sent it; logind's are broadcast.
+                if (message.RootElement.Text("member") == "PrepareForShutdown" && !message.RootElement.Has("destination"))
+                {
+                    yield return message.RootElement.Get("payload").Items("data").FirstOrDefault().ValueKind == JsonValueKind.True;
+                }
+            }
+
+            throw new IOException("busctl monitor ended: " + (await monitor.StandardError.ReadToEndAsync(cancellation)).Trim());
+        }
+        finally
+        {
+            monitor.Kill();
+        }
+    }
+
+    // logind waits five seconds unless it is told otherwise. The file's name is upstream's.
+    private async Task AllowDelayAsync(TimeSpan most, CancellationToken cancellation)
+    {
+        string answer = await programs.RunAsync(
+            "busctl", ["get-property", Service, "/org/freedesktop/login1", Service + ".Manager", "InhibitDelayMaxUSec"], cancellation);
+        if (double.TryParse(answer.Split(' ')[^1], CultureInfo.InvariantCulture, out double allowed) && allowed >= most.TotalMicroseconds)
+        {
+            return;
+        }
+
+        Directory.CreateDirectory(settingsFolder);
+        await File.WriteAllTextAsync(Path.Combine(settingsFolder, "99-kubelet.conf"),
+            $"[Login]\nInhibitDelayMaxSec={Math.Ceiling(most.TotalSeconds)}\n", cancellation);
+        await programs.RunAsync("systemctl", ["kill", "--signal=HUP", "systemd-logind.service"], cancellation);
+    }
+
+    private sealed class Lease(Process holder) : IDisposable
+    {
+        public void Dispose()
+        {
+            holder.StandardInput.Close();
+            holder.Dispose();
+        }
+    }
+}

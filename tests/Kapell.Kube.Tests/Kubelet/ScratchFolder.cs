@@ -1,0 +1,24 @@
+using Kapell.Kubelet.Files;
+
+namespace Kapell.Kube.Tests.Kubelet;
+
+/// <summary>A folder for one test, with files and programs in it.</summary>
+internal sealed class ScratchFolder : IDisposable
+{
+    public string Path { get; } = Directory.CreateTempSubdirectory("kapell-node-").FullName;
+
+    public string this[string name] => System.IO.Path.Combine(Path, name);
+
+    public string Write(string name, string text)
+    {
+        Directory.CreateDirectory(System.IO.Path.GetDirectoryName(this[name])!);
+        File.WriteAllText(this[name], text);
+        return this[name];
+    }
+
+    /// <summary>A shell writes the script: a file that this process had open while another test forked could not be run (ETXTBSY).</summary>
+    public Task ProgramAsync(string name, string script) => new HostPrograms("", TimeProvider.System).RunAsync(
+        "sh", ["-c", "cat > \"$0\"; chmod +x \"$0\"", this[name]], CancellationToken.None, $"#!/bin/sh\ncd {Path}\n{script}\n");
+
+    public void Dispose() => Directory.Delete(Path, recursive: true);
+}
