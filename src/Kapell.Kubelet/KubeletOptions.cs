@@ -174,4 +174,13 @@ internal sealed record KubeletOptions
 
     /// <summary>Upstream's name of a pod's log folder. // Kubernetes: kuberuntime BuildPodLogsDirectory</summary>
     public string PodLogDir(string ns, string name, string uid) => Path.Combine(PodLogsDir, $"{ns}_{name}_{uid}");
+
+    public TimeSpan KeepTokens { get; init; } = TimeSpan.FromMinutes(2);
+
+    public TimeSpan KeepAllowed { get; init; } = TimeSpan.FromMinutes(5);
+
+    public TimeSpan KeepDenied { get; init; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>The version that the node's status names.</summary>
+    public string Version { get; init; } = Client.KubernetesVersion.Reported;
 }

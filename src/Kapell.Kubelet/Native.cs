@@ -22,10 +22,11 @@ internal static partial class Native
     public static bool IsSocket(string path) => FileType(path) == 0xC000;
 
     /// <summary>What an ordinary user may still write where a folder lies; null when it cannot be seen.</summary>
-    public static (ulong BytesFree, ulong Bytes, ulong FilesFree, ulong Files)? Room(string folder)
+    public static (ulong BytesFree, ulong Bytes, ulong FilesFree, ulong Files, ulong BytesUsed)? Room(string folder)
     {
         ulong[] buffer = new ulong[32]; // struct statvfs of 64-bit systems: bsize, frsize, blocks, bfree, bavail, files, ffree, favail, ...
-        return StatVfs(folder, buffer) == 0 ? (buffer[4] * buffer[1], buffer[2] * buffer[1], buffer[7], buffer[5]) : null;
+        return StatVfs(folder, buffer) == 0
+            ? (buffer[4] * buffer[1], buffer[2] * buffer[1], buffer[7], buffer[5], (buffer[2] - buffer[3]) * buffer[1]) : null;
     }
 
     [LibraryImport("libc", EntryPoint = "statvfs", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]

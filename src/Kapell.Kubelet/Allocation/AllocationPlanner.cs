@@ -43,14 +43,17 @@ internal sealed class AllocationPlanner(
             int[] memory = MemoryNodes(Amount("memory"), nodes, held);
             decimal borrowed = lent.Where(s => s.MemoryNodes.SequenceEqual(memory)).Sum(static s => (decimal)s.MemoryBytes);
             own.Add(new ContainerShare(
-                container.Name, Cpus(Amount("cpu"), nodes, held, lent), memory, ResourceAmounts.Whole(Math.Max(0, Amount("memory") - borrowed)),
+                container.Name, Cpus(Amount("cpu"), nodes, held, lent), memory,
+                ResourceAmounts.Whole(Math.Max(0, Amount("memory") - borrowed)),
                 shares));
         }
 
         return own.FindAll(static s => s.Cpus.Count + s.MemoryNodes.Count + s.Devices.Count > 0);
     }
 
-    /// <summary>How much of a resource the container gets for itself: CPUs and memory only in Guaranteed pods, and CPUs only whole.</summary>
+    /// <summary>
+    /// How much of a resource the container gets for itself: CPUs and memory only in Guaranteed pods, and CPUs only whole.
+    /// </summary>
     private decimal Wanted(Pod pod, ContainerSpec container, string name)
     {
         decimal limit = ResourceAmounts.Of(container.Json.Get("resources", "limits"), name);
@@ -108,7 +111,8 @@ internal sealed class AllocationPlanner(
 
         List<LogicalCpu> taken = [];
         foreach (IEnumerable<LogicalCpu> pool in free
-            .GroupBy(c => (IsFar: nodes?.Contains(c.Node) == false, IsNew: !lent.Any(s => s.Cpus.Contains(c.Id)))).OrderBy(static g => g.Key))
+            .GroupBy(c => (IsFar: nodes?.Contains(c.Node) == false, IsNew: !lent.Any(s => s.Cpus.Contains(c.Id))))
+            .OrderBy(static g => g.Key))
         {
             taken.AddRange(CpuPacking.Take(node.Topology, pool, (int)wanted - taken.Count));
         }
@@ -117,7 +121,8 @@ internal sealed class AllocationPlanner(
     }
 
     private int[] MemoryNodes(decimal wanted, int[]? nodes, ContainerShare[] held) => wanted == 0 ? []
-        : Array.Find(NumaAlignment.Sets(node.Topology.Memory.Keys), set => !(nodes ?? []).Except(set).Any() && node.FreeMemory(set, held) >= wanted)
+        : Array.Find(NumaAlignment.Sets(node.Topology.Memory.Keys),
+            set => !(nodes ?? []).Except(set).Any() && node.FreeMemory(set, held) >= wanted)
             ?? throw AllocationException.Unexpected($"no set of NUMA nodes with {wanted} bytes of free memory");
 
     private async Task<string[]> DevicesAsync(string resource, decimal wanted, int[]? nodes, ContainerShare[] held, ContainerShare[] lent)

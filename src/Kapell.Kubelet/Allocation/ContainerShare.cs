@@ -20,7 +20,8 @@ internal sealed record ContainerShare(
         return new ContainerShare(json.Text("container"), Numbers("cpus"), Numbers("memoryNodes"), json.Long("memoryBytes"),
         [
             .. json.Items("devices").Select(static d => new DeviceShare(
-                d.Text("resource"), [.. d.Texts("ids")], ContainerAllocateResponse.Parser.ParseFrom(Convert.FromBase64String(d.Text("edits"))))),
+                d.Text("resource"), [.. d.Texts("ids")],
+                ContainerAllocateResponse.Parser.ParseFrom(Convert.FromBase64String(d.Text("edits"))))),
         ]);
     }
 

@@ -2,7 +2,9 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Allocation;
 
-/// <summary>Chooses CPUs that lie close together, and leaves large pieces free. // Kubernetes: cpumanager takeByTopologyNUMAPacked</summary>
+/// <summary>
+/// Chooses CPUs that lie close together, and leaves large pieces free. // Kubernetes: cpumanager takeByTopologyNUMAPacked
+/// </summary>
 internal static class CpuPacking
 {
     /// <summary>Takes whole NUMA nodes and sockets, then whole cores, then single threads, each from where the fewest are free.</summary>
@@ -32,6 +34,7 @@ internal static class CpuPacking
     {
         ILookup<int, LogicalCpu> nodes = free.ToLookup(static c => c.Node), sockets = free.ToLookup(static c => c.Socket);
         ILookup<(int, int), LogicalCpu> cores = free.ToLookup(static c => (c.Socket, c.Core));
-        return free.OrderBy(c => (nodes[c.Node].Count(), c.Node, sockets[c.Socket].Count(), c.Socket, cores[(c.Socket, c.Core)].Count(), c.Core, c.Id));
+        return free.OrderBy(c => (nodes[c.Node].Count(), c.Node, sockets[c.Socket].Count(), c.Socket, cores[(c.Socket, c.Core)].Count(),
+            c.Core, c.Id));
     }
 }

@@ -14,7 +14,8 @@ internal sealed class NodeInventory
         _reserved = settings.ReservedCpus.Count > 0 ? [.. settings.ReservedCpus]
             : [.. CpuPacking.Take(topology, topology.Cpus, settings.ReservedCpuCount).Select(static c => c.Id)];
         string cpus = CpuList.Format(topology.Cpus.Select(static c => c.Id));
-        Require(_reserved.All(id => topology.Cpus.Any(c => c.Id == id)), $"--reserved-cpus names CPUs that are not among this machine's {cpus}");
+        Require(_reserved.All(id => topology.Cpus.Any(c => c.Id == id)),
+            $"--reserved-cpus names CPUs that are not among this machine's {cpus}");
         Require(!settings.StaticCpus || _reserved.Count < topology.Cpus.Count,
             $"all CPUs ({cpus}) are reserved: reserve fewer, or set --cpu-manager-policy=none");
         Require(settings.ReservedMemory.Keys.All(topology.Memory.ContainsKey),
@@ -32,7 +33,8 @@ internal sealed class NodeInventory
     {
         HashSet<int> taken = [.. _reserved, .. held.SelectMany(static s => s.Cpus)];
         return Settings.WholeCoresOnly
-            ? Topology.Cpus.GroupBy(static c => (c.Socket, c.Core)).Where(core => !core.Any(c => taken.Contains(c.Id))).SelectMany(static c => c)
+            ? Topology.Cpus.GroupBy(static c => (c.Socket, c.Core)).Where(core => !core.Any(c => taken.Contains(c.Id)))
+                .SelectMany(static c => c)
             : Topology.Cpus.Where(c => !taken.Contains(c.Id));
     }
 

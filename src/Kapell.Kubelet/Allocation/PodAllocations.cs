@@ -127,7 +127,8 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
         ContainerShare[] held = Held();
         foreach (Container container in containers.Containers.Where(static c => c.Labels.ContainsKey(RuntimeLabels.PodUid)))
         {
-            string wanted = CpusOf(Read(container.Labels[RuntimeLabels.PodUid]).FirstOrDefault(s => s.Container == container.Metadata.Name), held);
+            string wanted = CpusOf(Read(container.Labels[RuntimeLabels.PodUid]).FirstOrDefault(s => s.Container == container.Metadata.Name),
+                held);
             try
             {
                 ContainerStatusResponse now =

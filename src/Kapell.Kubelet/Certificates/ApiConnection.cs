@@ -61,6 +61,9 @@ internal sealed class ApiConnection : IDisposable
         }
     }
 
+    /// <summary>Null when the certificate is not rotated.</summary>
+    public CertificateRotation? Rotation => _access.RotatesCertificate ? _rotation : null;
+
     /// <param name="limited">Keeps to <c>--kube-api-qps</c>; heartbeats must not queue behind other requests.</param>
     public KubeClient NewClient(bool limited) =>
         new(limited ? _shared with { Qps = _access.Qps, Burst = _access.Burst } : _shared, _handler, _time, _logs);

@@ -21,6 +21,9 @@ internal sealed class CertificateRotation(CertificateStore store, TimeProvider t
 
     public X509Certificate2? Current => _current;
 
+    /// <summary>How many requests have failed.</summary>
+    public int Failures { get; private set; }
+
     /// <param name="request">Gives a new certificate and its key as PEM.</param>
     /// <param name="use">Gets each new certificate after it was stored.</param>
     /// <param name="once">Return after the first new certificate.</param>
@@ -55,6 +58,7 @@ internal sealed class CertificateRotation(CertificateStore store, TimeProvider t
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
+                Failures++;
                 Log.TaskFailed(log, "requesting a certificate for " + store.CurrentFile, e.Message);
                 due = time.GetUtcNow() + retry;
                 retry = retry * 2 < RetryMax ? retry * 2 : RetryMax;

@@ -29,7 +29,8 @@ internal sealed class CertificateStore(string folder, string prefix)
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
-            throw new KubeletStartException($"{CurrentFile} holds no certificate with its key ({e.Message}): remove it to request a new one");
+            throw new KubeletStartException(
+                $"{CurrentFile} holds no certificate with its key ({e.Message}): remove it to request a new one");
         }
     }
 

@@ -30,12 +30,14 @@ internal sealed class SigningRequests(string nodeName, IReadOnlyList<string> ser
             JsonElement end = request.Status.Items("conditions").FirstOrDefault(static c => c.Text("type") is "Denied" or "Failed");
             if (end.ValueKind == JsonValueKind.Object)
             {
-                throw new IOException($"the signing request {request.Name} is {end.Text("type")}: {end.Text("reason")} {end.Text("message")}");
+                throw new IOException($"the signing request {request.Name} is {end.Text("type")}: {end.Text("reason")} "
+                    + $"{end.Text("message")}");
             }
 
             if (time.GetElapsedTime(begun) > Patience)
             {
-                throw new IOException($"nobody signed {request.Name} within 15 minutes; see kubectl get csr, and kubectl certificate approve");
+                throw new IOException($"nobody signed {request.Name} within 15 minutes; see kubectl get csr, and kubectl certificate "
+                    + $"approve");
             }
 
             await time.DelayAsync(wait, cancellation);

@@ -20,12 +20,16 @@ internal sealed class CriClient : IDisposable
 
     private CriClient(CallInvoker runtime, CallInvoker images, string address, TimeSpan timeout, TimeProvider time)
     {
+        void Observe(string method, TimeSpan took, bool failed) => Observer?.Invoke(method, took, failed);
         Address = address;
-        Runtime = new RuntimeService.RuntimeServiceClient(new TimeLimits(runtime, timeout, time));
-        Images = new ImageService.ImageServiceClient(new TimeLimits(images, timeout, time));
+        Runtime = new RuntimeService.RuntimeServiceClient(new TimeLimits(runtime, timeout, Observe, time));
+        Images = new ImageService.ImageServiceClient(new TimeLimits(images, timeout, Observe, time));
     }
 
     public string Address { get; }
+
+    /// <summary>Hears of each call: its method, its time, and whether it failed.</summary>
+    public Action<string, TimeSpan, bool>? Observer { get; set; }
 
     public RuntimeService.RuntimeServiceClient Runtime { get; }
 

@@ -8,7 +8,8 @@ namespace Kapell.Kubelet.Cri;
 /// Gives every call to the runtime a time limit, so that a runtime that stops answering holds nobody forever.
 /// // Kubernetes: pkg/kubelet/cri/remote/remote_runtime.go, remote_image.go
 /// </summary>
-internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, TimeProvider time) : UnaryInvoker
+internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, Action<string, TimeSpan, bool> observe, TimeProvider time)
+    : UnaryInvoker
 {
     /// <summary>Upstream's default of <c>--runtime-request-timeout</c>.</summary>
     public static readonly TimeSpan Usual = TimeSpan.FromMinutes(2);
@@ -26,6 +27,25 @@ internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, TimeProvider
 
     protected override async Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
         TRequest request)
+    {
+        long begun = time.GetTimestamp();
+        bool failed = true;
+        try
+        {
+            TResponse answer = await LimitedAsync(method, options, request);
+            failed = false;
+            return answer;
+        }
+        finally
+        {
+            observe(method.Name, time.GetElapsedTime(begun), failed);
+        }
+    }
+
+    private async Task<TResponse> LimitedAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
+        TRequest request)
+        where TRequest : class
+        where TResponse : class
     {
         if (For(request) is not { } limit)
         {

@@ -14,7 +14,8 @@ namespace Kapell.Kubelet.DevicePlugins;
 
 /// <summary>The device plugins of this node and the devices that they offer, by resource name. // Kubernetes: cm/devicemanager</summary>
 /// <param name="changed">Raised when the numbers of devices may have changed.</param>
-internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> connect, ChangeSignal changed, TimeProvider time, ILogger log)
+internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> connect, ChangeSignal changed, TimeProvider time,
+    ILogger log)
     : IPluginKind, IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
@@ -33,8 +34,10 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
     private string NamesFile => Path.Combine(Folder, "kapell_resources");
 
     /// <summary>The healthy devices of each resource that belongs to a plugin.</summary>
-    public IReadOnlyDictionary<string, IReadOnlyList<PluginDevice>> Healthy() => Names().ToDictionary(static n => n, IReadOnlyList<PluginDevice> (n) =>
-        _plugins.TryGetValue(n, out Plugin? plugin) && plugin.EndedAt is null ? [.. plugin.Devices.Where(static d => d.Health == "Healthy")] : []);
+    public IReadOnlyDictionary<string, IReadOnlyList<PluginDevice>> Healthy() =>
+        Names().ToDictionary(static n => n, IReadOnlyList<PluginDevice> (n) =>
+        _plugins.TryGetValue(n, out Plugin? plugin) && plugin.EndedAt is null ? [.. plugin.Devices.Where(static d => d.Health == "Healthy")]
+            : []);
 
     /// <summary>The numbers for the node's status.</summary>
     public IEnumerable<(string Resource, int Capacity, int Allocatable)> Counts() => Healthy().Select(h => (
@@ -54,7 +57,8 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
             throw new PluginRefusedException($"this kubelet speaks v1beta1 only, not {string.Join(", ", versions)}");
         }
 
-        if (resource.Split('/') is not [{ Length: > 0 } domain, { Length: > 0 }] || domain.EndsWith("kubernetes.io", StringComparison.Ordinal)
+        if (resource.Split('/') is not [{ Length: > 0 } domain, { Length: > 0 }]
+            || domain.EndsWith("kubernetes.io", StringComparison.Ordinal)
             || !resource.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_' or '/'))
         {
             throw new PluginRefusedException($"\"{resource}\" is not the name of an extended resource, such as example.com/gpu");
@@ -63,7 +67,8 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
         Plugin plugin = new(connect(socket));
         try
         {
-            plugin.Options = await CallAsync(plugin, (p, c) => p.GetDevicePluginOptionsAsync(new Empty(), cancellationToken: c), cancellation);
+            plugin.Options = await CallAsync(plugin, (p, c) => p.GetDevicePluginOptionsAsync(new Empty(), cancellationToken: c),
+                cancellation);
             lock (_lock)
             {
                 WholeFile.Write(NamesFile, Encoding.UTF8.GetBytes(string.Join('\n', Names().Append(resource).Distinct())));
@@ -87,7 +92,8 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
     /// <summary>The devices that the plugin would choose; none if it has no opinion.</summary>
     public async Task<IReadOnlyList<string>> PreferAsync(string resource, DeviceChoice choice, CancellationToken cancellation) =>
         Find(resource) is { Options.GetPreferredAllocationAvailable: true } plugin
-            ? (await CallAsync(plugin, (p, c) => p.GetPreferredAllocationAsync(new() { ContainerRequests = { choice } }, cancellationToken: c),
+            ? (await CallAsync(plugin,
+                (p, c) => p.GetPreferredAllocationAsync(new() { ContainerRequests = { choice } }, cancellationToken: c),
                 cancellation)).ContainerResponses.SelectMany(static r => r.Ids).ToArray()
             : [];
 
@@ -98,7 +104,9 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
         return answer.ContainerResponses.FirstOrDefault() ?? throw Failure($"the plugin of {resource} gave an empty answer");
     }
 
-    /// <summary>Comes before each start of a container, and fails while the plugin is away: after a reboot its devices may be too.</summary>
+    /// <summary>
+    /// Comes before each start of a container, and fails while the plugin is away: after a reboot its devices may be too.
+    /// </summary>
     public async Task PreStartAsync(string resource, IReadOnlyList<string> ids, CancellationToken cancellation)
     {
         if (Find(resource) is { Options.PreStartRequired: true } plugin)

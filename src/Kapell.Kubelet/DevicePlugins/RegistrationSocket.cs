@@ -59,7 +59,8 @@ internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string,
             }
 
             RegisterRequest request = RegisterRequest.Parser.ParseFrom(bytes.AsSpan(HeadBytes));
-            await plugins.AddAsync(request.ResourceName, [request.Version], Path.Combine(plugins.Folder, Path.GetFileName(request.Endpoint)),
+            await plugins.AddAsync(request.ResourceName, [request.Version],
+                Path.Combine(plugins.Folder, Path.GetFileName(request.Endpoint)),
                 context.RequestAborted);
             await context.Response.Body.WriteAsync(new byte[HeadBytes], context.RequestAborted);
         }

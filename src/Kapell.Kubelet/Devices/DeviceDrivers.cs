@@ -31,7 +31,8 @@ internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<st
     public string Type => "DRAPlugin";
 
     public DRAPlugin.DRAPluginClient? Find(string name) => !_drivers.TryGetValue(name, out var driver) ? null
-        : new DRAPlugin.DRAPluginClient(driver.IsBeta ? new BetaCalls(driver.Channel.CreateCallInvoker()) : driver.Channel.CreateCallInvoker());
+        : new DRAPlugin.DRAPluginClient(
+            driver.IsBeta ? new BetaCalls(driver.Channel.CreateCallInvoker()) : driver.Channel.CreateCallInvoker());
 
     public Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation)
     {
@@ -81,7 +82,8 @@ internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<st
         protected override async Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
             TRequest request) => await inner.AsyncUnaryCall(
             new Method<TRequest, TResponse>(
-                method.Type, "k8s.io.kubelet.pkg.apis.dra." + BetaVersion, method.Name, method.RequestMarshaller, method.ResponseMarshaller),
+                method.Type, "k8s.io.kubelet.pkg.apis.dra." + BetaVersion, method.Name, method.RequestMarshaller,
+                method.ResponseMarshaller),
             null, options, request);
     }
 }

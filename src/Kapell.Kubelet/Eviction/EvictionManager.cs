@@ -13,7 +13,8 @@ namespace Kapell.Kubelet.Eviction;
 /// </summary>
 /// <param name="workers">The workers of the pods that were let in and may still run.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class EvictionManager(PodServices services, UsageReader usage, GarbageCollector garbage, Func<IEnumerable<PodWorker>> workers)
+internal sealed class EvictionManager(PodServices services, UsageReader usage, GarbageCollector garbage,
+    Func<IEnumerable<PodWorker>> workers)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan MeasureEvery = TimeSpan.FromSeconds(10);
@@ -94,7 +95,8 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     private async Task EvictAsync(Threshold threshold, NodeSignal left, bool ownImageDisk, CancellationToken cancellation)
     {
         // A hard threshold may choose a pod again that a soft one has chosen, and shortens its grace period.
-        PodWorker[] candidates = [.. workers().Where(w => w.Termination is not { } end || (threshold.Grace is null && end.GraceSeconds > 0))];
+        PodWorker[] candidates =
+            [.. workers().Where(w => w.Termination is not { } end || (threshold.Grace is null && end.GraceSeconds > 0))];
         IReadOnlyList<PodConsumption> all = await MeasureAsync(candidates, threshold.Condition == "DiskPressure", cancellation);
         if (EvictionRanking.Rank(all, threshold.Signal, ownImageDisk).FirstOrDefault() is not { } first)
         {
@@ -104,8 +106,14 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
 
         Termination verdict = EvictionRanking.Verdict(first, threshold, left, _settings.PodGraceSecondsMax);
         PodWorker worker = candidates.First(w => w.Pod.Uid == first.Pod.Uid);
-        worker.Terminate(verdict);
+        Evict(worker, verdict, threshold.Signal);
         _victim = (worker, (services.Time.GetUtcNow() + EndsWithin).PlusSeconds(verdict.GraceSeconds ?? 0), threshold.Grace is not null);
+    }
+
+    private void Evict(PodWorker worker, Termination verdict, string signal)
+    {
+        services.Meters.Evictions.AddOrUpdate(signal, 1, static (_, n) => n + 1);
+        worker.Terminate(verdict);
     }
 
     /// <returns>True when a pod was evicted for its own limit, which may end the node's pressure too.</returns>
@@ -123,7 +131,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         {
             if (EvictionRanking.OverStorageLimit(use.Pod, use.Storage) is { } verdict)
             {
-                limited.First(w => w.Pod.Uid == use.Pod.Uid).Terminate(verdict);
+                Evict(limited.First(w => w.Pod.Uid == use.Pod.Uid), verdict, "ephemeralpodfs.limit");
                 any = true;
             }
         }
@@ -133,7 +141,8 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
 
     private async Task<IReadOnlyList<PodConsumption>> MeasureAsync(PodWorker[] of, bool withStorage, CancellationToken cancellation)
     {
-        ILookup<string, ContainerUsage> containers = (of.Length == 0 ? [] : await usage.ContainersAsync(cancellation)).ToLookup(static c => c.PodUid);
+        ILookup<string, ContainerUsage> containers = (of.Length == 0 ? [] : await usage.ContainersAsync(cancellation)).ToLookup(
+            static c => c.PodUid);
         return [.. of.Select(static w => w.Pod).Select(pod =>
         {
             Dictionary<string, decimal> memory = containers[pod.Uid].GroupBy(static c => c.Name)

@@ -17,10 +17,12 @@ internal sealed class ImageLedger(GarbageSettings settings, string sandboxImage)
     {
         bool IsUsed(Image image) => image.RepoTags.Concat(image.RepoDigests).Append(image.Id).Any(inUse.Contains);
         _records = images.DistinctBy(static i => i.Id).ToDictionary(static i => i.Id, i =>
-            _records.TryGetValue(i.Id, out var before) ? (before.Seen, IsUsed(i) ? now : before.Used) : (now, IsUsed(i) ? now : (DateTimeOffset?)null));
+            _records.TryGetValue(i.Id, out var before) ? (before.Seen, IsUsed(i) ? now : before.Used)
+                : (now, IsUsed(i) ? now : (DateTimeOffset?)null));
 
         List<Image> chosen = [];
-        foreach (Image image in images.Where(i => !IsUsed(i) && !IsKept(i)).OrderBy(i => _records[i.Id].Used).ThenBy(i => _records[i.Id].Seen))
+        foreach (Image image in images.Where(i => !IsUsed(i) && !IsKept(i)).OrderBy(i => _records[i.Id].Used)
+            .ThenBy(i => _records[i.Id].Seen))
         {
             (DateTimeOffset seen, DateTimeOffset? used) = _records[image.Id];
             if ((bytesToFree > 0 && now - seen >= settings.ImageAgeMin)

@@ -10,7 +10,8 @@ internal static class WholeFile
         Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
         string draft = path + ".tmp";
         File.Delete(draft);
-        using (FileStream file = new(draft, OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write })))
+        using (FileStream file = new(draft,
+            OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write })))
         {
             file.Write(content);
             file.Flush(flushToDisk: true);

@@ -14,7 +14,9 @@ internal sealed record FieldForm(Func<JsonNode, string> ToFlag, Func<IReadOnlyLi
         static value => value is JsonArray list ? string.Join(',', list.Select(Scalar)) : Scalar(value),
         static items => new JsonArray([.. items.Select(static i => (JsonNode)i)]));
 
-    /// <summary>A field that is a pointer upstream, so that <c>0</c> and <c>""</c> are values. Other fields then keep their default.</summary>
+    /// <summary>
+    /// A field that is a pointer upstream, so that <c>0</c> and <c>""</c> are values. Other fields then keep their default.
+    /// </summary>
     public static FieldForm Optional { get; } = Plain with { ZeroCounts = true };
 
     /// <summary>A file name, relative to the folder of the configuration file.</summary>

@@ -2,18 +2,23 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Kapell.Base;
+using Kapell.Component.Logging;
+using Kapell.Component.Settings;
 using Kapell.Kubelet.Model;
 using static Kapell.Kubelet.Flags.FlagText;
 
 namespace Kapell.Kubelet.Flags;
 
-/// <summary>All flags of upstream's kubelet and all fields of its configuration file. Topics with many flags have their own files.</summary>
+/// <summary>
+/// All flags of upstream's kubelet and all fields of its configuration file. Topics with many flags have their own files.
+/// </summary>
 internal sealed class KubeletFlags
 {
     private const int UpstreamOomScore = -999;
 
     private readonly FlagSet _flags = new("kubelet",
-        "Runs the pods of one node over a CRI runtime and reports to the API server.\nIn brackets: a flag's field in the file of --config.");
+        "Runs the pods of one node over a CRI runtime and reports to the API server.\nIn brackets: a flag's field in the file of "
+            + "--config.");
 
     private readonly FlagValue<string> _config, _configDir, _kubeconfig, _bootstrap, _certDir, _hostname, _nodeIp, _providerId, _cloud,
         _root, _lock, _endpoint, _imageEndpoint;
@@ -76,8 +81,16 @@ internal sealed class KubeletFlags
             "The kubelet's own OOM score, -1000 to 1000. The default applies only with --config.", FieldForm.Optional);
 
         (_pods, _server, _resources, _eviction) = (new(table), new(table), new(table), new(table));
+        Common = new CommonFlags(_flags, isControlPlane: false);
+        foreach ((string field, string flag) in LoggingFlags.Fields.Where(f => _flags.EffectOf(f.Value) != FlagEffect.None))
+        {
+            table.Shared(flag, field);
+        }
+
         UnusedSettings.Declare(table);
     }
+
+    public CommonFlags Common { get; }
 
     public SettingTable Table { get; }
 
@@ -109,7 +122,8 @@ internal sealed class KubeletFlags
     private KubeletOptions Node()
     {
         Require(_cloud.Value is "" or "external", $"--cloud-provider={_cloud.Value} is refused: upstream too has only external");
-        Require(_bootstrap.Value.Length == 0 || _kubeconfig.Value.Length > 0, "--bootstrap-kubeconfig needs --kubeconfig, the file to write");
+        Require(_bootstrap.Value.Length == 0 || _kubeconfig.Value.Length > 0,
+            "--bootstrap-kubeconfig needs --kubeconfig, the file to write");
         Require(_oomScore.Value is >= -1000 and <= 1000, "--oom-score-adj must be from -1000 to 1000");
         Require(_leaseSeconds.Value > 0, "--node-lease-duration-seconds must be more than 0");
         Require(_qps.Value >= 0 && _burst.Value >= 0, "--kube-api-qps and --kube-api-burst must not be negative");
@@ -126,11 +140,13 @@ internal sealed class KubeletFlags
                 CertificateDir = _certDir.Value.Length > 0 ? Path.GetFullPath(_certDir.Value) : Path.Combine(root, "pki"),
                 Qps = _qps.Value, Burst = _burst.Value > 0 ? _burst.Value : 100,
             },
-            RegisterNode = _register.Value, NodeLabels = Pairs("node-labels", _labels.Value), Taints = [.. _taints.Value.Select(Taint)],
+            Version = Common.Version.GitVersion, RegisterNode = _register.Value, NodeLabels = Pairs("node-labels", _labels.Value),
+            Taints = [.. _taints.Value.Select(Taint)],
             ProviderId = _providerId.Value, HasCloudController = _cloud.Value == "external", NodeIpFlag = _nodeIp.Value,
             StatusEvery = Positive("node-status-update-frequency", _statusEvery.Value),
             ReportEvery = Positive("node-status-report-frequency", _reportEvery.Value),
-            LeaseInterval = TimeSpan.FromSeconds(_leaseSeconds.Value) / 4, StatusImagesMax = _images.Value < 0 ? int.MaxValue : _images.Value,
+            LeaseInterval = TimeSpan.FromSeconds(_leaseSeconds.Value) / 4,
+            StatusImagesMax = _images.Value < 0 ? int.MaxValue : _images.Value,
             LockFile = _lock.Value, RefusesSwap = _failSwap.Value, RefusesCgroupV1 = _failV1.Value, ChecksKernel = _protectKernel.Value,
 
             // Without a file the kubelet may be one part of a process, whose score is not its to change.

@@ -24,7 +24,8 @@ internal sealed class PodFlags
             FieldForm.Path);
         _maxPods = table.Int("max-pods", "maxPods", 110, "How many pods may run here.");
         _perCore = table.Int("pods-per-core", "podsPerCore", 0, "Lowers --max-pods to so many pods for each CPU; 0: no such limit.");
-        _pids = table.Long("pod-max-pids", "podPidsLimit", -1, "How many processes and threads a pod may have; -1: as many as the machine.");
+        _pids = table.Long("pod-max-pids", "podPidsLimit", -1,
+            "How many processes and threads a pod may have; -1: as many as the machine.");
         _dns = table.List("cluster-dns", "clusterDNS", [], "DNS servers of pods with dnsPolicy ClusterFirst.");
         _domain = table.String("cluster-domain", "clusterDomain", "cluster.local", "The cluster's DNS domain.");
         _resolv = table.String("resolv-conf", "resolvConf", "/etc/resolv.conf", "The host's resolver settings.", FieldForm.Optional);

@@ -28,7 +28,8 @@ internal sealed class ResourceFlags
             FieldForm.Optional);
         _systemCgroup = table.String("system-reserved-cgroup", "systemReservedCgroup", "", "The cgroup that --system-reserved limits.");
         _kubeCgroup = table.String("kube-reserved-cgroup", "kubeReservedCgroup", "", "The cgroup that --kube-reserved limits.");
-        _cpus = table.String("reserved-cpus", "reservedSystemCPUs", "", "CPUs kept for the system, such as 0-1; replaces reserved amounts.");
+        _cpus = table.String("reserved-cpus", "reservedSystemCPUs", "",
+            "CPUs kept for the system, such as 0-1; replaces reserved amounts.");
 
         table.Flags.Group("CPU, memory and topology managers");
         _cpuPolicy = table.Choice("cpu-manager-policy", "cpuManagerPolicy", ["none", "static"],
@@ -69,7 +70,8 @@ internal sealed class ResourceFlags
         {
             SystemdCgroups = _driver.Value == "systemd", CgroupRoot = _root.Value.TrimEnd('/'), CpuQuota = _quota.Value,
             Reserved = reserved, LimitsPods = _enforce.Value.Contains("pods"),
-            ReservedCgroups = [.. Enforced("system-reserved", _systemCgroup.Value, system), .. Enforced("kube-reserved", _kubeCgroup.Value, kube)],
+            ReservedCgroups = [.. Enforced("system-reserved", _systemCgroup.Value, system),
+                .. Enforced("kube-reserved", _kubeCgroup.Value, kube)],
             Allocation = Allocation(cpus, reserved.GetValueOrDefault("cpu")),
         };
     }

@@ -13,7 +13,7 @@ internal sealed class ServerFlags
     private readonly FlagValue<IReadOnlyList<string>> _suites;
     private readonly FlagValue<int> _port, _healthPort, _readOnlyPort;
     private readonly FlagValue<bool> _enabled, _debugging, _anonymous, _tokens, _rotate;
-    private readonly FlagValue<TimeSpan> _streamIdle;
+    private readonly FlagValue<TimeSpan> _streamIdle, _keepTokens, _keepAllowed, _keepDenied;
 
     public ServerFlags(SettingTable table)
     {
@@ -42,7 +42,14 @@ internal sealed class ServerFlags
         _tokens = table.Bool("authentication-token-webhook", "authentication.webhook.enabled", true,
             "Accept bearer tokens that the API server vouches for.");
         _anonymous = table.Bool("anonymous-auth", "authentication.anonymous.enabled", false, "Serve clients without a certificate.");
-        _authorization = table.String("authorization-mode", "authorization.mode", "Webhook", "AlwaysAllow, or Webhook: ask the API server.");
+        _authorization = table.String("authorization-mode", "authorization.mode", "Webhook",
+            "AlwaysAllow, or Webhook: ask the API server.");
+        _keepTokens = table.Duration("authentication-token-webhook-cache-ttl", "authentication.webhook.cacheTTL", TimeSpan.FromMinutes(2),
+            "How long the answer about a token is cached.");
+        _keepAllowed = table.Duration("authorization-webhook-cache-authorized-ttl", "authorization.webhook.cacheAuthorizedTTL",
+            TimeSpan.FromMinutes(5), "How long a permission is cached.");
+        _keepDenied = table.Duration("authorization-webhook-cache-unauthorized-ttl", "authorization.webhook.cacheUnauthorizedTTL",
+            TimeSpan.FromSeconds(30), "How long a denial is cached.");
     }
 
     public KubeletOptions Apply(KubeletOptions options)
@@ -61,6 +68,7 @@ internal sealed class ServerFlags
             ServesDebugging = _debugging.Value, StreamIdleMax = _streamIdle.Value, TlsCertFile = _cert.Value, TlsKeyFile = _key.Value,
             RotatesServerCertificate = _rotate.Value, Tls = ServerTlsRules.Parse(_minTls.Value, _suites.Value), ClientCaFile = _ca.Value,
             AcceptsTokens = _tokens.Value, AnonymousAuth = _anonymous.Value, AuthorizationMode = _authorization.Value,
+            KeepTokens = _keepTokens.Value, KeepAllowed = _keepAllowed.Value, KeepDenied = _keepDenied.Value,
         };
     }
 }

@@ -36,6 +36,12 @@ internal sealed class SettingTable(FlagSet flags)
     public FlagValue<IReadOnlyList<string>> List(string flag, string field, string[] value, string help, FieldForm? form = null) =>
         Add(flag, field, form, flags.List(flag, value, Help(help, field)), (form ?? FieldForm.Plain).ToField);
 
+    /// <summary>Gives a field to a flag that all components share.</summary>
+    public void Shared(string flag, string field) => _settings.Add(new Setting(flag, field)
+    {
+        Current = () => flags.KindOf(flag) is FlagKind.Bool or FlagKind.Number ? JsonNode.Parse(flags.ValueOf(flag)) : flags.ValueOf(flag),
+    });
+
     /// <summary>Declares settings that are accepted and change nothing.</summary>
     /// <param name="names">Separated by blanks, each <c>flag/field</c>; either half may be empty, and a bool flag ends in <c>?</c>.</param>
     public void NoEffect(string names, string reason) => AddUnused(names, reason, null);

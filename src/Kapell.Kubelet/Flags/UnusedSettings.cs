@@ -13,18 +13,13 @@ internal static class UnusedSettings
             + "storage-driver-table storage-driver-user",
             "there is no cAdvisor; usage is read from the kernel when it is asked for");
         table.NoEffect("boot-id-file machine-id-file", "the ids are read from /proc and /etc/machine-id");
-        table.NoEffect(
-            "authentication-token-webhook-cache-ttl/authentication.webhook.cacheTTL "
-            + "authorization-webhook-cache-authorized-ttl/authorization.webhook.cacheAuthorizedTTL "
-            + "authorization-webhook-cache-unauthorized-ttl/authorization.webhook.cacheUnauthorizedTTL",
-            "a token is cached for 2m, a permission for 5m and a denial for 30s");
         table.NoEffect("contention-profiling?/enableContentionProfiling /enableProfilingHandler /enableDebugFlagsHandler",
             "Go's profiler and its /debug paths do not exist here");
         table.NoEffect("/enableSystemLogHandler /enableSystemLogQuery", "the machine's own logs are not served");
         table.NoEffect("event-qps/eventRecordQPS event-burst/eventBurst", "events are limited for each object, and sent one at a time");
         table.NoEffect("registry-qps/registryPullQPS registry-burst/registryBurst", "pulls are limited by --max-parallel-image-pulls");
         table.NoEffect("kube-api-content-type/contentType", "the kubelet talks JSON");
-        table.NoEffect("feature-gates/featureGates", "the features are fixed: docs/nodes.md lists what is missing");
+        table.NoEffect("/featureGates", "the features are fixed: docs/nodes.md lists what is missing");
         table.NoEffect("file-check-frequency/fileCheckFrequency", "static pods are read every second");
         table.NoEffect("http-check-frequency/httpCheckFrequency manifest-url-header/staticPodURLHeader", "no pods are read from a URL");
         table.NoEffect("hairpin-mode/hairpinMode pod-cidr/podCIDR", "the runtime's CNI configuration sets up the network of pods");
@@ -47,16 +42,12 @@ internal static class UnusedSettings
         table.NoEffect("/preloadedImagesVerificationAllowlist", "an image that is on the node is given to every pod");
         table.NoEffect("/tracing", "the kubelet sends no traces");
         table.NoEffect("/tlsCurvePreferences", "the system's TLS library chooses the curves");
-        table.NoEffect(
-            "log-flush-frequency/logging.flushFrequency log-json-info-buffer-size/logging.options.json.infoBufferSize "
-            + "log-text-info-buffer-size/logging.options.text.infoBufferSize log-json-split-stream?/logging.options.json.splitStream "
-            + "log-text-split-stream?/logging.options.text.splitStream",
-            "each line of the log goes to standard error at once");
-        table.NoEffect("v/logging.verbosity vmodule/logging.vmodule", "the log has one level");
-        table.NoEffect("version?", "alone on the command line it prints the version");
+        table.NoEffect("/logging.flushFrequency /logging.options.json.infoBufferSize /logging.options.text.infoBufferSize",
+            "each line of the log is written at once");
+        table.NoEffect("/logging.vmodule", "its patterns name upstream's source files");
 
         table.Flags.Group("Refused");
-        table.Refused("logging-format/logging.format", "the log is text", "text");
+        
         table.Refused("cgroups-per-qos?/cgroupsPerQOS", "every pod gets a cgroup below that of its class", "true", "1", "t");
         table.Refused("cpu-cfs-quota-period/cpuCFSQuotaPeriod", "another period is an alpha feature upstream, and missing here", "100ms");
         table.Refused("enable-controller-attach-detach?/enableControllerAttachDetach",

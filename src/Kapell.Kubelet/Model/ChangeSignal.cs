@@ -1,6 +1,8 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>Wakes a loop before its time. The loop takes <see cref="Next"/> before it reads the state, so that no change is missed.</summary>
+/// <summary>
+/// Wakes a loop before its time. The loop takes <see cref="Next"/> before it reads the state, so that no change is missed.
+/// </summary>
 internal sealed class ChangeSignal
 {
     private TaskCompletionSource _next = new(TaskCreationOptions.RunContinuationsAsynchronously);

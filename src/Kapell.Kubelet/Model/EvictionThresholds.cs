@@ -98,7 +98,8 @@ internal sealed class EvictionThresholds(IReadOnlyList<Threshold> configured)
     private static bool IsSignal(string name) => Signals.Contains(name) || name is "containerfs.available" or "containerfs.inodesFree";
 
     private static ThresholdAmount AmountOf(string flag, string text) =>
-        text.EndsWith('%') && decimal.TryParse(text[..^1], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal percent)
+        text.EndsWith('%') && decimal.TryParse(text[..^1], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture,
+            out decimal percent)
             && percent <= 100 ? new ThresholdAmount(percent, true)
         : ResourceAmounts.TryParse(text, out decimal amount) && amount >= 0 ? new ThresholdAmount(amount, false)
         : throw new FlagException($"--{flag}: \"{text}\" is neither a quantity nor a percentage");

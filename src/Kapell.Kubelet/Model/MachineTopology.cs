@@ -19,7 +19,8 @@ internal sealed record MachineTopology(IReadOnlyList<LogicalCpu> Cpus, IReadOnly
     /// <summary>Reads sysfs. A kernel without NUMA has no folders for nodes, and all is on node 0.</summary>
     public static MachineTopology Read(MachineInfo machine, string system = "/sys/devices/system")
     {
-        int[] List(string file) => File.Exists(system + file) && CpuList.TryParse(File.ReadAllText(system + file), out int[] ids) ? ids : [];
+        int[] List(string file) =>
+            File.Exists(system + file) && CpuList.TryParse(File.ReadAllText(system + file), out int[] ids) ? ids : [];
         Dictionary<int, int[]> nodes = List("/node/online").ToDictionary(static n => n, n => List($"/node/node{n}/cpulist"));
 
         // "Node 0 MemTotal:  16284296 kB"

@@ -57,7 +57,8 @@ internal sealed class NodePressure(EvictionSettings settings, TimeProvider time)
             conditions = [.. Pressing().Where(Evicts).Select(static t => t.Condition).Distinct().Order(StringComparer.Ordinal)];
         }
 
-        return conditions is [] || pod.IsCritical || (conditions is ["MemoryPressure"] && (pod.Qos != QosClass.BestEffort || Tolerates(pod)))
+        return conditions is [] || pod.IsCritical
+            || (conditions is ["MemoryPressure"] && (pod.Qos != QosClass.BestEffort || Tolerates(pod)))
             ? null : ("Evicted", $"The node had condition: [{string.Join(' ', conditions)}]. ");
     }
 

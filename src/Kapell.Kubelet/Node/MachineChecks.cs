@@ -18,7 +18,8 @@ internal sealed class MachineChecks(ILogger log, string root = "")
     /// <exception cref="KubeletStartException">With the flag that the machine contradicts.</exception>
     public KubeletOptions Fit(KubeletOptions options, bool? runtimeWantsSystemd)
     {
-        Require(!options.RefusesSwap || Lines("/proc/swaps").Length <= 1, "this machine has swap: run swapoff -a, or set --fail-swap-on=false");
+        Require(!options.RefusesSwap || Lines("/proc/swaps").Length <= 1,
+            "this machine has swap: run swapoff -a, or set --fail-swap-on=false");
         Require(!options.RefusesCgroupV1 || File.Exists(root + "/sys/fs/cgroup/cgroup.controllers"),
             "this machine has cgroups of version 1: boot it with version 2, or set --fail-cgroupv1=false");
         string[] wrong = [.. Tunables.Where(t => options.ChecksKernel && !Lines("/proc/sys/" + t.Name.Replace('.', '/')).Contains(t.Value))

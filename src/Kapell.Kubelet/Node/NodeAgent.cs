@@ -30,6 +30,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private CancellationToken _stopping;
     private DateTimeOffset _leftoversAt;
     private DateTimeOffset _usageAt;
+    private long? _relistedAt;
 
     /// <summary>Open while the runtime has not said what it runs.</summary>
     public OpenQuestion Relist { get; } = new(services.Time);
@@ -140,8 +141,12 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private async Task RelistAsync(CancellationToken stopping)
     {
         Relist.Ask();
+        long begun = services.Time.GetTimestamp();
         IReadOnlyDictionary<string, RuntimeEntry> all = await services.Reader.AllAsync(stopping);
         Relist.Answered();
+        services.Meters.Relisted(services.Time.GetElapsedTime(begun),
+            _relistedAt is { } last ? services.Time.GetElapsedTime(last, begun) : null);
+        _relistedAt = begun;
         foreach ((string uid, RuntimeEntry entry) in all)
         {
             if (_workers.TryGetValue(uid, out var worker))
@@ -197,6 +202,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
                 if (EmptyDirUsage.Excess(worker.Pod, services.Options.PodDir(worker.Pod.Uid)) is { } excess)
                 {
                     worker.Terminate(new Termination("Evicted", excess));
+                    services.Meters.Evictions.AddOrUpdate("emptydirfs.limit", 1, static (_, n) => n + 1);
                 }
             }
             catch (Exception e)

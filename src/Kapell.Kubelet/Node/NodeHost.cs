@@ -39,6 +39,8 @@ public abstract class NodeHost
 
     internal virtual MachineTopology Topology(MachineInfo machine) => MachineTopology.Flat(machine);
 
+    internal virtual FileSystemUsage? FileSystem(string path) => null;
+
     /// <summary>Device plugins can run on it, and find <c>kubelet.sock</c>.</summary>
     internal virtual bool HasDevicePlugins => false;
 
@@ -69,12 +71,14 @@ public abstract class NodeHost
             return options.SystemdCgroups ? new SystemdSlices(files, files is CgroupsV2, new HostPrograms("", time)) : files;
         }
 
-        internal override async Task<KubeletOptions> FitAsync(KubeletOptions options, CriClient cri, ILogger log, CancellationToken cancellation)
+        internal override async Task<KubeletOptions> FitAsync(KubeletOptions options, CriClient cri, ILogger log,
+            CancellationToken cancellation)
         {
             bool? systemd;
             try
             {
-                RuntimeConfigResponse config = await cri.Runtime.RuntimeConfigAsync(new RuntimeConfigRequest(), cancellationToken: cancellation);
+                RuntimeConfigResponse config = await cri.Runtime.RuntimeConfigAsync(new RuntimeConfigRequest(),
+                    cancellationToken: cancellation);
                 systemd = config.Linux is { } linux ? linux.CgroupDriver == CgroupDriver.Systemd : null;
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
@@ -86,6 +90,10 @@ public abstract class NodeHost
         }
 
         internal override MachineTopology Topology(MachineInfo machine) => MachineTopology.Read(machine);
+
+        internal override FileSystemUsage? FileSystem(string path) => Native.Room(path) is { } room
+            ? new FileSystemUsage((long)room.BytesFree, (long)room.Bytes, (long)room.BytesUsed, (long)room.FilesFree, (long)room.Files)
+            : null;
 
         internal override bool HasDevicePlugins => true;
 

@@ -13,7 +13,6 @@ internal static class NodeObject
 {
     
     private const int NamesPerImageMax = 5;
-    private const string KubeletVersion = Client.KubernetesVersion.Reported;
 
     public static JsonObject New(KubeletOptions options, MachineInfo machine)
     {
@@ -121,7 +120,7 @@ internal static class NodeObject
             {
                 ["architecture"] = machine.Architecture, ["bootID"] = machine.BootId,
                 ["containerRuntimeVersion"] = $"{health.Name}://{health.Version}",
-                ["kernelVersion"] = machine.KernelVersion, ["kubeProxyVersion"] = "", ["kubeletVersion"] = KubeletVersion,
+                ["kernelVersion"] = machine.KernelVersion, ["kubeProxyVersion"] = "", ["kubeletVersion"] = options.Version,
                 ["machineID"] = machine.MachineId, ["operatingSystem"] = "linux", ["osImage"] = machine.OsImage,
                 ["systemUUID"] = machine.MachineId,
             },

@@ -45,7 +45,8 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
                 }
 
                 RuntimeHealth health =
-                    services.IsShuttingDown ? runtime.Health with { Ready = false, NotReadyMessage = "node is shutting down" } : runtime.Health;
+                    services.IsShuttingDown ? runtime.Health with { Ready = false, NotReadyMessage = "node is shutting down" }
+                        : runtime.Health;
                 await SendAsync(health, cancellation);
                 pause = RetryMin;
                 wait = health.Ready ? options.StatusEvery : NotReadyLookEvery;
@@ -66,7 +67,8 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
     {
         JsonObject node = NodeObject.New(options, services.Machine);
         JsonObject withStatus = (JsonObject)node.DeepClone();
-        withStatus["status"] = NodeObject.Status(options, services.Machine, runtime.Health, services.RuntimeAbilities, [], LookAtPressure(), default,
+        withStatus["status"] = NodeObject.Status(options, services.Machine, runtime.Health, services.RuntimeAbilities, [], LookAtPressure(),
+            default,
             _time.GetUtcNow());
         try
         {
@@ -94,14 +96,16 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         // Others write to the status too.
         KubeObject there = await client.GetAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation);
         _previous = there.Status;
-        JsonObject status = NodeObject.Status(options, services.Machine, health, services.RuntimeAbilities, runtime.Images, LookAtPressure(), _previous, now);
+        JsonObject status = NodeObject.Status(options, services.Machine, health, services.RuntimeAbilities, runtime.Images,
+            LookAtPressure(), _previous, now);
         foreach ((string resource, int capacity, int allocatable) in services.DevicePlugins.Counts())
         {
             (status["capacity"]![resource], status["allocatable"]![resource]) = ($"{capacity}", $"{allocatable}");
         }
 
         // Whoever detaches volumes waits until they are not named here.
-        status["volumesInUse"] = new JsonArray([.. services.CsiVolumes.InUse().Select(static v => (JsonNode)$"kubernetes.io/csi/{v.Driver}^{v.Handle}")]);
+        status["volumesInUse"] = new JsonArray(
+            [.. services.CsiVolumes.InUse().Select(static v => (JsonNode)$"kubernetes.io/csi/{v.Driver}^{v.Handle}")]);
         string shape = Shape(status);
         if (shape == _sentShape && now - _sentAt < options.ReportEvery && _server?.IsOverwrittenBy(there, () => _sent) == false)
         {

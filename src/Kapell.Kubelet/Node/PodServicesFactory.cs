@@ -30,6 +30,8 @@ internal static class PodServicesFactory
         IHandlers handlers, TimeProvider time, ILogger log)
     {
         decimal Allocatable(string name) => NodeObject.Allocatable(options, machine, name);
+        KubeletMeters meters = new();
+        cri.Observer = meters.RuntimeCall;
         RuntimeReader reader = new(cri, options);
         IHostFiles files = host.Files();
         TokenCache tokens = new(objects, time, log);
@@ -41,7 +43,7 @@ internal static class PodServicesFactory
         CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client);
         NfsVolumes nfs = new(options, files);
         VolumeManager volumes = new(options, new VolumePayloads(objects, tokens, options, Allocatable),
-            new ClaimedVolumes(objects, ownership, driven, nfs), driven, nfs, files, time);
+            new ClaimedVolumes(objects, ownership, driven, nfs), driven, nfs, files, meters, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
         VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log);
@@ -67,7 +69,8 @@ internal static class PodServicesFactory
             Features = new FeatureAdmission(features, host.HasAppArmor),
             QosCgroups = new QosCgroups(cgroups, options, machine), Events = events, Machine = machine,
             DevicePlugins = plugins, Allocations = allocations, NodeChanged = changed, Pressure = new NodePressure(options.Eviction, time),
-            Signals = () => host.Signals(options, features.ImageFolder), NodeUsage = host.Usage, Time = time, Logger = log,
+            Signals = () => host.Signals(options, features.ImageFolder), NodeUsage = host.Usage, 
+            FileSystem = host.FileSystem, Meters = meters, Time = time, Logger = log,
         };
     }
 }

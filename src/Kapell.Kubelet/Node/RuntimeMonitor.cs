@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Runtime;
+using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
@@ -94,6 +95,8 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, O
         ListImagesResponse images = await cri.Images.ListImagesAsync(new ListImagesRequest(), cancellationToken: cancellation);
         ImageFsInfoResponse stored = await cri.Images.ImageFsInfoAsync(new ImageFsInfoRequest(), cancellationToken: cancellation);
         features.ImageFolder = stored.ImageFilesystems.FirstOrDefault()?.FsId?.Mountpoint ?? "";
+        features.ImageUse = StorageUse.Sum(stored.ImageFilesystems.Take(1)
+            .Select(static f => new StorageUse((long)(f.UsedBytes?.Value ?? 0), (long)(f.InodesUsed?.Value ?? 0))));
         Images = [.. images.Images.Select(i => new NodeImage([.. i.RepoDigests, .. i.RepoTags], (long)i.Size))];
     }
 }

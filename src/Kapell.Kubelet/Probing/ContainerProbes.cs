@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Probing;
@@ -10,6 +11,8 @@ internal sealed class ContainerProbes(bool hasStartup, bool readyBefore) : IDisp
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationTokenSource _stopAllButReadiness = new();
     private ProbeVerdicts _verdicts = new(null, null, readyBefore ? true : null); // under _lock
+
+    public ConcurrentQueue<ProbeTally> Tallies { get; } = new();
 
     public List<Task> Tasks { get; } = [];
 

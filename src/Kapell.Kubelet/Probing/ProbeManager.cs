@@ -16,6 +16,9 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
 
     private readonly ConcurrentDictionary<string, ContainerProbes> _containers = new(StringComparer.Ordinal);
 
+    /// <summary>The probes of all running containers.</summary>
+    public IEnumerable<ProbeTally> Tallies => _containers.Values.SelectMany(static c => c.Tallies);
+
     public ProbeVerdicts Verdicts(string containerId) =>
         _containers.TryGetValue(containerId, out ContainerProbes? probes) ? probes.Verdicts : ProbeVerdicts.None;
 
@@ -76,6 +79,8 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
     {
         CancellationToken stop = probes.StopOf(kind);
         TimeSpan period = Seconds(probe, "periodSeconds", 10);
+        ProbeTally tally = new(target.Pod, target.Spec.Name, kind);
+        probes.Tallies.Enqueue(tally);
         ProbeCounter counter = new((int)Math.Max(1, probe.Long("successThreshold", 1)),
             (int)Math.Max(1, probe.Long("failureThreshold", 3)));
         try
@@ -89,8 +94,9 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
             while (true)
             {
                 long begun = time.GetTimestamp();
-                if (await AskAsync(target, probe, kind, stop) is { } success && counter.Add(success) is { } verdict
-                    && probes.Set(kind, verdict))
+                bool? result = await AskAsync(target, probe, kind, stop);
+                tally.Add(result, time.GetElapsedTime(begun));
+                if (result is { } success && counter.Add(success) is { } verdict && probes.Set(kind, verdict))
                 {
                     changed();
                 }

@@ -37,7 +37,8 @@ internal static class CredentialProviderConfig
                     all.Add(provider);
                 }
             }
-            catch (Exception e) when (e is FormatException or IOException or UnauthorizedAccessException or StatusException or JsonException)
+            catch (Exception e) when (e is FormatException or IOException or UnauthorizedAccessException or StatusException
+                or JsonException)
             {
                 throw new KubeletStartException($"--image-credential-provider-config {file}: {e.Message}");
             }
@@ -52,7 +53,8 @@ internal static class CredentialProviderConfig
         Require(!name.Contains('/', StringComparison.Ordinal) && File.Exists(Path.Combine(programFolder, name)),
             $"there is no program \"{name}\" in {programFolder}");
         Require(version is Group + "v1" or Group + "v1beta1" or Group + "v1alpha1", $"{name}: apiVersion must be {Group}v1");
-        Require(json.HasItems("matchImages") && json.Has("defaultCacheDuration"), $"{name}: matchImages and defaultCacheDuration are needed");
+        Require(json.HasItems("matchImages") && json.Has("defaultCacheDuration"),
+            $"{name}: matchImages and defaultCacheDuration are needed");
         Require(!json.Has("tokenAttributes"), $"{name}: tokenAttributes is refused: providers get no tokens of service accounts here");
         return new CredentialProvider(
             name, version, [.. json.Texts("matchImages")], GoDuration.Parse(json.Text("defaultCacheDuration")), [.. json.Texts("args")],

@@ -14,7 +14,8 @@ namespace Kapell.Kubelet.Runtime;
 /// Asks the node's credential providers for the passwords of a registry, and caches each answer for the time and scope that it names.
 /// // Kubernetes: pkg/credentialprovider/plugin
 /// </summary>
-internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> providers, HostPrograms programs, TimeProvider time, ILogger log)
+internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> providers, HostPrograms programs, TimeProvider time,
+    ILogger log)
 {
     private readonly ConcurrentDictionary<(string Provider, string Scope), (RegistryKeyring Keyring, DateTimeOffset Until)> _cache = new();
 
@@ -46,7 +47,8 @@ internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> prov
             _cache.TryRemove(expired);
         }
 
-        return ((string[])[repository, repository.Split('/')[0], ""]).Select(scope => _cache.GetValueOrDefault((provider.Name, scope)).Keyring)
+        return ((string[])[repository, repository.Split('/')[0], ""]).Select(
+            scope => _cache.GetValueOrDefault((provider.Name, scope)).Keyring)
             .FirstOrDefault(static k => k is not null);
     }
 

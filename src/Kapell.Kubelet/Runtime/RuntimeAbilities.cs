@@ -1,4 +1,5 @@
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.Usage;
 
 namespace Kapell.Kubelet.Runtime;
 
@@ -30,4 +31,7 @@ internal sealed class RuntimeAbilities
 
     /// <summary>Where the runtime keeps images; empty when it does not say.</summary>
     public string ImageFolder { get; set; } = "";
+
+    /// <summary>What images and writable layers take there, as the runtime last said.</summary>
+    public StorageUse ImageUse { get; set; }
 }

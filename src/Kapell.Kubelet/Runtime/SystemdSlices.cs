@@ -75,6 +75,7 @@ internal sealed class SystemdSlices(ICgroups files, bool unified, HostPrograms p
 
     // Callers write cgroups under a lock, so this waits; systemd answers within milliseconds.
     private void Call(string method, string[] arguments) => programs.RunAsync(
-        "busctl", ["call", "org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", method, .. arguments],
+        "busctl", ["call", "org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", method,
+            .. arguments],
         CancellationToken.None).GetAwaiter().GetResult();
 }

@@ -9,7 +9,7 @@ namespace Kapell.Kubelet.Server;
 /// </summary>
 internal sealed class KubeletAuthorizer(KubeClient? client, KubeletOptions options, TimeProvider time)
 {
-    private readonly AccessReviews _reviews = new(client, time);
+    private readonly AccessReviews _reviews = new(client, time) { KeepAllowed = options.KeepAllowed, KeepDenied = options.KeepDenied };
 
     /// <summary>
     /// The rights on the node that open a path; one of them is enough. Monitoring needs no more than its own, and some paths have a right

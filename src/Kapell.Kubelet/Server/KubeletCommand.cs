@@ -34,11 +34,13 @@ public static class KubeletCommand
         try
         {
             KubeletOptions options = flags.Parse(args);
-            if (flags.HelpWanted)
+            if ((flags.HelpWanted ? flags.Help() : flags.Common.Answer) is { } answer)
             {
-                await output.WriteAsync(flags.Help());
+                await output.WriteAsync(answer);
                 return 0;
             }
+
+            flags.Common.Start(logs);
 
             await new KubeletRun(flags, host, time, new Prng(seed), logs).RunAsync(options, stopping);
             return 0;

@@ -46,7 +46,8 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         using KubeClient? client = api?.NewClient(limited: true), heartbeats = api?.NewClient(limited: false);
         EventRecorder? recorder = client is null ? null : new EventRecorder(client, "kubelet", options.NodeName, time, _log);
         Informer? pods = client is null ? null : new Informer(
-            client, Resources.Pods, new InformerOptions { FieldSelector = "spec.nodeName=" + options.NodeName }, time, random.Split(), _log);
+            client, Resources.Pods, new InformerOptions { FieldSelector = "spec.nodeName=" + options.NodeName }, time, random.Split(),
+            _log);
         Informer? services = client is null ? null
             : new Informer(client, Resources.Services, InformerOptions.Everything, time, random.Split(), _log);
         using IHandlers handlers = host.Handlers(cri, time);
@@ -54,6 +55,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             options, host, cri, machine, client, client is null ? new NoObjects() : new ApiObjectSource(client, services!, time),
             new KubeletEvents(recorder, options.NodeName, _log), handlers, time, _log);
         using DevicePluginSet plugins = shared.DevicePlugins;
+        using KubeletMeters meters = shared.Meters;
         shared.RuntimeAbilities.Update(await cri.Runtime.StatusAsync(new StatusRequest(), cancellationToken: stopping), version);
         shared.Volumes.Prepare();
         shared.QosCgroups.LimitReserved();
@@ -63,8 +65,12 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
 
         CertificateRotation? serving = !options.RotatesServerCertificate ? null
             : new CertificateRotation(new CertificateStore(options.Api.CertificateDir, "kubelet-server"), time, random.Split(), _log);
-        await using KubeletServer server =
-            new(options, shared, cri, agent, time, logs, flags.Table.Configuration(), serving is null ? null : () => serving.Current);
+        ComponentPages pages = new("kubelet", flags.Table.Flags, flags.Common.Version, ["/healthz", "/metrics", "/pods", "/stats/summary"],
+            time)
+        {
+            Configuration = ("kubeletconfig", flags.Table.Configuration()),
+        };
+        await using KubeletServer server = new(options, shared, cri, agent, time, logs, new ServerExtras(pages, serving, api?.Rotation));
         options = options with { Port = await server.StartAsync(stopping) };
         await using RegistrationSocket registration = await ListenForPluginsAsync(plugins, stopping);
         Log.Serving(_log, options.Address, options.Port, options.NodeName, version.RuntimeName, version.RuntimeVersion);
@@ -90,7 +96,8 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
 
     private static void CheckReserved(KubeletOptions options, MachineInfo machine)
     {
-        if (Array.Find(["cpu", "memory"], r => NodeObject.Allocatable(options, machine, r) == 0 && options.Reserved.ContainsKey(r)) is { } all)
+        if (Array.Find(["cpu", "memory"],
+            r => NodeObject.Allocatable(options, machine, r) == 0 && options.Reserved.ContainsKey(r)) is { } all)
         {
             throw new KubeletStartException($"all {all} of this machine is reserved: lower --system-reserved or --kube-reserved");
         }
@@ -139,7 +146,8 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             try
             {
                 await using StatusServer server = await StatusServer.StartAsync(
-                    address, static path => path.Split('/') is ["", "healthz", ..] ? (200, "text/plain; charset=utf-8", "ok") : null, stopping);
+                    address, static path => path.Split('/') is ["", "healthz", ..] ? (200, "text/plain; charset=utf-8", "ok") : null,
+                    stopping);
                 await Task.Delay(Timeout.InfiniteTimeSpan, time, stopping);
             }
             catch (Exception e) when (e is IOException or System.Net.Sockets.SocketException)

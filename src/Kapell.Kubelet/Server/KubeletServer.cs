@@ -41,25 +41,22 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly ILogger _log;
     private readonly WebApplication _app;
     private readonly ClientHandshake? _handshake;
-    private readonly JsonObject _configz;
-    private readonly Func<X509Certificate2?>? _requested;
+    private readonly ServerExtras _extras;
 
-    /// <param name="configuration">The settings in force, for <c>/configz</c>.</param>
-    /// <param name="requested">Gives the certificate that the cluster has signed; while it has none, handshakes fail.</param>
     public KubeletServer(KubeletOptions options, PodServices services, CriClient cri, NodeAgent agent, TimeProvider time,
-        ILoggerFactory logs, JsonObject? configuration = null, Func<X509Certificate2?>? requested = null)
+        ILoggerFactory logs, ServerExtras? extras = null)
     {
         _options = options;
-        _configz = new JsonObject { ["kubeletconfig"] = configuration ?? [] };
-        _requested = requested;
+        _extras = extras ?? new ServerExtras();
         _agent = agent;
         _time = time;
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
         _logs = new ContainerLogs(services.Reader, options, time);
         _streams = new StreamEndpoints(cri, services.Reader, options, time);
-        _stats = new StatsEndpoints(new UsageReader(cri, services, () => agent.Pods), services);
-        _authenticator = new TokenAuthenticator(services.Client, options.AnonymousAuth, time);
+        _stats = new StatsEndpoints(new UsageReader(cri, services, () => agent.Pods), new NodeReadings(services, () => agent.Running),
+            services, _extras);
+        _authenticator = new TokenAuthenticator(services.Client, options.AnonymousAuth, time) { KeepFor = options.KeepTokens };
         if (options.ClientCaFile.Length > 0)
         {
             X509Certificate2Collection authorities = [];
@@ -97,6 +94,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         using CancellationTokenSource soon = new(TimeSpan.FromSeconds(2), _time);
         await _app.StopAsync(soon.Token);
         await _app.DisposeAsync();
+        _stats.Dispose();
     }
 
     private void Configure(KestrelServerOptions kestrel)
@@ -125,13 +123,13 @@ internal sealed class KubeletServer : IAsyncDisposable
             listen.Protocols = HttpProtocols.Http1; // Upgrades to SPDY and WebSocket are HTTP/1.1.
             listen.UseHttps(https =>
             {
-                if (_requested is null)
+                if (_extras.Serving is not { } serving)
                 {
                     https.ServerCertificate = own;
                 }
                 else
                 {
-                    https.ServerCertificateSelector = (_, _) => _requested();
+                    https.ServerCertificateSelector = (_, _) => serving.Current;
                 }
 
                 https.HandshakeTimeout = ServerTlsRules.HandshakeMax;
@@ -193,7 +191,9 @@ internal sealed class KubeletServer : IAsyncDisposable
     {
         ["containerLogs" or "exec" or "attach" or "portForward" or "runningpods" or "configz", ..] when !_options.ServesDebugging =>
             TextAsync(context, 405, "Debug endpoints are disabled."),
-        ["configz"] => JsonAsync(context, _configz),
+        ["configz" or "flagz" or "statusz"]
+            when _extras.Pages?.Answer("/" + path[0], context.Request.Headers.Accept.ToString()) is { } page =>
+            TextAsync(context, page.Code, page.Body, page.Type),
         ["containerLogs", string ns, string pod, string container] => LogsAsync(context, ns, pod, container),
         ["exec" or "attach", string ns, string pod, string container] => StreamAsync(context, path[0], ns, pod, container),
         ["exec" or "attach", string ns, string pod, _, string container] => StreamAsync(context, path[0], ns, pod, container),
@@ -209,6 +209,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["pods"] => PodsAsync(context),
         ["stats", "summary"] => _stats.SummaryAsync(context),
         ["metrics"] => _stats.KubeletAsync(context),
+        ["metrics", "probes"] => _stats.ProbesAsync(context),
         ["metrics", "resource"] => _stats.ResourceAsync(context),
         ["metrics", "cadvisor"] => _stats.CadvisorAsync(context),
         _ => TextAsync(context, 404, "404 page not found"),
@@ -245,20 +246,16 @@ internal sealed class KubeletServer : IAsyncDisposable
         }
 
         JsonObject list = new() { ["kind"] = "PodList", ["apiVersion"] = "v1", ["metadata"] = new JsonObject(), ["items"] = items };
-        return JsonAsync(context, list);
-    }
-
-    private static Task JsonAsync(HttpContext context, JsonObject json)
-    {
+        
         context.Response.ContentType = "application/json";
-        return context.Response.Body.WriteAsync(JsonBytes.Of(json), context.RequestAborted).AsTask();
+        return context.Response.Body.WriteAsync(JsonBytes.Of(list), context.RequestAborted).AsTask();
     }
 
-    internal static async Task TextAsync(HttpContext context, int code, string text)
+    internal static async Task TextAsync(HttpContext context, int code, string text, string type = "text/plain; charset=utf-8")
     {
         byte[] body = Encoding.UTF8.GetBytes(text);
         context.Response.StatusCode = code;
-        context.Response.ContentType = "text/plain; charset=utf-8";
+        context.Response.ContentType = type;
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted);
     }

@@ -1,8 +1,10 @@
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Component.Metrics;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Pods;
+using Kapell.Kubelet.Probing;
 using Kapell.Kubelet.Usage;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
@@ -11,8 +13,14 @@ namespace Kapell.Kubelet.Server;
 
 /// <summary>Numbers of the node and its containers: <c>/stats/summary</c> and <c>/metrics</c> with what is below it.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class StatsEndpoints(UsageReader usage, PodServices services)
+internal sealed class StatsEndpoints(UsageReader usage, NodeReadings readings, PodServices services, ServerExtras extras) : IDisposable
 {
+    private readonly MeterText _registry = new(services.Meters);
+
+    public void Dispose() => _registry.Dispose();
+
+    public Task ProbesAsync(HttpContext context) => SendAsync(context, text => ProbeTally.Write(text, services.Probes.Tallies));
+
     public async Task SummaryAsync(HttpContext context)
     {
         IReadOnlyList<ContainerUsage> all = await usage.ContainersAsync(context.RequestAborted);
@@ -50,6 +58,11 @@ internal sealed class StatsEndpoints(UsageReader usage, PodServices services)
             ["node"] = new JsonObject { ["nodeName"] = services.Options.NodeName, ["cpu"] = Cpu(node.CpuSeconds, null, now),
                 ["memory"] = memory }, ["pods"] = pods,
         };
+        if (context.Request.Query["only_cpu_and_memory"] is not ["true", ..])
+        {
+            await new SummaryDetails(usage, readings, services, now).AddAsync(summary, all, context.RequestAborted);
+        }
+
         context.Response.ContentType = "application/json";
         await context.Response.Body.WriteAsync(JsonBytes.Of(summary), context.RequestAborted);
     }
@@ -58,6 +71,7 @@ internal sealed class StatsEndpoints(UsageReader usage, PodServices services)
     public async Task KubeletAsync(HttpContext context)
     {
         IReadOnlyList<ContainerUsage> all = await usage.ContainersAsync(context.RequestAborted);
+        IReadOnlyList<ClaimUsage> claims = await readings.ClaimsAsync(context.RequestAborted);
         await SendAsync(context, text =>
         {
             text.Add("kubelet_node_name", "gauge", "The node's name. The count is always 1.",
@@ -66,7 +80,12 @@ internal sealed class StatsEndpoints(UsageReader usage, PodServices services)
                 [(MetricsText.Labels(("container_state", "running")), all.Count)]);
             text.Add("kubelet_running_pods", "gauge", "Number of pods that have a running pod sandbox",
                 all.Select(c => c.PodUid).Distinct().Count());
+            KubeletMetrics.WriteVolumes(text, claims, readings.Workers);
+            KubeletMetrics.WriteEvictions(text, services.Meters);
+            KubeletMetrics.WriteCertificate(text, "client", extras.Client, services.Time.GetUtcNow());
+            KubeletMetrics.WriteCertificate(text, "server", extras.Serving, services.Time.GetUtcNow());
         });
+        await context.Response.WriteAsync(_registry.Write(), context.RequestAborted);
     }
 
     public async Task ResourceAsync(HttpContext context)

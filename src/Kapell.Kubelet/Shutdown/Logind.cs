@@ -19,7 +19,8 @@ internal sealed class Logind(HostPrograms programs, string settingsFolder = "/et
 
         // The lock lasts as long as cat, which ends with its input: so also when the kubelet is killed.
         Process holder = programs.Start(
-            "systemd-inhibit", ["--what=shutdown", "--mode=delay", "--who=kubelet", "--why=Pods need time to stop", "sh", "-c", "echo; exec cat"]);
+            "systemd-inhibit", ["--what=shutdown", "--mode=delay", "--who=kubelet", "--why=Pods need time to stop", "sh", "-c",
+                "echo; exec cat"]);
         Lease lease = new(holder);
         try
         {

@@ -26,6 +26,8 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
         Cpu(text, entries);
         Memory(text, entries);
         Disks(text, entries);
+        text.Gauges("container_fs_usage_bytes", "Bytes that the container's writable layer takes.",
+            containers.Where(c => c.Stats.WritableLayer is not null).Select(c => (Labels(c), c.Layer.Bytes)));
         Network(text, sandboxes);
         text.Add("container_last_seen", "gauge", "Last time a container was seen by the exporter",
             entries.Select(e => (e.Labels, (double)now.ToUnixTimeSeconds())));
@@ -63,6 +65,7 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
         Gauge("container_memory_usage_bytes", "Current memory usage in bytes, including all memory regardless of when it was accessed",
             u => u.MemoryBytes);
         Gauge("container_memory_working_set_bytes", "Current working set in bytes.", u => u.WorkingSetBytes);
+        Gauge("container_spec_memory_limit_bytes", "The memory limit of the container; 0 without one.", u => u.MemoryLimit);
         Gauge("container_memory_rss", "Size of RSS in bytes.", u => u.RssBytes);
         Gauge("container_memory_cache", "Number of bytes of page cache memory.", u => u.CacheBytes);
         Gauge("container_memory_mapped_file", "Size of memory mapped files in bytes.", u => u.MappedBytes);

@@ -17,6 +17,9 @@ internal sealed record CgroupUsage
 
     public long MemoryBytes { get; init; }
 
+    /// <summary>0 without a limit.</summary>
+    public long MemoryLimit { get; init; }
+
     public long MemoryBytesMost { get; init; }
 
     /// <summary>The memory that cannot be had back at once: without files that nobody has used lately.</summary>

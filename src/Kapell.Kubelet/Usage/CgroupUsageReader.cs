@@ -7,6 +7,7 @@ namespace Kapell.Kubelet.Usage;
 internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
 {
     private const double TicksPerSecond = 100; // USER_HZ, the same on every architecture that .NET runs on
+    private const long NoLimit = 1L << 62; // version 1 shows the largest multiple of a page
     private readonly bool _unified = File.Exists(Path.Combine(mount, "cgroup.controllers"));
 
     /// <param name="path">From the hierarchy's root, with a slash at the beginning.</param>
@@ -23,7 +24,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
     /// </summary>
     public NodeSignal? MemoryLeft(string path)
     {
-        const long NoLimit = 1L << 62; // version 1 shows the largest multiple of a page
+        
         string folder = (_unified ? mount : Path.Combine(mount, "memory")) + path, all = _unified ? "" : "total_";
         long limit = First(folder + (_unified ? "/memory.max" : "/memory.limit_in_bytes"));
         if (limit is 0 or > NoLimit)
@@ -61,6 +62,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
             MemoryBytes = used, MemoryBytesMost = First(memory + "/memory.max_usage_in_bytes"),
             WorkingSetBytes = Math.Max(0, used - stat.GetValueOrDefault("total_inactive_file")),
             RssBytes = stat.GetValueOrDefault("total_rss"),
+            MemoryLimit = First(memory + "/memory.limit_in_bytes") is < NoLimit and var limit ? limit : 0,
             CacheBytes = stat.GetValueOrDefault("total_cache"), MappedBytes = stat.GetValueOrDefault("total_mapped_file"),
             SwapBytes = stat.GetValueOrDefault("total_swap"), MemoryFailures = First(memory + "/memory.failcnt"),
             OomKills = Pairs(memory + "/memory.oom_control").GetValueOrDefault("oom_kill"),
@@ -82,7 +84,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
             CpuSeconds = cpu.GetValueOrDefault("usage_usec") / 1e6, UserSeconds = cpu.GetValueOrDefault("user_usec") / 1e6,
             SystemSeconds = cpu.GetValueOrDefault("system_usec") / 1e6, Periods = cpu.GetValueOrDefault("nr_periods"),
             ThrottledPeriods = cpu.GetValueOrDefault("nr_throttled"), ThrottledSeconds = cpu.GetValueOrDefault("throttled_usec") / 1e6,
-            MemoryBytes = used, MemoryBytesMost = First(folder + "/memory.peak"),
+            MemoryBytes = used, MemoryBytesMost = First(folder + "/memory.peak"), MemoryLimit = First(folder + "/memory.max"),
             WorkingSetBytes = Math.Max(0, used - stat.GetValueOrDefault("inactive_file")),
             RssBytes = stat.GetValueOrDefault("anon"), CacheBytes = stat.GetValueOrDefault("file"),
             MappedBytes = stat.GetValueOrDefault("file_mapped"),

@@ -15,7 +15,8 @@ public sealed class AllocationTests
 
     private static readonly Dictionary<string, IReadOnlyList<PluginDevice>> Devices = new()
     {
-        ["a.io/gpu"] = [.. Enumerable.Range(0, 4).Select(static i => new PluginDevice { Id = $"g{i}", Topology = new() { Nodes = { new NumaNode { Id = i / 2 } } } })],
+        ["a.io/gpu"] = [.. Enumerable.Range(0, 4)
+            .Select(static i => new PluginDevice { Id = $"g{i}", Topology = new() { Nodes = { new NumaNode { Id = i / 2 } } } })],
     };
 
     private readonly List<ContainerShare> _held = [];
@@ -52,7 +53,8 @@ public sealed class AllocationTests
     [Fact]
     public async Task An_init_container_borrows_from_the_containers_after_it_and_not_from_a_sidecar()
     {
-        string sidecar = Container(2, gpus: 1, name: "s").Replace("\"name\"", "\"restartPolicy\":\"Always\",\"name\"", StringComparison.Ordinal);
+        string sidecar = Container(2, gpus: 1, name: "s").Replace("\"name\"", "\"restartPolicy\":\"Always\",\"name\"",
+            StringComparison.Ordinal);
         Assert.Equal("cpus 1,9 g0; cpus 2,10 g1; cpus 2,8,10 g1 g2",
             await PlaceAsync(Container(2, gpus: 1), init: sidecar + "," + Container(3, gpus: 2, name: "i")));
     }
@@ -137,10 +139,12 @@ public sealed class AllocationTests
             List<ContainerShare> shares = await new AllocationPlanner(
                 new NodeInventory(_settings, Machine), Devices, _held, (_, _) => Task.FromResult<IReadOnlyList<string>>(_preferred))
                 .PlanAsync(PodFixtures.Pod($$"""{"initContainers":[{{init}}],"containers":[{{containers}}]}"""));
-            _held.AddRange(shares.Select(static s => ContainerShare.From(Kapell.Machinery.JsonBytes.ParseObject(Kapell.Machinery.JsonBytes.Of(s.ToJson())))));
+            _held.AddRange(shares.Select(
+                static s => ContainerShare.From(Kapell.Machinery.JsonBytes.ParseObject(Kapell.Machinery.JsonBytes.Of(s.ToJson())))));
             return string.Join("; ", shares.Select(static s => string.Join(' ', (string[])
             [
-                s.Cpus.Count > 0 ? "cpus " + CpuList.Format(s.Cpus) : s.MemoryNodes.Count > 0 ? "nodes " + CpuList.Format(s.MemoryNodes) : "",
+                s.Cpus.Count > 0 ? "cpus " + CpuList.Format(s.Cpus) : s.MemoryNodes.Count > 0 ? "nodes " + CpuList.Format(s.MemoryNodes)
+                    : "",
                 .. s.Devices.SelectMany(static d => d.Ids),
             ]).Trim()));
         }

@@ -34,7 +34,8 @@ public sealed class ApiConnectionTests : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
-        await Task.WhenAll(_running).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await Task.WhenAll(_running)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         _stop.Dispose();
         _folder.Dispose();
     }
@@ -85,7 +86,8 @@ public sealed class ApiConnectionTests : IAsyncDisposable
         Assert.Matches("kubelet.conf.*bootstrap.conf", Assert.Throws<KubeconfigException>(() => Start(rotates: true)).Message);
     }
 
-    private static async Task<string> WhoAsync(KubeClient client) => (await client.GetAsync(Resources.Nodes, new ObjectKey("", "n1"), default)).Name;
+    private static async Task<string> WhoAsync(KubeClient client) =>
+        (await client.GetAsync(Resources.Nodes, new ObjectKey("", "n1"), default)).Name;
 
     private X509Certificate2 Stored() => Kubeconfig.LoadRestConfig(_folder["kubelet.conf"]).ClientCertificate!;
 

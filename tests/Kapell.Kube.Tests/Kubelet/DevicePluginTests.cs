@@ -65,7 +65,8 @@ public sealed class DevicePluginTests : IAsyncDisposable
         Assert.Equal(["example.com/gpu=d1"], await restarted.ApplyAsync("u1", config, default));
         Assert.Equal(("d1", "/dev/d1", "d1"), (config.Envs.Single().Value.ToStringUtf8(), config.Devices.Single().HostPath, _preStarted));
         Assert.Contains("Requested: 1, Available: 0",
-            (await Assert.ThrowsAsync<AllocationException>(() => restarted.EnsureAsync(Wanting("u2"), default))).Message, StringComparison.Ordinal);
+            (await Assert.ThrowsAsync<AllocationException>(() => restarted.EnsureAsync(Wanting("u2"), default))).Message,
+            StringComparison.Ordinal);
         restarted.Release("u1");
         await restarted.EnsureAsync(Wanting("u2"), default);
     }
@@ -145,7 +146,8 @@ public sealed class DevicePluginTests : IAsyncDisposable
         _plugin.Run(AnswerAsync);
         await _plugin.StartAsync();
         using GrpcChannel kubelet = UnixChannel.Open(_folder["device-plugins/kubelet.sock"]);
-        await new PluginRegistration(kubelet).RegisterAsync(new RegisterRequest { Version = version, Endpoint = "gpu.sock", ResourceName = resource });
+        await new PluginRegistration(kubelet).RegisterAsync(
+            new RegisterRequest { Version = version, Endpoint = "gpu.sock", ResourceName = resource });
     }
 
     private async Task AnswerAsync(HttpContext context)
@@ -176,7 +178,8 @@ public sealed class DevicePluginTests : IAsyncDisposable
                 {
                     await SendAsync(context, new ListAndWatchResponse
                     {
-                        Devices = { ids.Split(' ').Select(static d => new PluginDevice { Id = d, Health = d[0] == '!' ? "Unhealthy" : "Healthy" }) },
+                        Devices = { ids.Split(' ')
+                            .Select(static d => new PluginDevice { Id = d, Health = d[0] == '!' ? "Unhealthy" : "Healthy" }) },
                     });
                 }
 

@@ -19,13 +19,15 @@ public sealed class EvictionTests
 {
     private const long MiB = 1 << 20;
     private static readonly SimulationRules Rules = new SimulationRules()
-        .ForImage("small", new SimulatedBehavior { MemoryBytes = 10 * MiB }).ForImage("large", new SimulatedBehavior { MemoryBytes = 300 * MiB })
+        .ForImage("small", new SimulatedBehavior { MemoryBytes = 10 * MiB })
+        .ForImage("large", new SimulatedBehavior { MemoryBytes = 300 * MiB })
         .ForImage("slow", new SimulatedBehavior { StopsIn = TimeSpan.FromHours(1) });
 
     [Fact]
     public void Pods_over_their_requests_go_first_then_those_of_low_priority_then_the_greater_excess()
     {
-        static PodConsumption Using(Pod pod, long mebibytes) => new(pod, mebibytes * MiB, new Dictionary<string, decimal>(), mebibytes, PodStorage.None);
+        static PodConsumption Using(Pod pod, long mebibytes) =>
+            new(pod, mebibytes * MiB, new Dictionary<string, decimal>(), mebibytes, PodStorage.None);
         PodConsumption[] pods =
         [
             Using(Named("guaranteed", resources: """ "requests":{"cpu":"1","memory":"1Gi"},"limits":{"cpu":"1","memory":"1Gi"} """), 900),
@@ -112,7 +114,8 @@ public sealed class EvictionTests
         await kubelet.Clock.UntilAsync(() => !File.Exists(log));
         await kubelet.Clock.PassAsync(TimeSpan.FromSeconds(5));
 
-        Assert.Equal("Pod ephemeral local storage usage exceeds the total limit of containers 64Ki. ", kubelet.Status(over).Text("message"));
+        Assert.Equal("Pod ephemeral local storage usage exceeds the total limit of containers 64Ki. ",
+            kubelet.Status(over).Text("message"));
         Assert.True(kubelet.ContainerStatus(over).Get("state").Has("terminated"));
         Assert.Equal(JsonValueKind.Undefined, Disruption(kubelet, over).ValueKind);
         Assert.Equal("Running", kubelet.Phase(within));
@@ -143,7 +146,8 @@ public sealed class EvictionTests
         ];
         ImageLedger ledger = new(new GarbageSettings { ImageAgeMax = TimeSpan.FromHours(1) }, "");
         string Chosen(int minute, long bytes, params string[] inUse) => string.Join(' ',
-            ledger.Choose(images, new HashSet<string>([.. inUse, "running:1"]), bytes, PodFixtures.Now.AddMinutes(minute)).Select(static i => i.Id));
+            ledger.Choose(images, new HashSet<string>([.. inUse, "running:1"]), bytes, PodFixtures.Now.AddMinutes(minute))
+                .Select(static i => i.Id));
 
         Assert.Equal("", Chosen(0, 1000));
         Assert.Equal("", Chosen(10, 0, "recent"));
@@ -170,7 +174,8 @@ public sealed class EvictionTests
         kubelet.Agent.Update(late);
         Assert.Equal(("Running", true), (kubelet.Phase(critical), machine.Delay is not null));
         await kubelet.Clock.UntilAsync(() => machine.Delay is null, TimeSpan.FromSeconds(10));
-        Assert.Equal(["Terminated", "Terminated", "NodeShutdown"], ((Pod[])[slow, critical, late]).Select(p => kubelet.Status(p).Text("reason")));
+        Assert.Equal(["Terminated", "Terminated", "NodeShutdown"],
+            ((Pod[])[slow, critical, late]).Select(p => kubelet.Status(p).Text("reason")));
         Assert.Equal("True", Disruption(kubelet, slow).Text("status"));
 
         await machine.Signals.Writer.WriteAsync(false);

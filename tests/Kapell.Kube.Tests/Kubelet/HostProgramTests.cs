@@ -54,7 +54,8 @@ public sealed class HostProgramTests : IDisposable
 
     [Fact]
     public void A_provider_without_its_program_ends_the_start() => Assert.Contains("there is no program \"cloud\"",
-        Assert.Throws<KubeletStartException>(() => CredentialProviderConfig.Read(Config(), _folder.Path)).Message, StringComparison.Ordinal);
+        Assert.Throws<KubeletStartException>(() => CredentialProviderConfig.Read(Config(), _folder.Path)).Message,
+        StringComparison.Ordinal);
 
     [Fact]
     public async Task A_pod_gets_a_transient_slice_and_one_that_exists_gets_new_limits()
@@ -67,8 +68,10 @@ public sealed class HostProgramTests : IDisposable
         Assert.True(Directory.Exists(_folder["cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod1_2.slice"]));
         Assert.True(slices.Remove("/kubepods/pod1-2") && slices.Remove("/kubepods/burstable/pod1-2"));
 
-        Assert.Equal("StartTransientUnit ssa(sv)a(sa(sv)) kubepods-burstable-pod1_2.slice replace 7 CPUAccounting b true MemoryAccounting b "
-            + "true TasksAccounting b true CPUWeight t 39 CPUQuotaPerSecUSec t 130000 MemoryMax t 4096 TasksMax t 18446744073709551615 0", Calls()[0]);
+        Assert.Equal("StartTransientUnit ssa(sv)a(sa(sv)) kubepods-burstable-pod1_2.slice replace 7 CPUAccounting b true MemoryAccounting "
+            + "b "
+            + "true TasksAccounting b true CPUWeight t 39 CPUQuotaPerSecUSec t 130000 MemoryMax t 4096 TasksMax t 18446744073709551615 0",
+            Calls()[0]);
         Assert.Matches("^SetUnitProperties .* TasksMax t 9$", Calls()[2]);
         Assert.Equal(["StopUnit ss kubepods-burstable-pod1_2.slice replace"], Calls()[3..]);
     }

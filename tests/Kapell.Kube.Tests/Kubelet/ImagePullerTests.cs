@@ -27,7 +27,7 @@ public sealed class ImagePullerTests
         Registry registry = new("new");
         using CriClient cri = new(registry, "registry", clock);
         ImagePuller puller = new(
-            cri, new KubeletEvents(null, "n1", new TestLog()), objects,
+            cri, new KubeletEvents(null, "n1", new TestLog()), objects, new CredentialProviders([], new("", clock), clock, new TestLog()),
             new KubeletOptions { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "" }, clock);
         Pod pod = PodFixtures.Pod("""
             {"imagePullSecrets":[{"name":"old"},{"name":"new"},{"name":"spare"}],"containers":[{"name":"a","image":"r.example/app:1"}]}

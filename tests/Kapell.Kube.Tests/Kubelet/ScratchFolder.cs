@@ -16,7 +16,9 @@ internal sealed class ScratchFolder : IDisposable
         return this[name];
     }
 
-    /// <summary>A shell writes the script: a file that this process had open while another test forked could not be run (ETXTBSY).</summary>
+    /// <summary>
+    /// A shell writes the script: a file that this process had open while another test forked could not be run (ETXTBSY).
+    /// </summary>
     public Task ProgramAsync(string name, string script) => new HostPrograms("", TimeProvider.System).RunAsync(
         "sh", ["-c", "cat > \"$0\"; chmod +x \"$0\"", this[name]], CancellationToken.None, $"#!/bin/sh\ncd {Path}\n{script}\n");
 
