@@ -114,7 +114,9 @@ public sealed class PodConfigTests
     public void Classes_of_pods_share_processors_by_what_they_asked_for()
     {
         TestCgroups cgroups = new();
-        QosCgroups classes = new(cgroups, "/k", cores: 4);
+        QosCgroups classes = new(cgroups,
+            new KubeletOptions { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "", CgroupRoot = "/k" },
+            new MachineInfo { Cpus = 4, MemoryBytes = 1, StorageBytes = 1, OomScoreMin = 0 });
         Pod half = PodFixtures.Simple(extra: ""","resources":{"requests":{"cpu":"500m"}}""");
         classes.Update([PodFixtures.Simple()]);
         Assert.Equal((4096, 2, 2),
