@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Runtime;
+using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
@@ -23,9 +24,6 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, O
     private volatile VersionResponse? _version;
 
     public IReadOnlyList<NodeImage> Images { get; private set; } = [];
-
-    /// <summary>Where the runtime keeps images; empty when it does not say.</summary>
-    public string ImageFolder { get; private set; } = "";
 
     /// <summary>Completes when the runtime has answered, or failed to, for the first time.</summary>
     public Task Looked => _looked.Task;
@@ -96,7 +94,9 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, O
         _question.Answered();
         ListImagesResponse images = await cri.Images.ListImagesAsync(new ListImagesRequest(), cancellationToken: cancellation);
         ImageFsInfoResponse stored = await cri.Images.ImageFsInfoAsync(new ImageFsInfoRequest(), cancellationToken: cancellation);
-        ImageFolder = stored.ImageFilesystems.FirstOrDefault()?.FsId?.Mountpoint ?? "";
+        features.ImageFolder = stored.ImageFilesystems.FirstOrDefault()?.FsId?.Mountpoint ?? "";
+        features.ImageUse = StorageUse.Sum(stored.ImageFilesystems.Take(1)
+            .Select(static f => new StorageUse((long)(f.UsedBytes?.Value ?? 0), (long)(f.InodesUsed?.Value ?? 0))));
         Images = [.. images.Images.Select(i => new NodeImage([.. i.RepoDigests, .. i.RepoTags], (long)i.Size))];
     }
 }

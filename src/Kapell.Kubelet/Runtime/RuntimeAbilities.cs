@@ -1,4 +1,5 @@
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.Usage;
 
 namespace Kapell.Kubelet.Runtime;
 
@@ -27,4 +28,10 @@ internal sealed class RuntimeAbilities
     /// <summary>Whether a mount can be read-only with all that is mounted below it.</summary>
     /// <param name="handler">Empty for the runtime's default.</param>
     public bool RecursiveReadOnly(string handler) => Handlers.Any(h => h.Name == handler && h.Features?.RecursiveReadOnlyMounts == true);
+
+    /// <summary>Where the runtime keeps images; empty when it does not say.</summary>
+    public string ImageFolder { get; set; } = "";
+
+    /// <summary>What images and writable layers take there, as the runtime last said.</summary>
+    public StorageUse ImageUse { get; set; }
 }

@@ -41,19 +41,22 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly ILogger _log;
     private readonly WebApplication _app;
     private readonly ClientHandshake? _handshake;
+    private readonly ServerExtras _extras;
 
     public KubeletServer(KubeletOptions options, PodServices services, CriClient cri, NodeAgent agent, TimeProvider time,
-        ILoggerFactory logs)
+        ILoggerFactory logs, ServerExtras? extras = null)
     {
         _options = options;
+        _extras = extras ?? new ServerExtras();
         _agent = agent;
         _time = time;
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
         _logs = new ContainerLogs(services.Reader, options, time);
         _streams = new StreamEndpoints(cri, services.Reader, options, time);
-        _stats = new StatsEndpoints(new UsageReader(cri, services, () => agent.Pods), services);
-        _authenticator = new TokenAuthenticator(services.Client, options.AnonymousAuth, time);
+        _stats = new StatsEndpoints(new UsageReader(cri, services, () => agent.Pods), new NodeReadings(services, () => agent.Running),
+            services, _extras);
+        _authenticator = new TokenAuthenticator(services.Client, options.AnonymousAuth, time) { KeepFor = options.KeepTokens };
         if (options.ClientCaFile.Length > 0)
         {
             X509Certificate2Collection authorities = [];
@@ -73,8 +76,12 @@ internal sealed class KubeletServer : IAsyncDisposable
     {
         try
         {
-            await _app.StartAsync(cancellation);
-            return new Uri(_app.Urls.First()).Port;
+            if (_options.Serves || _options.ReadOnlyPort > 0)
+            {
+                await _app.StartAsync(cancellation);
+            }
+
+            return _options.Serves ? new Uri(_app.Urls.Last()).Port : _options.Port;
         }
         catch (IOException e)
         {
@@ -87,6 +94,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         using CancellationTokenSource soon = new(TimeSpan.FromSeconds(2), _time);
         await _app.StopAsync(soon.Token);
         await _app.DisposeAsync();
+        _stats.Dispose();
     }
 
     private void Configure(KestrelServerOptions kestrel)
@@ -97,6 +105,16 @@ internal sealed class KubeletServer : IAsyncDisposable
         kestrel.Limits.MaxRequestBodySize = null; // exec streams have no length.
         kestrel.Limits.MinRequestBodyDataRate = null;
         kestrel.Limits.MinResponseDataRate = null;
+        if (_options.ReadOnlyPort > 0)
+        {
+            kestrel.Listen(IPAddress.Parse(_options.Address), _options.ReadOnlyPort, static l => l.Protocols = HttpProtocols.Http1);
+        }
+
+        if (!_options.Serves)
+        {
+            return;
+        }
+
         X509Certificate2 own = _options.TlsCertFile.Length > 0
             ? TlsCertificate.FromPemFile(_options.TlsCertFile, _options.TlsKeyFile)
             : SelfSigned.Make($"{_options.NodeName}@kubelet", [_options.NodeName, .. _options.NodeIps], _time.GetUtcNow());
@@ -105,7 +123,15 @@ internal sealed class KubeletServer : IAsyncDisposable
             listen.Protocols = HttpProtocols.Http1; // Upgrades to SPDY and WebSocket are HTTP/1.1.
             listen.UseHttps(https =>
             {
-                https.ServerCertificate = own;
+                if (_extras.Serving is not { } serving)
+                {
+                    https.ServerCertificate = own;
+                }
+                else
+                {
+                    https.ServerCertificateSelector = (_, _) => serving.Current;
+                }
+
                 https.HandshakeTimeout = ServerTlsRules.HandshakeMax;
                 https.ClientCertificateMode = ClientCertificateMode.NoCertificate;
                 https.SslProtocols = _options.Tls.Protocols;
@@ -122,23 +148,30 @@ internal sealed class KubeletServer : IAsyncDisposable
     {
         try
         {
+            string path = context.Request.Path.Value ?? "/";
+            string[] parts = path.Split('/', StringSplitOptions.RemoveEmptyEntries);
+            if (!context.Request.IsHttps)
+            {
+                await RouteReadOnlyAsync(context, parts);
+                return;
+            }
+
             ClientIdentity? who = await _authenticator.FindAsync(
-                _handshake?.Good(context.Features.Get<CallerCertificate>()), context.Request.Headers.Authorization.ToString(),
-                context.RequestAborted);
+                _handshake?.Good(context.Features.Get<CallerCertificate>()),
+                _options.AcceptsTokens ? context.Request.Headers.Authorization.ToString() : "", context.RequestAborted);
             if (who is null)
             {
                 await TextAsync(context, 401, "Unauthorized");
                 return;
             }
 
-            string path = context.Request.Path.Value ?? "/";
             if (await _authorizer.RefusalAsync(who, context.Request.Method, path, context.RequestAborted) is { } refusal)
             {
                 await TextAsync(context, 403, refusal);
                 return;
             }
 
-            await RouteAsync(context, path.Split('/', StringSplitOptions.RemoveEmptyEntries));
+            await RouteAsync(context, parts);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
@@ -156,15 +189,27 @@ internal sealed class KubeletServer : IAsyncDisposable
 
     private Task RouteAsync(HttpContext context, string[] path) => path switch
     {
-        ["healthz" or "livez" or "readyz", ..] => TextAsync(context, 200, "ok"),
+        ["containerLogs" or "exec" or "attach" or "portForward" or "runningpods" or "configz", ..] when !_options.ServesDebugging =>
+            TextAsync(context, 405, "Debug endpoints are disabled."),
+        ["configz" or "flagz" or "statusz"]
+            when _extras.Pages?.Answer("/" + path[0], context.Request.Headers.Accept.ToString()) is { } page =>
+            TextAsync(context, page.Code, page.Body, page.Type),
         ["containerLogs", string ns, string pod, string container] => LogsAsync(context, ns, pod, container),
         ["exec" or "attach", string ns, string pod, string container] => StreamAsync(context, path[0], ns, pod, container),
         ["exec" or "attach", string ns, string pod, _, string container] => StreamAsync(context, path[0], ns, pod, container),
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
-        ["pods" or "runningpods"] => PodsAsync(context),
+        ["runningpods"] => PodsAsync(context),
+        _ => RouteReadOnlyAsync(context, path),
+    };
+
+    private Task RouteReadOnlyAsync(HttpContext context, string[] path) => path switch
+    {
+        ["healthz" or "livez" or "readyz", ..] => TextAsync(context, 200, "ok"),
+        ["pods"] => PodsAsync(context),
         ["stats", "summary"] => _stats.SummaryAsync(context),
         ["metrics"] => _stats.KubeletAsync(context),
+        ["metrics", "probes"] => _stats.ProbesAsync(context),
         ["metrics", "resource"] => _stats.ResourceAsync(context),
         ["metrics", "cadvisor"] => _stats.CadvisorAsync(context),
         _ => TextAsync(context, 404, "404 page not found"),
@@ -201,15 +246,16 @@ internal sealed class KubeletServer : IAsyncDisposable
         }
 
         JsonObject list = new() { ["kind"] = "PodList", ["apiVersion"] = "v1", ["metadata"] = new JsonObject(), ["items"] = items };
+        
         context.Response.ContentType = "application/json";
         return context.Response.Body.WriteAsync(JsonBytes.Of(list), context.RequestAborted).AsTask();
     }
 
-    internal static async Task TextAsync(HttpContext context, int code, string text)
+    internal static async Task TextAsync(HttpContext context, int code, string text, string type = "text/plain; charset=utf-8")
     {
         byte[] body = Encoding.UTF8.GetBytes(text);
         context.Response.StatusCode = code;
-        context.Response.ContentType = "text/plain; charset=utf-8";
+        context.Response.ContentType = type;
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted);
     }
