@@ -21,6 +21,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     private static readonly TimeSpan EndsWithin = TimeSpan.FromSeconds(30);
 
     private readonly EvictionSettings _settings = services.Options.Eviction;
+    private IReadOnlySet<string> _conditions = new HashSet<string>();
     private DateTimeOffset _limitsAt;
     private DateTimeOffset _idleUntil;
     private (PodWorker Worker, DateTimeOffset Until, bool IsSoft)? _victim;
@@ -48,7 +49,14 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     {
         DateTimeOffset now = services.Time.GetUtcNow();
         IReadOnlyDictionary<string, NodeSignal> signals = services.Signals();
-        IReadOnlyList<Threshold> due = services.Pressure.Look(signals).Due;
+        (IReadOnlySet<string> conditions, IReadOnlyList<Threshold> due) = services.Pressure.Look(signals);
+        if (!conditions.SetEquals(_conditions))
+        {
+            // The scheduler must learn of it at once: each pod that it sends meanwhile is refused and fails.
+            _conditions = conditions;
+            services.NodeChanged.Raise();
+        }
+
         if (_victim is (PodWorker victim, DateTimeOffset until, bool isSoft) && now < until
             && !(isSoft && due.Any(static t => t.Grace is null)))
         {
