@@ -25,7 +25,6 @@ internal sealed class ContainerSpec
         Image = json.Text("image");
         // KEP-753: an init container that restarts always is a sidecar.
         IsSidecar = kind == ContainerKind.Init && json.Text("restartPolicy") == "Always";
-        Hash = HashOf(Name, Image);
     }
 
     public JsonElement Json { get; }
@@ -38,8 +37,13 @@ internal sealed class ContainerSpec
 
     public bool IsSidecar { get; }
 
-    /// <summary>Changes when the running container no longer is what the pod asks for: only name and image can change in place.</summary>
-    public string Hash { get; }
+    /// <summary>
+    /// Changes when the running container no longer is what the pod asks for: only name and image can change in place. It equals upstream's
+    /// hash, so that neither kubelet restarts the other's containers: FNV-1a of the bytes of a JSON text as Go's spew prints them.
+    /// </summary>
+    // Kubernetes: pkg/kubelet/container/helpers.go HashContainer
+    public string Hash => field ??=
+        Fnv($"([]uint8)[{string.Join(' ', Encoding.UTF8.GetBytes($$"""{"image":"{{Image}}","name":"{{Name}}"}"""))}]");
 
     public JsonElement SecurityContext => Json.Get("securityContext");
 
@@ -53,10 +57,13 @@ internal sealed class ContainerSpec
     public string ImagePullPolicy => Json.Text("imagePullPolicy") is { Length: > 0 } policy ? policy
         : ImageName.TagOf(Image) is "latest" ? "Always" : "IfNotPresent";
 
-    private static string HashOf(string name, string image)
+    /// <summary>Whether a container with this hash was made from this spec, by this kubelet or by an earlier release of it.</summary>
+    public bool HasHash(string hash) => hash == Hash || hash == Fnv(Name + "\0" + Image);
+
+    private static string Fnv(string text)
     {
         uint hash = 2166136261;
-        foreach (byte b in Encoding.UTF8.GetBytes(name + "\0" + image))
+        foreach (byte b in Encoding.UTF8.GetBytes(text))
         {
             hash = unchecked((hash ^ b) * 16777619);
         }

@@ -254,7 +254,7 @@ internal static class PodPlanner
     private static (KillReason Reason, string Why, bool Restart)? WhyKill(
         Pod pod, ContainerSpec spec, ContainerInfo info, Func<string, ProbeVerdicts> verdicts)
     {
-        if (info.Hash.Length > 0 && info.Hash != spec.Hash)
+        if (info.Hash.Length > 0 && !spec.HasHash(info.Hash))
         {
             return (KillReason.DefinitionChanged, $"Container {spec.Name} definition changed", true);
         }

@@ -16,6 +16,9 @@ apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 cgroupDriver: cgroupfs # no systemd runs on these machines
 failSwapOn: false
+# Upstream's controller manager and scheduler end whenever their API server is away, and would wait minutes for their next start.
+featureGates: { KubeletCrashLoopBackOffMax: true }
+crashLoopBackOff: { maxContainerRestartPeriod: 5s }
 ---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
