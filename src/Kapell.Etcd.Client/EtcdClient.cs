@@ -4,14 +4,22 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>The etcd v3 client over gRPC; see <see cref="IEtcdClient"/> for what it promises.</summary>
+/// <summary>
+/// A client of any etcd v3 store over gRPC. Safe for concurrent use: share one in a process. Reads are retried on other endpoints, writes
+/// only if they cannot have been sent.
+/// </summary>
 public sealed class EtcdClient : IEtcdClient
 {
+    private const int RetryPauseMaxMilliseconds = 250;
     private readonly EtcdConnections _connections;
     private readonly EtcdClientOptions _options;
     private readonly TimeProvider _time;
     private readonly MemberFollower? _follower;
 
+    /// <summary>
+    /// Creates a client, which connects at its first call. <paramref name="time"/> runs timeouts and keep-alives: pass
+    /// <c>TimeProvider.System</c> outside of tests.
+    /// </summary>
     public EtcdClient(EtcdClientOptions options, TimeProvider time)
     {
         _options = options;
@@ -21,6 +29,9 @@ public sealed class EtcdClient : IEtcdClient
         _follower = pin is null ? null : new MemberFollower(_connections, pin, options, time);
     }
 
+    internal TimeProvider Time => _time;
+
+    /// <inheritdoc/>
     public async Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)
     {
         RangeRequest request = ToWire(range);
@@ -28,6 +39,7 @@ public sealed class EtcdClient : IEtcdClient
         return FromWire(response, response.Header.Revision);
     }
 
+    /// <inheritdoc/>
     public async Task<EtcdTxnResult> TxnAsync(EtcdTxn txn, CancellationToken cancel)
     {
         TxnRequest request = new();
@@ -51,20 +63,24 @@ public sealed class EtcdClient : IEtcdClient
 
         TxnResponse response = await CallAsync(request, static (c, r, o) => c.Kv.TxnAsync(r, o), idempotent: !writes, cancel);
         List<EtcdRangeResult> reads = [];
+        long deleted = 0;
         foreach (ResponseOp op in response.Responses)
         {
+            deleted += op.ResponseDeleteRange?.Deleted ?? 0;
             if (op.ResponseRange is { } range)
             {
                 reads.Add(FromWire(range, response.Header.Revision));
             }
         }
 
-        return new EtcdTxnResult(response.Succeeded, response.Header.Revision, reads);
+        return new EtcdTxnResult(response.Succeeded, response.Header.Revision, reads) { Deleted = deleted };
     }
 
+    /// <inheritdoc/>
     public Task CompactAsync(long revision, CancellationToken cancel) =>
         CallAsync(new CompactionRequest { Revision = revision }, static (c, r, o) => c.Kv.CompactAsync(r, o), idempotent: false, cancel);
 
+    /// <inheritdoc/>
     public async Task<bool> HasOrderedProgressAsync(CancellationToken cancellation)
     {
         StatusResponse status = await CallAsync(new StatusRequest(),
@@ -73,44 +89,27 @@ public sealed class EtcdClient : IEtcdClient
             && (version >= new Version(3, 5, 13) || (version.Minor == 4 && version >= new Version(3, 4, 31)));
     }
 
+    /// <inheritdoc/>
     public async Task<long> LeaseGrantAsync(long seconds, CancellationToken cancel)
     {
+        // A repeated grant leaves at most an empty lease behind, which expires. etcd's client repeats it too.
         LeaseGrantResponse response = await CallAsync(
-            new LeaseGrantRequest { TTL = seconds }, static (c, r, o) => c.Lease.LeaseGrantAsync(r, o), idempotent: false, cancel);
+            new LeaseGrantRequest { TTL = seconds }, static (c, r, o) => c.Lease.LeaseGrantAsync(r, o), idempotent: true, cancel);
         return response.Error.Length > 0 ? throw new EtcdException(EtcdErrorKind.Other, response.Error) : response.ID;
     }
 
+    /// <inheritdoc/>
     public Task LeaseRevokeAsync(long lease, CancellationToken cancel) =>
-        CallAsync(new LeaseRevokeRequest { ID = lease }, static (c, r, o) => c.Lease.LeaseRevokeAsync(r, o), idempotent: false, cancel);
+        CallAsync(new LeaseRevokeRequest { ID = lease }, static (c, r, o) => c.Lease.LeaseRevokeAsync(r, o), idempotent: true, cancel);
 
-    public async Task<long> LeaseKeepAliveAsync(long lease, CancellationToken cancel)
-    {
-        using CancellationTokenSource timeout = new(_options.CallTimeout, _time);
-        using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancel, timeout.Token);
-        EtcdConnections.Connection connection = _connections.Current;
-        try
-        {
-            using var call = connection.Lease.LeaseKeepAlive(new CallOptions(cancellationToken: both.Token));
-            await call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = lease }, both.Token);
-            await call.RequestStream.CompleteAsync();
-            if (!await call.ResponseStream.MoveNext(both.Token))
-            {
-                throw new EtcdException(EtcdErrorKind.Unavailable, "the store closed the keep-alive without an answer");
-            }
+    /// <inheritdoc/>
+    public Task<long> LeaseKeepAliveAsync(long lease, CancellationToken cancel) => KeepAliveAsync(lease, _options.CallTimeout, cancel);
 
-            // A lease that is gone answers with a TTL of zero.
-            long left = call.ResponseStream.Current.TTL;
-            return left > 0 ? left : throw new EtcdException(EtcdErrorKind.LeaseNotFound, "etcdserver: requested lease not found");
-        }
-        catch (RpcException e)
-        {
-            throw Failed(e, connection, timeout, cancel);
-        }
-    }
-
+    /// <inheritdoc/>
     public IEtcdWatch Watch(ReadOnlyMemory<byte> prefix, long startRevision, bool progressNotify) =>
         new EtcdWatch(_connections, prefix, startRevision, progressNotify, _time);
 
+    /// <summary>Closes the connections. Dispose locks, sessions and caches first: they cannot reach the store afterwards.</summary>
     public async ValueTask DisposeAsync()
     {
         if (_follower is not null)
@@ -126,31 +125,69 @@ public sealed class EtcdClient : IEtcdClient
 
     internal static ByteString ToWire(ReadOnlyMemory<byte> bytes) => UnsafeByteOperations.UnsafeWrap(bytes);
 
-    private async Task<TResponse> CallAsync<TRequest, TResponse>(
+    /// <param name="patience">After this time the member counts as failed, and the next call goes to another one.</param>
+    internal async Task<long> KeepAliveAsync(long lease, TimeSpan patience, CancellationToken cancellation)
+    {
+        long left = await RetryAsync(lease, KeepAliveOnceAsync, idempotent: true, patience, cancellation);
+
+        // A lease that is gone answers with a TTL of zero.
+        return left > 0 ? left : throw new EtcdException(EtcdErrorKind.LeaseNotFound, "etcdserver: requested lease not found");
+    }
+
+    private static async Task<long> KeepAliveOnceAsync(EtcdConnections.Connection connection, long lease, CallOptions options)
+    {
+        using var call = connection.Lease.LeaseKeepAlive(options);
+        await call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = lease });
+        await call.RequestStream.CompleteAsync();
+        return await call.ResponseStream.MoveNext(CancellationToken.None) ? call.ResponseStream.Current.TTL
+            : throw new RpcException(new Status(StatusCode.Unavailable, "the store closed the keep-alive without an answer"));
+    }
+
+    private Task<TResponse> CallAsync<TRequest, TResponse>(
         TRequest request,
         Func<EtcdConnections.Connection, TRequest, CallOptions, AsyncUnaryCall<TResponse>> send,
         bool idempotent,
+        CancellationToken cancellation) =>
+        RetryAsync((request, send), static (c, state, o) => state.send(c, state.request, o).ResponseAsync, idempotent,
+            _options.CallTimeout, cancellation);
+
+    // The rules are those of etcd's client/v3/retry_interceptor.go.
+    private async Task<TResponse> RetryAsync<TRequest, TResponse>(
+        TRequest request,
+        Func<EtcdConnections.Connection, TRequest, CallOptions, Task<TResponse>> send,
+        bool idempotent,
+        TimeSpan patience,
         CancellationToken cancellation)
     {
-        using CancellationTokenSource timeout = new(_options.CallTimeout, _time);
+        using CancellationTokenSource timeout = new(patience, _time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
         for (int attempt = 0; ; attempt++)
         {
             EtcdConnections.Connection connection = _connections.Current;
+            EtcdException failure;
             try
             {
                 return await send(connection, request, new CallOptions(cancellationToken: both.Token));
             }
             catch (RpcException e)
             {
-                EtcdException failure = Failed(e, connection, timeout, cancellation);
-                bool again = failure.IsOfMember && (idempotent || failure.NothingSent) && attempt < 2 * _connections.Count;
-                if (!again || timeout.IsCancellationRequested)
+                failure = Failed(e, connection, timeout, cancellation);
+
+                // The store checks the token before it applies a request, so a write may be repeated with a new one.
+                bool isTokenStale = connection.Login?.ForgetIfStale(e) == true;
+                bool isSafe = isTokenStale || (failure.IsOfMember && (idempotent || failure.NothingSent));
+                if (!isSafe || !(_options.WaitForReady || attempt < 2 * _connections.Count))
                 {
                     throw failure;
                 }
+            }
 
-                await Task.Delay(TimeSpan.FromMilliseconds(25 * (attempt + 1)), _time, cancellation);
+            await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(25 * (attempt + 1), RetryPauseMaxMilliseconds)), _time, both.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            cancellation.ThrowIfCancellationRequested();
+            if (timeout.IsCancellationRequested)
+            {
+                throw failure;
             }
         }
     }
@@ -185,7 +222,17 @@ public sealed class EtcdClient : IEtcdClient
 
     private static Compare ToWire(EtcdCompare compare)
     {
-        Compare wire = new() { Result = Compare.Types.CompareResult.Equal, Key = ToWire(compare.Key) };
+        Compare wire = new()
+        {
+            Key = ToWire(compare.Key),
+            Result = compare.Operator switch
+            {
+                EtcdCompareOperator.NotEqual => Compare.Types.CompareResult.NotEqual,
+                EtcdCompareOperator.Less => Compare.Types.CompareResult.Less,
+                EtcdCompareOperator.Greater => Compare.Types.CompareResult.Greater,
+                _ => Compare.Types.CompareResult.Equal,
+            },
+        };
         switch (compare.Target)
         {
             case EtcdCompareTarget.Version:
@@ -195,6 +242,14 @@ public sealed class EtcdClient : IEtcdClient
             case EtcdCompareTarget.CreateRevision:
                 wire.Target = Compare.Types.CompareTarget.Create;
                 wire.CreateRevision = compare.Expected;
+                break;
+            case EtcdCompareTarget.Value:
+                wire.Target = Compare.Types.CompareTarget.Value;
+                wire.Value = ToWire(compare.ExpectedValue);
+                break;
+            case EtcdCompareTarget.Lease:
+                wire.Target = Compare.Types.CompareTarget.Lease;
+                wire.Lease = compare.Expected;
                 break;
             default:
                 wire.Target = Compare.Types.CompareTarget.Mod;
@@ -210,7 +265,10 @@ public sealed class EtcdClient : IEtcdClient
         EtcdPut put => new RequestOp { RequestPut = new PutRequest { Key = ToWire(put.Key), Value = ToWire(put.Value),
             Lease = put.Lease } },
         EtcdGet get => new RequestOp { RequestRange = ToWire(get.Range) },
-        EtcdDelete delete => new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = ToWire(delete.Key) } },
+        EtcdDelete delete => new RequestOp
+        {
+            RequestDeleteRange = new DeleteRangeRequest { Key = ToWire(delete.Key), RangeEnd = ToWire(delete.End) },
+        },
         _ => throw new System.Diagnostics.UnreachableException(),
     };
 

@@ -1,5 +1,6 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
+using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Base;
 using Kapell.Etcd.Protocol;
@@ -21,6 +22,11 @@ internal sealed class EtcdConnections : IDisposable
         if (options.Endpoints.Count == 0)
         {
             throw new ArgumentException("no etcd endpoint is given");
+        }
+
+        if (options.Password.Length > 0 && options.User.Length == 0)
+        {
+            throw new ArgumentException("the options have a Password without a User; set both");
         }
 
         _pin = pin;
@@ -78,6 +84,9 @@ internal sealed class EtcdConnections : IDisposable
     internal sealed record Connection(string Endpoint, GrpcChannel Channel, KV.KVClient Kv, Watch.WatchClient Watch,
         Lease.LeaseClient Lease)
     {
+        /// <summary>Null if the options name no user.</summary>
+        public EtcdLogin? Login { get; private init; }
+
         public static Connection Open(string endpoint, EtcdClientOptions options, ClusterPin? pin = null)
         {
             SocketsHttpHandler handler = new()
@@ -91,6 +100,8 @@ internal sealed class EtcdConnections : IDisposable
                 UseProxy = false,
                 SslOptions = Tls(options),
             };
+            EtcdLogin? login = options.User.Length > 0 ? new EtcdLogin(options.User, options.Password) : null;
+            bool isSecure = endpoint.StartsWith("https://", StringComparison.OrdinalIgnoreCase);
             GrpcChannel channel = GrpcChannel.ForAddress(
                 endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : "http://" + endpoint,
                 new GrpcChannelOptions
@@ -101,8 +112,19 @@ internal sealed class EtcdConnections : IDisposable
                     MaxReceiveMessageSize = null,
                     MaxSendMessageSize = 16 << 20,
                     MaxRetryAttempts = null,
+                    // gRPC's back-off grows to two minutes, in which a member that is back would not be used.
+                    MaxReconnectBackoff = TimeSpan.FromSeconds(2),
+                    Credentials = login is null ? null
+                        : ChannelCredentials.Create(isSecure ? ChannelCredentials.SecureSsl : ChannelCredentials.Insecure,
+                            CallCredentials.FromInterceptor(login.AddTokenAsync)),
+                    // etcd takes passwords without TLS too; an http:// endpoint is the caller's choice.
+                    UnsafeUseInsecureChannelCallCredentials = login is not null,
                 });
-            return new(endpoint, channel, new KV.KVClient(channel), new Watch.WatchClient(channel), new Lease.LeaseClient(channel));
+            login?.Use(channel);
+            return new(endpoint, channel, new KV.KVClient(channel), new Watch.WatchClient(channel), new Lease.LeaseClient(channel))
+            {
+                Login = login,
+            };
         }
 
         private static SslClientAuthenticationOptions Tls(EtcdClientOptions options)

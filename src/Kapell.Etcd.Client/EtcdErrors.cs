@@ -26,6 +26,8 @@ internal static class EtcdErrors
             StatusCode.InvalidArgument when text.Contains("too large", StringComparison.Ordinal) => EtcdErrorKind.TooLarge,
             StatusCode.NotFound when text.Contains("lease not found", StringComparison.Ordinal) => EtcdErrorKind.LeaseNotFound,
             StatusCode.PermissionDenied or StatusCode.Unauthenticated => EtcdErrorKind.NotAllowed,
+            StatusCode.InvalidArgument when text.Contains("authentication failed", StringComparison.Ordinal)
+                || EtcdLogin.IsStale(e) => EtcdErrorKind.NotAllowed,
             StatusCode.DeadlineExceeded => EtcdErrorKind.Timeout,
             StatusCode.Unavailable when text.Contains("timed out", StringComparison.Ordinal) => EtcdErrorKind.Timeout,
             StatusCode.Unavailable or StatusCode.Aborted => EtcdErrorKind.Unavailable,

@@ -12,7 +12,7 @@ namespace Kapell.Etcd.Client;
 /// <param name="Revision">Of the newest change in its store.</param>
 public sealed record EtcdStatus(ulong Member, ulong Leader, ulong Term, ulong LogIndex, ulong AppliedIndex, long Revision)
 {
-    /// <summary>It has a copy of the store, and no vote.</summary>
+    /// <summary>True if the member is a learner: it replicates the store and does not vote.</summary>
     public bool IsLearner { get; init; }
 
     /// <summary>Asks the first endpoint of the options, and no other one.</summary>

@@ -1,26 +1,44 @@
+using System.Text;
 using Kapell.Base;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>One pair as the store gave it. The memory belongs to the response and is never written again.</summary>
+/// <summary>A key with its value and revisions. The memory belongs to the response and is never written again.</summary>
+/// <param name="Key">The key's bytes.</param>
+/// <param name="Value">The value's bytes; empty in a deletion and with <see cref="EtcdRange.KeysOnly"/>.</param>
+/// <param name="CreateRevision">The store's revision at which the key was created.</param>
+/// <param name="ModRevision">The store's revision at which the key was last written.</param>
+/// <param name="Version">How often the key was written since its creation, from 1.</param>
+/// <param name="Lease">The id of the lease whose end deletes the key; 0 for none.</param>
 public readonly record struct EtcdEntry(
-    ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, long CreateRevision, long ModRevision, long Version, long Lease);
+    ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, long CreateRevision, long ModRevision, long Version, long Lease)
+{
+    /// <summary>The key, decoded as UTF-8.</summary>
+    public string KeyText() => Encoding.UTF8.GetString(Key.Span);
+
+    /// <summary>The value, decoded as UTF-8.</summary>
+    public string ValueText() => Encoding.UTF8.GetString(Value.Span);
+}
 
 /// <summary>A read of one key, or with <see cref="End"/> of all keys from the key up to it (exclusive).</summary>
 public sealed record EtcdRange(ReadOnlyMemory<byte> Key)
 {
+    /// <summary>The end of the range, exclusive. Empty: only <see cref="Key"/> is read.</summary>
     public ReadOnlyMemory<byte> End { get; init; }
 
+    /// <summary>The most keys to return; 0 returns all.</summary>
     public long Limit { get; init; }
 
-    /// <summary>0 is the newest.</summary>
+    /// <summary>The revision of the store to read at; 0 is the newest.</summary>
     public long Revision { get; init; }
 
-    /// <summary>Answered by the member asked from its own state, maybe stale.</summary>
+    /// <summary>True lets the member answer from its own copy, without a quorum: faster, but possibly stale.</summary>
     public bool Serializable { get; init; }
 
+    /// <summary>True leaves the values out of the answer.</summary>
     public bool KeysOnly { get; init; }
 
+    /// <summary>True returns only the number of keys, in <see cref="EtcdRangeResult.Count"/>.</summary>
     public bool CountOnly { get; init; }
 
     /// <summary>All keys that start with <paramref name="prefix"/>.</summary>
@@ -44,6 +62,8 @@ public sealed record EtcdRange(ReadOnlyMemory<byte> Key)
 }
 
 /// <summary>The answer to a range.</summary>
+/// <param name="Entries">The keys that were found, in the order of their bytes.</param>
+/// <param name="More">True if the limit cut the answer short.</param>
 /// <param name="Count">How many keys there are in all, whatever the limit.</param>
 /// <param name="Revision">The store's revision when it answered.</param>
 public sealed record EtcdRangeResult(IReadOnlyList<EtcdEntry> Entries, bool More, long Count, long Revision);
@@ -51,32 +71,78 @@ public sealed record EtcdRangeResult(IReadOnlyList<EtcdEntry> Entries, bool More
 /// <summary>The field that a comparison looks at.</summary>
 public enum EtcdCompareTarget
 {
+    /// <summary>How often the key was written since its creation.</summary>
     Version,
+
+    /// <summary>The revision at which the key was created.</summary>
     CreateRevision,
+
+    /// <summary>The revision at which the key was last written.</summary>
     ModRevision,
+
+    /// <summary>The key's value. Any comparison with the value of a missing key is false.</summary>
+    Value,
+
+    /// <summary>The id of the key's lease.</summary>
+    Lease,
 }
 
-/// <summary>The condition "this property of this key equals this number"; a key that is absent has 0 everywhere.</summary>
-public readonly record struct EtcdCompare(EtcdCompareTarget Target, ReadOnlyMemory<byte> Key, long Expected);
+/// <summary>
+/// A condition of a transaction on one property of a key. A missing key has 0 in all numbers. <see cref="EtcdKey"/> builds conditions.
+/// </summary>
+public readonly record struct EtcdCompare(EtcdCompareTarget Target, ReadOnlyMemory<byte> Key, long Expected)
+{
+    /// <summary>How the key's property (left) is compared with the expected one (right). The default is equality.</summary>
+    public EtcdCompareOperator Operator { get; init; }
+
+    /// <summary>The bytes that <see cref="EtcdCompareTarget.Value"/> compares with, instead of <see cref="Expected"/>.</summary>
+    public ReadOnlyMemory<byte> ExpectedValue { get; init; }
+}
+
+/// <summary>The relation that an <see cref="EtcdCompare"/> tests.</summary>
+public enum EtcdCompareOperator
+{
+    /// <summary>The key's property equals the expected one.</summary>
+    Equal,
+
+    /// <summary>The key's property differs from the expected one.</summary>
+    NotEqual,
+
+    /// <summary>The key's property is less than the expected one. Values are compared byte by byte.</summary>
+    Less,
+
+    /// <summary>The key's property is greater than the expected one. Values are compared byte by byte.</summary>
+    Greater,
+}
 
 /// <summary>One operation of a transaction.</summary>
 public abstract record EtcdOp;
 
-/// <summary>Writes a pair.</summary>
+/// <summary>The operation that writes a key. With a lease other than 0, the key is deleted when that lease ends.</summary>
 public sealed record EtcdPut(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, long Lease = 0) : EtcdOp;
 
-/// <summary>Reads.</summary>
+/// <summary>The operation that reads a key or a range. Its result is in <see cref="EtcdTxnResult.Reads"/>.</summary>
 public sealed record EtcdGet(EtcdRange Range) : EtcdOp;
 
-/// <summary>Deletes one key.</summary>
-public sealed record EtcdDelete(ReadOnlyMemory<byte> Key) : EtcdOp;
+/// <summary>The operation that deletes a key or a range.</summary>
+public sealed record EtcdDelete(ReadOnlyMemory<byte> Key) : EtcdOp
+{
+    /// <summary>The end of the range to delete, exclusive. Empty: only <see cref="Key"/> is deleted.</summary>
+    public ReadOnlyMemory<byte> End { get; init; }
+}
 
-/// <summary>All compares hold: <see cref="Success"/> is done, otherwise <see cref="Failure"/>; atomically.</summary>
+/// <summary>An atomic transaction: <see cref="Success"/> runs if all of <see cref="Compare"/> hold, else <see cref="Failure"/>.</summary>
 public sealed record EtcdTxn(IReadOnlyList<EtcdCompare> Compare, IReadOnlyList<EtcdOp> Success, IReadOnlyList<EtcdOp> Failure);
 
 /// <summary>The result of a transaction.</summary>
+/// <param name="Succeeded">True if all conditions held and the "then" branch ran, false if the "else" branch ran.</param>
+/// <param name="Revision">The store's revision after the transaction.</param>
 /// <param name="Reads">The results of the reads done, in order.</param>
-public sealed record EtcdTxnResult(bool Succeeded, long Revision, IReadOnlyList<EtcdRangeResult> Reads);
+public sealed record EtcdTxnResult(bool Succeeded, long Revision, IReadOnlyList<EtcdRangeResult> Reads)
+{
+    /// <summary>How many keys the transaction deleted.</summary>
+    public long Deleted { get; init; }
+}
 
 /// <summary>One change in a watch.</summary>
 public readonly record struct EtcdEvent(bool IsDelete, EtcdEntry Entry);
@@ -86,6 +152,7 @@ public readonly record struct EtcdEvent(bool IsDelete, EtcdEntry Entry);
 /// </summary>
 public sealed record EtcdWatchBatch(IReadOnlyList<EtcdEvent> Events, long Revision)
 {
+    /// <summary>True if the batch has no events and only reports the revision that the watch has reached.</summary>
     public bool IsProgress => Events.Count == 0;
 }
 
@@ -94,30 +161,46 @@ public enum EtcdErrorKind
 {
     /// <summary>No member could be reached, or none leads. Whether a write happened is unknown.</summary>
     Unavailable,
+
+    /// <summary>The call got no answer in time. Whether a write happened is unknown.</summary>
     Timeout,
 
     /// <summary>The revision asked for is compacted away; see <see cref="EtcdException.CompactRevision"/>.</summary>
     Compacted,
+
+    /// <summary>The revision asked for is newer than the store's.</summary>
     FutureRevision,
+
+    /// <summary>The store is over its quota and takes only reads and deletions.</summary>
     NoSpace,
+
+    /// <summary>The request exceeds the store's size limit.</summary>
     TooLarge,
+
+    /// <summary>The store is overloaded and did not run the request.</summary>
     TooManyRequests,
+
+    /// <summary>The lease has expired or was revoked.</summary>
     LeaseNotFound,
+
+    /// <summary>The login failed, or the user lacks the permission.</summary>
     NotAllowed,
+
+    /// <summary>Any other refusal; the message has the store's reason.</summary>
     Other,
 }
 
 /// <summary>The store refused or could not be reached; the message is the store's.</summary>
 public sealed class EtcdException(EtcdErrorKind kind, string message, Exception? inner = null) : Exception(message, inner), IExpectedFailure
 {
+    /// <summary>The category of the failure, for deciding whether to retry.</summary>
     public EtcdErrorKind Kind { get; } = kind;
 
     /// <summary>For <see cref="EtcdErrorKind.Compacted"/> in a watch: the oldest revision there is; 0 when unknown.</summary>
     public long CompactRevision { get; init; }
 
     /// <summary>
-    /// Another member may do better: one that is cut off from the rest says "request timed out".
-    /// etcd: client/v3/retry.go isSafeRetryImmutableRPC
+    /// True if the member was unreachable, leaderless or too slow, so that another member or a later attempt may succeed.
     /// </summary>
     public bool IsOfMember => Kind is EtcdErrorKind.Unavailable or EtcdErrorKind.Timeout;
 

@@ -1,25 +1,32 @@
 namespace Kapell.Etcd.Client;
 
 /// <summary>
-/// The calls of an etcd v3 store that Kapell needs. Safe for concurrent use. Reads are tried again on another endpoint when one fails;
+/// The calls of an etcd v3 store. Safe for concurrent use. Reads are tried again on another endpoint when one fails;
 /// writes only when they cannot have been sent. Every failure is an <see cref="EtcdException"/>, or <see
 /// cref="OperationCanceledException"/> when the caller's token ends it.
 /// </summary>
 public interface IEtcdClient : IAsyncDisposable
 {
+    /// <summary>Reads a key or a range of keys. The read is linearizable unless the range says otherwise.</summary>
     Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel);
 
+    /// <summary>Runs a transaction atomically. All writes go through this call.</summary>
     Task<EtcdTxnResult> TxnAsync(EtcdTxn txn, CancellationToken cancel);
 
-    /// <summary>Forgets revisions before <paramref name="revision"/>.</summary>
+    /// <summary>
+    /// Discards the store's history before <paramref name="revision"/>. Reads and watches of older revisions fail afterwards.
+    /// </summary>
     Task CompactAsync(long revision, CancellationToken cancel);
 
-    /// <summary>A lease of so many seconds; its id.</summary>
+    /// <summary>Creates a lease that expires after <paramref name="seconds"/> without a keep-alive, and returns its id.</summary>
     Task<long> LeaseGrantAsync(long seconds, CancellationToken cancel);
 
-    /// <summary>Refreshes a lease once; the seconds it has now. <see cref="EtcdErrorKind.LeaseNotFound"/> when it is gone.</summary>
+    /// <summary>
+    /// Renews a lease once and returns its new time to live in seconds. Throws <see cref="EtcdErrorKind.LeaseNotFound"/> if it has ended.
+    /// </summary>
     Task<long> LeaseKeepAliveAsync(long lease, CancellationToken cancel);
 
+    /// <summary>Ends a lease now, which deletes its keys.</summary>
     Task LeaseRevokeAsync(long lease, CancellationToken cancel);
 
     /// <summary>
@@ -39,7 +46,8 @@ public interface IEtcdClient : IAsyncDisposable
 public interface IEtcdWatch : IAsyncDisposable
 {
     /// <summary>
-    /// Ends only by cancellation or with an exception: <see cref="EtcdErrorKind.Compacted"/> when changes have been missed for good.
+    /// Yields the changes in the order of their revisions. Ends only by cancellation or with an exception:
+    /// <see cref="EtcdErrorKind.Compacted"/> if changes were missed for good.
     /// </summary>
     IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync(CancellationToken cancel);
 

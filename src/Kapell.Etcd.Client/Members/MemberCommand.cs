@@ -23,6 +23,7 @@ public static class MemberCommand
         new member's process when asked to, or before. When interrupted, the same command takes it up again.
         """;
 
+    /// <summary>Runs <c>kapell member</c> with the arguments behind that word, and returns the exit code.</summary>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         if (args.Count == 0 || args[0] is "help" or "--help" or "-h")
