@@ -30,13 +30,17 @@ public sealed class KubeClient : IDisposable
     private readonly bool _ownsHandler;
     private readonly HttpMessageHandler _handler;
 
+    /// <summary>
+    /// Creates a client with connections of its own. <paramref name="time"/> runs timeouts and retries: pass <c>TimeProvider.System</c>
+    /// outside of tests.
+    /// </summary>
     public KubeClient(RestConfig config, TimeProvider time, ILoggerFactory? logs = null)
         : this(config, Transport.Open(config), time, logs)
     {
         _ownsHandler = true;
     }
 
-    /// <summary>Over a handler of the caller's: a test's, or an in-process transport.</summary>
+    /// <summary>Creates a client that sends through the caller's handler, and does not dispose it.</summary>
     public KubeClient(RestConfig config, HttpMessageHandler handler, TimeProvider time, ILoggerFactory? logs = null)
     {
         Config = config;
@@ -50,6 +54,7 @@ public sealed class KubeClient : IDisposable
             Timeout = Timeout.InfiniteTimeSpan };
     }
 
+    /// <summary>The server and credentials that this client uses.</summary>
     public RestConfig Config { get; }
 
     /// <summary>
@@ -57,14 +62,16 @@ public sealed class KubeClient : IDisposable
     /// </summary>
     public static HttpMessageHandler OpenTransport(RestConfig config) => Transport.Open(config);
 
+    /// <summary>Reads one object. A missing one is a <see cref="StatusException"/> with <c>IsNotFound</c>.</summary>
     public Task<KubeObject> GetAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation) =>
         GetAsync(resource, key, RequestOptions.None, cancellation);
 
+    /// <summary>Reads one object, or the subresource that the options name.</summary>
     public Task<KubeObject> GetAsync(GroupVersionResource resource, ObjectKey key, RequestOptions options,
         CancellationToken cancellation) =>
         ObjectAsync(HttpMethod.Get, resource, key, KubeUrls.Object(resource, key, options), default, null, cancellation);
 
-    /// <summary>One page: as many items as <see cref="ListOptions.Limit"/> allows, with the token for the next.</summary>
+    /// <summary>Lists one page: as many objects as <see cref="ListOptions.Limit"/> allows, with the token for the next page.</summary>
     public async Task<KubeList> ListPageAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation)
     {
         string accept = options.MetadataOnly ? KubeUrls.AcceptMetadataList : "application/json";
@@ -73,7 +80,9 @@ public sealed class KubeClient : IDisposable
         return ResponseReading.List(body);
     }
 
-    /// <summary>Everything: follows continue tokens when a limit is given. A token that expires half way is a 410 for the caller.</summary>
+    /// <summary>
+    /// Lists all selected objects, page by page if the options set a limit. A continue token that expires on the way is a 410.
+    /// </summary>
     public async Task<KubeList> ListAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation)
     {
         KubeList page = await ListPageAsync(resource, ns, options, cancellation);
@@ -94,9 +103,11 @@ public sealed class KubeClient : IDisposable
         return page with { Items = all };
     }
 
+    /// <summary>Lists all objects of a namespace, or with an empty one those of the whole cluster.</summary>
     public Task<KubeList> ListAsync(GroupVersionResource resource, string ns, CancellationToken cancellation) =>
         ListAsync(resource, ns, ListOptions.None, cancellation);
 
+    /// <summary>Creates an object in a namespace (empty for a cluster-scoped one), and returns it as stored.</summary>
     public Task<KubeObject> CreateAsync(GroupVersionResource resource, string ns, KubeBody body, CancellationToken cancellation) =>
         CreateAsync(resource, new ObjectKey(ns, ""), body, RequestOptions.None, cancellation);
 
@@ -107,21 +118,26 @@ public sealed class KubeClient : IDisposable
         CancellationToken cancellation) =>
         ObjectAsync(HttpMethod.Post, resource, key, KubeUrls.Object(resource, key, options), body, "application/json", cancellation);
 
+    /// <summary>Replaces an object. With a <c>resourceVersion</c> in the body, a concurrent change is a conflict.</summary>
     public Task<KubeObject> UpdateAsync(GroupVersionResource resource, ObjectKey key, KubeBody body, CancellationToken cancellation) =>
         UpdateAsync(resource, key, body, RequestOptions.None, cancellation);
 
+    /// <summary>Replaces an object, or the subresource that the options name.</summary>
     public Task<KubeObject> UpdateAsync(GroupVersionResource resource, ObjectKey key, KubeBody body, RequestOptions options,
         CancellationToken cancellation) =>
         ObjectAsync(HttpMethod.Put, resource, key, KubeUrls.Object(resource, key, options), body, "application/json", cancellation);
 
+    /// <summary>Replaces an object's status. The body is the whole object; its other fields are ignored.</summary>
     public Task<KubeObject> UpdateStatusAsync(GroupVersionResource resource, ObjectKey key, KubeBody body,
         CancellationToken cancellation) =>
         UpdateAsync(resource, key, body, RequestOptions.For("status"), cancellation);
 
+    /// <summary>Changes an object with a patch, and returns it as stored.</summary>
     public Task<KubeObject> PatchAsync(GroupVersionResource resource, ObjectKey key, PatchKind kind, KubeBody body,
         CancellationToken cancellation) =>
         PatchAsync(resource, key, kind, body, RequestOptions.None, cancellation);
 
+    /// <summary>Changes an object or a subresource with a patch. Server-side apply needs a field manager in the options.</summary>
     public Task<KubeObject> PatchAsync(
         GroupVersionResource resource, ObjectKey key, PatchKind kind, KubeBody body, RequestOptions options,
         CancellationToken cancellation) =>
@@ -133,6 +149,7 @@ public sealed class KubeClient : IDisposable
         ObjectAsync(HttpMethod.Delete, resource, key, KubeUrls.Object(resource, key, RequestOptions.None), options.ToJson(),
             "application/json", cancellation);
 
+    /// <summary>Deletes all objects of a namespace that match the selection.</summary>
     public Task DeleteCollectionAsync(
         GroupVersionResource resource, string ns, DeleteOptions options, ListOptions selection, CancellationToken cancellation) =>
         ReadAsync(HttpMethod.Delete, KubeUrls.List(resource, ns, selection), options.ToJson(), "application/json", "application/json",
@@ -188,6 +205,7 @@ public sealed class KubeClient : IDisposable
         throw new StatusException(ResponseReading.StatusOf(body, (int)response.StatusCode, verb, resource, name));
     }
 
+    /// <summary>Ends running requests, and closes the connections unless the handler is the caller's.</summary>
     public void Dispose()
     {
         _http.Dispose();

@@ -24,8 +24,10 @@ public sealed class Kubeconfig
         _source = source;
     }
 
+    /// <summary>The name of the context that the file selects; empty if it selects none.</summary>
     public string CurrentContext => Text(_root, "current-context");
 
+    /// <summary>Reads a kubeconfig file.</summary>
     /// <exception cref="KubeconfigException">The file is missing, too large or no kubeconfig.</exception>
     public static Kubeconfig Load(string path)
     {

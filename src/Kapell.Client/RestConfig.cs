@@ -23,8 +23,10 @@ public sealed record RestConfig
     /// <summary>Asked for a token at every request, when set; wins over the other two. Must answer at once.</summary>
     public Func<string>? BearerTokenSource { get; init; }
 
+    /// <summary>The user for HTTP basic authentication; empty for none.</summary>
     public string Username { get; init; } = "";
 
+    /// <summary>The password of <see cref="Username"/>.</summary>
     public string Password { get; init; } = "";
 
     /// <summary>Checks the server's certificate against this name instead of the host in <see cref="Server"/>.</summary>
@@ -33,6 +35,7 @@ public sealed record RestConfig
     /// <summary>Accepts any server certificate. Never combined with <see cref="Authorities"/>.</summary>
     public bool InsecureSkipTlsVerify { get; init; }
 
+    /// <summary>The <c>User-Agent</c> header, from which the API server derives the default field manager.</summary>
     public string UserAgent { get; init; } = $"kapell/{KubernetesVersion.Plain} (linux/amd64)";
 
     /// <summary>Requests per second the client allows itself on average; 0, the default, sets no limit.</summary>

@@ -6,6 +6,7 @@ public readonly record struct GroupVersionKind(string Group, string Version, str
     /// <summary><c>v1</c> or <c>apps/v1</c>.</summary>
     public string ApiVersion => Group.Length == 0 ? Version : Group + "/" + Version;
 
+    /// <summary>The group and kind, without the version.</summary>
     public GroupKind GroupKind => new(Group, Kind);
 
     /// <summary>From an object's own two fields; no text is refused, for a kind nobody knows is found nowhere.</summary>
@@ -16,6 +17,7 @@ public readonly record struct GroupVersionKind(string Group, string Version, str
             : new GroupVersionKind(apiVersion[..slash], apiVersion[(slash + 1)..], kind);
     }
 
+    /// <summary>The text <c>apps/v1, Kind=Deployment</c>.</summary>
     public override string ToString() => $"{ApiVersion}, Kind={Kind}";
 }
 
@@ -26,16 +28,19 @@ public readonly record struct GroupKind(string Group, string Kind)
     public override string ToString() => Group.Length == 0 ? Kind : Kind + "." + Group;
 }
 
-/// <summary>Group, version and plural name of a resource, as it stands in a URL.</summary>
+/// <summary>Group, version and plural name of a resource, as they stand in a URL. The core group is the empty string.</summary>
 public readonly record struct GroupVersionResource(string Group, string Version, string Resource)
 {
+    /// <summary>The <c>apiVersion</c> of the resource's objects: <c>v1</c> or <c>apps/v1</c>.</summary>
     public string ApiVersion => Group.Length == 0 ? Version : Group + "/" + Version;
 
+    /// <summary>The group and plural name, without the version.</summary>
     public GroupResource GroupResource => new(Group, Resource);
 
     /// <summary><c>/api/v1</c> or <c>/apis/apps/v1</c>.</summary>
     public string BasePath => Group.Length == 0 ? "/api/" + Version : "/apis/" + Group + "/" + Version;
 
+    /// <summary>The text <c>apps/v1, Resource=deployments</c>.</summary>
     public override string ToString() => $"{ApiVersion}, Resource={Resource}";
 }
 
@@ -46,8 +51,9 @@ public readonly record struct GroupResource(string Group, string Resource)
     public override string ToString() => Group.Length == 0 ? Resource : Resource + "." + Group;
 }
 
-/// <summary>Namespace (empty for cluster-scoped objects) and name.</summary>
+/// <summary>The namespace (empty for cluster-scoped objects) and name of an object.</summary>
 public readonly record struct ObjectKey(string Namespace, string Name)
 {
+    /// <summary>The text <c>namespace/name</c>, or only the name.</summary>
     public override string ToString() => Namespace.Length == 0 ? Name : Namespace + "/" + Name;
 }

@@ -15,6 +15,7 @@ public sealed class KubeObject
     private IReadOnlyDictionary<string, string>? _labels;
     private IReadOnlyDictionary<string, string>? _annotations;
 
+    /// <summary>Parses an object from UTF-8 JSON.</summary>
     /// <param name="utf8">A whole JSON object; copied.</param>
     /// <exception cref="JsonException">Not a JSON object.</exception>
     public KubeObject(ReadOnlySpan<byte> utf8)
@@ -37,42 +38,58 @@ public sealed class KubeObject
         ResourceVersion = meta.Text("resourceVersion");
     }
 
-    /// <summary>From an element of a larger document (a list's item, an event's object).</summary>
+    /// <summary>Copies an object out of a larger document, such as a list or a watch event.</summary>
     public static KubeObject From(JsonElement element) => new(JsonMarshal.GetRawUtf8Value(element));
 
+    /// <summary>Creates an immutable copy of a JSON node.</summary>
     public static KubeObject From(JsonNode node) => new(JsonBytes.Of(node));
 
+    /// <summary>The whole object as UTF-8 JSON.</summary>
     public ReadOnlySpan<byte> Utf8 => JsonMarshal.GetRawUtf8Value(Root);
 
+    /// <summary>The whole object, for reading with the methods of <see cref="JsonElementReading"/>.</summary>
     public JsonElement Root { get; }
 
     /// <summary>The <c>metadata</c> object, or an undefined element.</summary>
     public JsonElement Metadata { get; }
 
+    /// <summary>The <c>apiVersion</c>, such as <c>apps/v1</c>; empty if absent.</summary>
     public string ApiVersion { get; }
 
+    /// <summary>The <c>kind</c>, such as <c>Deployment</c>; empty if absent.</summary>
     public string Kind { get; }
 
+    /// <summary>The <c>metadata.name</c>.</summary>
     public string Name { get; }
 
+    /// <summary>The <c>metadata.namespace</c>; empty for a cluster-scoped object.</summary>
     public string Namespace { get; }
 
+    /// <summary>The <c>metadata.uid</c>, which tells the object from earlier and later ones of the same name.</summary>
     public string Uid { get; }
 
+    /// <summary>The <c>metadata.resourceVersion</c>, which changes with every write.</summary>
     public string ResourceVersion { get; }
 
+    /// <summary>The namespace and name.</summary>
     public ObjectKey Key => new(Namespace, Name);
 
+    /// <summary>The <c>spec</c>, or an undefined element.</summary>
     public JsonElement Spec => Root.Get("spec");
 
+    /// <summary>The <c>status</c>, or an undefined element.</summary>
     public JsonElement Status => Root.Get("status");
 
+    /// <summary>The <c>metadata.generation</c>, which grows when the spec changes; 0 if absent.</summary>
     public long Generation => Metadata.Long("generation");
 
+    /// <summary>True if the object has a <c>deletionTimestamp</c> and waits for finalizers or a grace period.</summary>
     public bool IsDeleting => Metadata.Get("deletionTimestamp").ValueKind == JsonValueKind.String;
 
+    /// <summary>The <c>metadata.labels</c>; empty if absent.</summary>
     public IReadOnlyDictionary<string, string> Labels => _labels ??= Metadata.TextMap("labels");
 
+    /// <summary>The <c>metadata.annotations</c>; empty if absent.</summary>
     public IReadOnlyDictionary<string, string> Annotations => _annotations ??= Metadata.TextMap("annotations");
 
     /// <summary>A mutable copy.</summary>
@@ -116,12 +133,14 @@ public sealed class KubeObject
         return new KubeObject((byte[])[.. before, .. after]);
     }
 
+    /// <summary>The kind, key and resourceVersion, for logs.</summary>
     public override string ToString() => $"{Kind} {Key}@{ResourceVersion}";
 }
 
 /// <summary>Tolerant reading of JSON elements: what is absent or of another type reads as empty.</summary>
 public static class JsonElementReading
 {
+    /// <summary>Returns a property, or an undefined element if there is none.</summary>
     public static JsonElement Get(this JsonElement e, string name) =>
         e.ValueKind == JsonValueKind.Object && e.TryGetProperty(name, out JsonElement v) ? v : default;
 
@@ -136,18 +155,21 @@ public static class JsonElementReading
         return e;
     }
 
+    /// <summary>Returns a string property, or the empty string.</summary>
     public static string Text(this JsonElement e, string name)
     {
         JsonElement v = e.Get(name);
         return v.ValueKind == JsonValueKind.String ? v.GetString()! : "";
     }
 
+    /// <summary>Returns an integer property, or <paramref name="absent"/>.</summary>
     public static long Long(this JsonElement e, string name, long absent = 0)
     {
         JsonElement v = e.Get(name);
         return v.ValueKind == JsonValueKind.Number && v.TryGetInt64(out long n) ? n : absent;
     }
 
+    /// <summary>Returns a boolean property, or <paramref name="absent"/>.</summary>
     public static bool Bool(this JsonElement e, string name, bool absent = false) => e.Get(name).ValueKind switch
     {
         JsonValueKind.True => true,
@@ -155,14 +177,17 @@ public static class JsonElementReading
         _ => absent,
     };
 
+    /// <summary>True if the property exists and is not null.</summary>
     public static bool Has(this JsonElement e, string name) => e.Get(name).ValueKind is not (JsonValueKind.Undefined or JsonValueKind.Null);
 
+    /// <summary>Returns the items of an array property, or none.</summary>
     public static IEnumerable<JsonElement> Items(this JsonElement e, string name)
     {
         JsonElement v = e.Get(name);
         return v.ValueKind == JsonValueKind.Array ? v.EnumerateArray() : [];
     }
 
+    /// <summary>Returns the string values of an object property, such as labels.</summary>
     public static IReadOnlyDictionary<string, string> TextMap(this JsonElement e, string name)
     {
         JsonElement v = e.Get(name);
@@ -196,6 +221,7 @@ public static class JsonBytes
 
     private static readonly JsonDocumentOptions ParseOptions = new() { MaxDepth = JsonDepth.Inner };
 
+    /// <summary>Serializes a node as UTF-8 JSON.</summary>
     public static byte[] Of(JsonNode node)
     {
         System.Buffers.ArrayBufferWriter<byte> buffer = new(512);
@@ -207,6 +233,7 @@ public static class JsonBytes
         return buffer.WrittenSpan.ToArray();
     }
 
+    /// <summary>Parses UTF-8 JSON into a mutable object.</summary>
     /// <exception cref="JsonException">Not a JSON object, or nested deeper than <see cref="JsonDepth.Inner"/>.</exception>
     public static JsonObject ParseObject(ReadOnlySpan<byte> utf8) =>
         JsonNode.Parse(utf8, documentOptions: ParseOptions) as JsonObject ?? throw new JsonException("a JSON object is expected");

@@ -12,43 +12,54 @@ public sealed record StatusCause(string Reason, string Message, string Field);
 /// </summary>
 public sealed record Status
 {
+    /// <summary>The HTTP status code.</summary>
     public required int Code { get; init; }
 
     /// <summary><c>NotFound</c>, <c>AlreadyExists</c>, <c>Conflict</c>, <c>Invalid</c>, ...; empty for success.</summary>
     public required string Reason { get; init; }
 
+    /// <summary>The reason for people to read.</summary>
     public required string Message { get; init; }
 
+    /// <summary>The name of the object that the answer is about; may be empty.</summary>
     public string Name { get; init; } = "";
 
+    /// <summary>The API group of that object's resource; empty for the core group.</summary>
     public string Group { get; init; } = "";
 
     /// <summary>The <c>details.kind</c>: upstream puts the plural resource here for most errors and the kind for Invalid.</summary>
     public string Kind { get; init; } = "";
 
+    /// <summary>The uid of the object that the answer is about; may be empty.</summary>
     public string Uid { get; init; } = "";
 
+    /// <summary>How long the server asks the client to wait before a retry; 0 if it does not.</summary>
     public int RetryAfterSeconds { get; init; }
 
     /// <summary><c>metadata.continue</c>: how an expired chunked list may go on.</summary>
     public string Continue { get; init; } = "";
 
+    /// <summary>The single faults, such as each invalid field.</summary>
     public IReadOnlyList<StatusCause> Causes { get; init; } = [];
 
+    /// <summary>True unless the code is one of success, 200 to 206.</summary>
     public bool IsFailure => Code is < 200 or > 206;
 
+    /// <summary>404: the object does not exist.</summary>
     public static Status NotFound(GroupResource resource, string name) => new()
     {
         Code = 404, Reason = "NotFound", Message = $"{resource} \"{name}\" not found", Group = resource.Group, Kind = resource.Resource,
         Name = name,
     };
 
+    /// <summary>409: an object of this name exists.</summary>
     public static Status AlreadyExists(GroupResource resource, string name) => new()
     {
         Code = 409, Reason = "AlreadyExists", Message = $"{resource} \"{name}\" already exists", Group = resource.Group,
         Kind = resource.Resource, Name = name,
     };
 
+    /// <summary>409: the write contradicts the stored object.</summary>
     public static Status Conflict(GroupResource resource, string name, string why) => new()
     {
         Code = 409, Reason = "Conflict", Message = $"Operation cannot be fulfilled on {resource} \"{name}\": {why}", Group = resource.Group,
@@ -59,6 +70,7 @@ public sealed record Status
     public static Status ObjectModified(GroupResource resource, string name) =>
         Conflict(resource, name, "the object has been modified; please apply your changes to the latest version and try again");
 
+    /// <summary>403: authorization or admission refuses the request.</summary>
     public static Status Forbidden(GroupResource resource, string name, string why) => new()
     {
         Code = 403, Reason = "Forbidden", Group = resource.Group, Kind = resource.Resource, Name = name,
@@ -67,36 +79,47 @@ public sealed record Status
             : $"{resource} \"{name}\" is forbidden: {why}",
     };
 
+    /// <summary>401: the caller is not authenticated.</summary>
     public static Status Unauthorized(string message = "Unauthorized") => new() { Code = 401, Reason = "Unauthorized", Message = message };
 
+    /// <summary>400: the request is malformed.</summary>
     public static Status BadRequest(string message) => new() { Code = 400, Reason = "BadRequest", Message = message };
 
+    /// <summary>500: the server failed.</summary>
     public static Status InternalError(string message) => new()
     {
         Code = 500, Reason = "InternalError", Message = $"Internal error occurred: {message}", Causes = [new StatusCause("", message, "")],
     };
 
+    /// <summary>405: the resource lacks this verb.</summary>
     public static Status MethodNotSupported(GroupResource resource, string action) => new()
     {
         Code = 405, Reason = "MethodNotAllowed", Message = $"{action} is not supported on resources of kind \"{resource}\"",
         Group = resource.Group, Kind = resource.Resource,
     };
 
+    /// <summary>410: a resourceVersion or continue token is too old.</summary>
     public static Status Expired(string message) => new() { Code = 410, Reason = "Expired", Message = message };
 
+    /// <summary>413: the body exceeds the size limit.</summary>
     public static Status TooLarge(string message) => new() { Code = 413, Reason = "RequestEntityTooLarge", Message = message };
 
+    /// <summary>415: the body's content type is not supported.</summary>
     public static Status UnsupportedMediaType(string message) => new() { Code = 415, Reason = "UnsupportedMediaType", Message = message };
 
+    /// <summary>406: none of the accepted content types can be served.</summary>
     public static Status NotAcceptable(string message) => new() { Code = 406, Reason = "NotAcceptable", Message = message };
 
+    /// <summary>429: the server is overloaded and did not run the request.</summary>
     public static Status TooManyRequests(string message, int retryAfterSeconds) => new()
     {
         Code = 429, Reason = "TooManyRequests", Message = message, RetryAfterSeconds = retryAfterSeconds,
     };
 
+    /// <summary>503: the server, or one behind it, cannot serve now.</summary>
     public static Status ServiceUnavailable(string message) => new() { Code = 503, Reason = "ServiceUnavailable", Message = message };
 
+    /// <summary>504: the request did not end in time, and may still take effect.</summary>
     public static Status Timeout(string message, int retryAfterSeconds) => new()
     {
         Code = 504, Reason = "Timeout", Message = "Timeout: " + message, RetryAfterSeconds = retryAfterSeconds,
@@ -183,12 +206,16 @@ public sealed record Status
 /// </summary>
 public sealed class StatusException(Status status) : Exception(status.Message), IExpectedFailure
 {
+    /// <summary>The server's answer, with its reason and causes.</summary>
     public Status Status { get; } = status;
 
+    /// <summary>The HTTP status code.</summary>
     public int Code => Status.Code;
 
+    /// <summary>True if the object or its resource does not exist.</summary>
     public bool IsNotFound => Status.Reason == "NotFound";
 
+    /// <summary>True if the object changed since it was read, or another field manager owns a field.</summary>
     public bool IsConflict => Status.Reason == "Conflict";
 
     /// <summary>
@@ -199,6 +226,7 @@ public sealed class StatusException(Status status) : Exception(status.Message), 
         || (IsConflict && (Message.Contains("UID in precondition", StringComparison.Ordinal)
             || Message.Contains("UID in the precondition", StringComparison.Ordinal)));
 
+    /// <summary>True if a creation failed because the name is taken.</summary>
     public bool IsAlreadyExists => Status.Reason == "AlreadyExists";
 
     /// <summary>410: the resourceVersion is too old; list again.</summary>

@@ -33,12 +33,16 @@ public sealed class ServerTlsRules
         _policy = OperatingSystem.IsLinux() || OperatingSystem.IsMacOS() ? new CipherSuitesPolicy(suites.Union(Newest)) : null;
     }
 
+    /// <summary>The default rules: TLS 1.2 and 1.3, with forward-secret AEAD cipher suites only.</summary>
     public static ServerTlsRules Usual { get; } = new(SslProtocols.Tls12 | SslProtocols.Tls13, Strong);
 
+    /// <summary>The TLS versions that the server accepts.</summary>
     public SslProtocols Protocols { get; }
 
+    /// <summary>The cipher suites that the server accepts.</summary>
     public IReadOnlyList<TlsCipherSuite> Suites { get; }
 
+    /// <summary>Reads the values of <c>--tls-min-version</c> and <c>--tls-cipher-suites</c>.</summary>
     /// <param name="minVersion">Empty, or VersionTLS10 to VersionTLS13; less than 1.2 is never spoken.</param>
     /// <param name="suites">Upstream's names; none: the strong ones.</param>
     /// <exception cref="FlagException">A name is unknown.</exception>
@@ -53,6 +57,7 @@ public sealed class ServerTlsRules
         return new ServerTlsRules(protocols, suites.Count == 0 ? Strong : [.. suites.Select(SuiteOf)]);
     }
 
+    /// <summary>Sets the versions, and on Linux and macOS the cipher suites, in a server's handshake options.</summary>
     public void ApplyTo(SslServerAuthenticationOptions handshake)
     {
         handshake.EnabledSslProtocols = Protocols;

@@ -1,19 +1,24 @@
 namespace Kapell.Client.Election;
 
-/// <summary>Which lease is fought for, as whom, and how fast (client-go's defaults: 15 s, 10 s, 2 s).</summary>
+/// <summary>The Lease object, identity and timing of a <see cref="LeaderElector"/>. The default durations are client-go's.</summary>
 public sealed record LeaderElectionOptions
 {
+    /// <summary>The namespace of the Lease object. The default is <c>kube-system</c>.</summary>
     public string Namespace { get; init; } = "kube-system";
 
+    /// <summary>The name of the Lease object, the same for all candidates.</summary>
     public required string Name { get; init; }
 
-    /// <summary>Unique among candidates: upstream uses host name, underscore, random.</summary>
+    /// <summary>This candidate's name in the lease, unique among the candidates.</summary>
     public required string Identity { get; init; }
 
+    /// <summary>How long other candidates wait after the last renewal before they take the lease. The default is 15 seconds.</summary>
     public TimeSpan LeaseDuration { get; init; } = TimeSpan.FromSeconds(15);
 
+    /// <summary>How long the leader tries to renew before it gives up; less than the lease duration. The default is 10 seconds.</summary>
     public TimeSpan RenewDeadline { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>The pause between two attempts to acquire or renew the lease. The default is 2 seconds.</summary>
     public TimeSpan RetryPeriod { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>On a clean stop the lease is given up, so that the next leader need not wait for it to run out.</summary>

@@ -29,6 +29,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     /// <summary>The identity in the lease as last seen.</summary>
     public string Leader => _observed?.Spec.Text("holderIdentity") ?? "";
 
+    /// <summary>True if the lease named this candidate when it was last read.</summary>
     public bool IsLeader => Leader == options.Identity;
 
     /// <summary>

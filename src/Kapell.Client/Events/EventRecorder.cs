@@ -20,13 +20,17 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
     private readonly Channel<EventNote> _notes = Channel.CreateBounded<EventNote>(
         new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true });
 
+    /// <summary>Queues an event of type Normal about an object. The reason is one word in UpperCamelCase.</summary>
     public void Normal(KubeObject about, string reason, string message) => Record(about, "Normal", reason, message);
 
+    /// <summary>Queues an event of type Warning about an object. The reason is one word in UpperCamelCase.</summary>
     public void Warning(KubeObject about, string reason, string message) => Record(about, "Warning", reason, message);
 
+    /// <summary>Queues an event of type <c>Normal</c> or <c>Warning</c> about an object. <see cref="RunAsync"/> sends it.</summary>
     public void Record(KubeObject about, string type, string reason, string message) =>
         Record(ObjectReference.To(about), type, reason, message);
 
+    /// <summary>Queues an event about a referenced object, or about one of its containers. <see cref="RunAsync"/> sends it.</summary>
     public void Record(ObjectReference about, string type, string reason, string message) =>
         _notes.Writer.TryWrite(new EventNote(about, type, reason, message.Length > MessageCharsMax ? message[..MessageCharsMax] : message,
             time.GetUtcNow()));

@@ -6,14 +6,17 @@ namespace Kapell.Client.Events;
 /// <summary>What an event is about (core/v1 ObjectReference).</summary>
 public sealed record ObjectReference(string ApiVersion, string Kind, string Namespace, string Name, string Uid)
 {
+    /// <summary>The resourceVersion of the object when the event happened; may be empty.</summary>
     public string ResourceVersion { get; init; } = "";
 
-    /// <summary>Such as <c>spec.containers{web}</c>.</summary>
+    /// <summary>The part of the object that the event is about, such as <c>spec.containers{web}</c>; may be empty.</summary>
     public string FieldPath { get; init; } = "";
 
+    /// <summary>Creates a reference to an object, or to a part of it.</summary>
     public static ObjectReference To(KubeObject o, string fieldPath = "") =>
         new(o.ApiVersion, o.Kind, o.Namespace, o.Name, o.Uid) { ResourceVersion = o.ResourceVersion, FieldPath = fieldPath };
 
+    /// <summary>The reference as the API's JSON, without empty fields.</summary>
     public JsonObject ToJson()
     {
         JsonObject json = new();

@@ -33,6 +33,9 @@ public sealed class Informer
     private readonly List<InformerHandler> _handlers = []; // the loop's own
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+    /// <summary>
+    /// Creates an informer that does nothing before <see cref="RunAsync"/>. <see cref="InformerFactory"/> shares informers.
+    /// </summary>
     public Informer(KubeClient client, GroupVersionResource resource, InformerOptions options, TimeProvider time, Prng random, ILogger log)
     {
         _client = client;
@@ -46,20 +49,25 @@ public sealed class Informer
     /// <summary>The lister: reads of the cache.</summary>
     public ObjectStore Store { get; } = new();
 
+    /// <summary>The resource whose objects are cached.</summary>
     public GroupVersionResource Resource => _resource;
 
+    /// <summary>True once the first list is in the cache and the handlers have seen it.</summary>
     public bool HasSynced => _synced.Task.IsCompleted;
 
     /// <summary>The newest resourceVersion seen, bookmarks included; empty before the first list.</summary>
     public string LastResourceVersion { get; private set; } = "";
 
+    /// <summary>Returns the cached object with this key, or null.</summary>
     public KubeObject? Get(ObjectKey key) => Store.Get(key);
 
+    /// <summary>Returns all cached objects.</summary>
     public IReadOnlyList<KubeObject> List() => Store.List();
 
+    /// <summary>Waits until the first list is in the cache and the handlers have seen it.</summary>
     public Task WaitForSyncAsync(CancellationToken cancellation) => _synced.Task.WaitAsync(cancellation);
 
-    /// <summary>May be called at any time; a late handler is first told of all that is in the cache.</summary>
+    /// <summary>Adds a handler, at any time. A late handler is first called for every object in the cache.</summary>
     public void AddHandler(InformerHandler handler)
     {
         _newHandlers.Writer.TryWrite(handler);
@@ -67,6 +75,7 @@ public sealed class Informer
         _changes.Writer.TryWrite(Change.Wake);
     }
 
+    /// <summary>Adds an index for <see cref="ObjectStore.ByIndex"/>; the function returns an object's index values.</summary>
     public void AddIndex(string name, Func<KubeObject, IEnumerable<string>> values) => Store.AddIndex(name, values);
 
     /// <summary>Runs until cancelled; lists, watches, and calls handlers. Once per informer.</summary>

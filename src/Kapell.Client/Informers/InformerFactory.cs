@@ -16,8 +16,10 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
     private CancellationTokenSource? _running;
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+    /// <summary>Returns the shared informer for all objects of a resource, and creates it at the first call.</summary>
     public Informer For(GroupVersionResource resource) => For(resource, InformerOptions.Everything);
 
+    /// <summary>Returns the shared informer for a selection of a resource, and creates it at the first call.</summary>
     public Informer For(GroupVersionResource resource, InformerOptions options)
     {
         lock (_gate)
@@ -78,6 +80,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
         }
     }
 
+    /// <summary>Waits until all informers that exist now have their first list.</summary>
     public async Task WaitForSyncAsync(CancellationToken cancellation)
     {
         Informer[] all;

@@ -8,19 +8,19 @@ namespace Kapell.Client.Informers;
 /// </summary>
 public sealed class InformerHandler
 {
-    /// <summary>An object is in the cache that was not; also called for each object already there when the handler is added late.</summary>
+    /// <summary>Called for an object that is new in the cache, and for each cached object when the handler is added late.</summary>
     public Action<KubeObject>? OnAdded { get; init; }
 
-    /// <summary>Old and new. Several changes on the server may be seen as one.</summary>
+    /// <summary>Called with the old and the new state of a changed object. Several changes on the server may be seen as one.</summary>
     public Action<KubeObject, KubeObject>? OnUpdated { get; init; }
 
     /// <summary>
-    /// The last state known. After a gap in the watch that is what the cache held, not what the server deleted, and the object may have
-    /// been deleted and created again in between (then this is followed by OnAdded only if the uid differs).
+    /// Called with the last known state of a deleted object. After a gap in the watch that is the cached state, and an object that was
+    /// deleted and created again is reported as deleted and added only if its uid differs.
     /// </summary>
     public Action<KubeObject>? OnDeleted { get; init; }
 
-    /// <summary>One action for all three, on the newest state known.</summary>
+    /// <summary>Creates a handler that calls one action, with the newest known state, for additions, updates and deletions.</summary>
     public static InformerHandler ForAll(Action<KubeObject> action) => new()
     {
         OnAdded = action, OnUpdated = (_, now) => action(now), OnDeleted = action,

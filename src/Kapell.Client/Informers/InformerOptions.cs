@@ -3,13 +3,16 @@ namespace Kapell.Client.Informers;
 /// <summary>What an informer caches.</summary>
 public sealed record InformerOptions
 {
+    /// <summary>Selects whole objects in all namespaces.</summary>
     public static readonly InformerOptions Everything = new();
 
-    /// <summary>Empty for all namespaces.</summary>
+    /// <summary>The namespace to cache; empty for all namespaces.</summary>
     public string Namespace { get; init; } = "";
 
+    /// <summary>A label selector such as <c>app=web</c>; empty selects all.</summary>
     public string LabelSelector { get; init; } = "";
 
+    /// <summary>A field selector such as <c>spec.nodeName=node-1</c>; empty selects all.</summary>
     public string FieldSelector { get; init; } = "";
 
     /// <summary>Only metadata is asked for and kept.</summary>

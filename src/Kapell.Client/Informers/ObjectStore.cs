@@ -12,6 +12,7 @@ public sealed class ObjectStore
     private readonly Dictionary<ObjectKey, KubeObject> _objects = [];
     private readonly Dictionary<string, Index> _indexes = new(StringComparer.Ordinal);
 
+    /// <summary>The number of cached objects.</summary>
     public int Count
     {
         get
@@ -23,6 +24,7 @@ public sealed class ObjectStore
         }
     }
 
+    /// <summary>Returns the cached object with this key, or null.</summary>
     public KubeObject? Get(ObjectKey key)
     {
         lock (_gate)
@@ -31,6 +33,7 @@ public sealed class ObjectStore
         }
     }
 
+    /// <summary>Returns all cached objects.</summary>
     public IReadOnlyList<KubeObject> List()
     {
         lock (_gate)

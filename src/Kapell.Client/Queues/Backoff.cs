@@ -10,6 +10,7 @@ public sealed class Backoff(TimeSpan initial, double factor, TimeSpan cap, doubl
     private readonly TimeSpan _initial = initial;
     private TimeSpan _current = initial;
 
+    /// <summary>Returns the wait before the next attempt, and lengthens the one after it.</summary>
     public TimeSpan Next()
     {
         TimeSpan wait = _current + (_current * (jitter * random.NextDouble()));
@@ -18,5 +19,6 @@ public sealed class Backoff(TimeSpan initial, double factor, TimeSpan cap, doubl
         return wait;
     }
 
+    /// <summary>Begins again with the initial wait, as after a success.</summary>
     public void Reset() => _current = _initial;
 }

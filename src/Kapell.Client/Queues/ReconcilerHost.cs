@@ -7,8 +7,10 @@ namespace Kapell.Client.Queues;
 /// <summary>What a reconciler asks for after a success.</summary>
 public readonly record struct ReconcileResult(TimeSpan? RequeueAfter)
 {
+    /// <summary>The object needs no further call until it changes.</summary>
     public static readonly ReconcileResult Done = new(null);
 
+    /// <summary>Asks for another call after this time, also if nothing changes.</summary>
     public static ReconcileResult After(TimeSpan wait) => new(wait);
 }
 
@@ -19,8 +21,10 @@ public readonly record struct ReconcileResult(TimeSpan? RequeueAfter)
 public interface IReconciler<TKey>
     where TKey : notnull
 {
+    /// <summary>The reconciler's name in logs and metrics.</summary>
     string Name { get; }
 
+    /// <summary>Makes the cluster match the object with this key, which may no longer exist.</summary>
     Task<ReconcileResult> ReconcileAsync(TKey key, CancellationToken cancellation);
 }
 

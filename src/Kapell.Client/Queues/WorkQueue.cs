@@ -30,12 +30,14 @@ public sealed class WorkQueue<TKey> : IDisposable
     private readonly ITimer _timer;
     private bool _shutDown;
 
+    /// <summary>Creates an empty queue whose delays run on this clock.</summary>
     public WorkQueue(TimeProvider time)
     {
         _time = time;
         _timer = time.CreateTimer(_ => ReleaseDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
+    /// <summary>The clock of the queue's delays.</summary>
     public TimeProvider Time => _time;
 
     /// <summary>Keys ready to be taken.</summary>
@@ -50,6 +52,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>Adds a key unless it is waiting already. A key that a worker has is queued again after <see cref="Done"/>.</summary>
     public void Add(TKey key)
     {
         lock (_gate)
@@ -109,6 +112,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>How often <see cref="AddRateLimited"/> was called for a key since its last <see cref="Forget"/>.</summary>
     public int Failures(TKey key)
     {
         lock (_gate)
@@ -153,6 +157,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>Reports that a worker has finished with a key from <see cref="GetAsync"/>.</summary>
     public void Done(TKey key)
     {
         lock (_gate)
@@ -179,6 +184,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>Shuts the queue down and stops its timer.</summary>
     public void Dispose()
     {
         ShutDown();

@@ -1,0 +1,134 @@
+using System.Text.Json;
+using Kapell.Base;
+using Kapell.Client.Informers;
+using Kapell.Client.Queues;
+using Kapell.Machinery;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Client.Operators;
+
+/// <summary>
+/// The loop of an operator: informers for a resource and for what it owns, a work queue, and workers that call
+/// <see cref="Reconcile"/>. With several replicas, run it inside a <see cref="Election.LeaderElector"/>.
+/// </summary>
+/// <param name="client">The client of the cluster.</param>
+/// <param name="time">The clock for retries and requeues: <c>TimeProvider.System</c>, or a test cluster's.</param>
+/// <param name="logs">Gets failed reconciliations and broken watches.</param>
+public sealed class KubeController(KubeClient client, TimeProvider time, ILoggerFactory logs)
+{
+    /// <summary>The controller's name in logs and metrics.</summary>
+    public required string Name { get; init; }
+
+    /// <summary>The resource whose objects are reconciled.</summary>
+    public required GroupVersionResource Resource { get; init; }
+
+    /// <summary>
+    /// Makes the cluster match one object. Called at the start and after changes of the object or of what it owns, never twice at once for
+    /// one object, and not for objects that are being deleted. An exception is logged, and the call is retried with back-off.
+    /// </summary>
+    public required Func<KubeObject, CancellationToken, Task<ReconcileResult>> Reconcile { get; init; }
+
+    /// <summary>Resources whose changes reconcile their controlling owner, set with <see cref="OwnerReferences.OwnedBy"/>.</summary>
+    public IReadOnlyList<GroupVersionResource> Owns { get; init; } = [];
+
+    /// <summary>The finalizer that each object gets before its first reconciliation. Null: objects disappear without a call.</summary>
+    public Finalizer? Finalizer { get; init; }
+
+    /// <summary>The only namespace to watch. Empty, the default, watches all.</summary>
+    public string Namespace { get; init; } = "";
+
+    /// <summary>How many objects are reconciled at once. The default is 1.</summary>
+    public int Workers { get; init; } = 1;
+
+    /// <summary>Runs until the token is cancelled, and then returns without an exception.</summary>
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Workers);
+        using WorkQueue<ObjectKey> queue = new(time);
+
+        // The seed only spreads the retries of different processes.
+        InformerFactory informers = new(client, time, new Prng((ulong)time.GetTimestamp()), logs);
+        Informer objects = informers.For(Resource, new InformerOptions { Namespace = Namespace });
+        objects.AddHandler(InformerHandler.ForAll(o => queue.Add(o.Key)));
+        foreach (GroupVersionResource owned in Owns)
+        {
+            void Changed(KubeObject child) => EnqueueOwner(child, objects, queue);
+            informers.For(owned, new InformerOptions { Namespace = Namespace, MetadataOnly = true }).AddHandler(new InformerHandler
+            {
+                OnAdded = Changed, OnDeleted = Changed,
+                OnUpdated = (old, now) =>
+                {
+                    Changed(old); // The owner reference may be what was removed.
+                    Changed(now);
+                },
+            });
+        }
+
+        using CancellationTokenSource running = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        Task[] parts = [informers.RunAsync(running.Token), WorkAsync(informers, new Reconciler(this, objects), queue, running.Token)];
+        await Task.WhenAny(parts);
+        await running.CancelAsync();
+        await Task.WhenAll(parts);
+    }
+
+    private static void EnqueueOwner(KubeObject child, Informer objects, WorkQueue<ObjectKey> queue)
+    {
+        // An owner that is not in the cache yet is reconciled when it arrives.
+        foreach (JsonElement reference in child.Metadata.Items("ownerReferences").Where(static r => r.Bool("controller")))
+        {
+            string name = reference.Text("name");
+            if ((objects.Get(new ObjectKey(child.Namespace, name)) ?? objects.Get(new ObjectKey("", name))) is { } owner
+                && owner.Uid == reference.Text("uid"))
+            {
+                queue.Add(owner.Key);
+            }
+        }
+    }
+
+    private async Task WorkAsync(InformerFactory informers, Reconciler reconciler, WorkQueue<ObjectKey> queue, CancellationToken running)
+    {
+        try
+        {
+            await informers.WaitForSyncAsync(running);
+        }
+        catch (OperationCanceledException) when (running.IsCancellationRequested)
+        {
+            return;
+        }
+
+        await new ReconcilerHost<ObjectKey>(reconciler, queue, logs.CreateLogger(Name)).RunAsync(Workers, running);
+    }
+
+    private async Task<ReconcileResult> StepAsync(KubeObject current, CancellationToken cancellation)
+    {
+        if (!current.IsDeleting)
+        {
+            return await Reconcile(
+                Finalizer is null ? current : await client.AddFinalizerAsync(Resource, current, Finalizer.Name, cancellation),
+                cancellation);
+        }
+
+        if (Finalizer is not null && current.HasFinalizer(Finalizer.Name))
+        {
+            await Finalizer.CleanUp(current, cancellation);
+            try
+            {
+                await client.RemoveFinalizerAsync(Resource, current, Finalizer.Name, cancellation);
+            }
+            catch (StatusException e) when (e.IsNotFound)
+            {
+                // The cache was late: an earlier step has removed the finalizer.
+            }
+        }
+
+        return ReconcileResult.Done;
+    }
+
+    private sealed class Reconciler(KubeController controller, Informer objects) : IReconciler<ObjectKey>
+    {
+        public string Name => controller.Name;
+
+        public Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation) =>
+            objects.Get(key) is { } current ? controller.StepAsync(current, cancellation) : Task.FromResult(ReconcileResult.Done);
+    }
+}
