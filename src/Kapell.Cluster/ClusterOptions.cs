@@ -47,6 +47,9 @@ internal sealed record ClusterOptions
     public TimeSpan ReadyTimeout { get; init; } = TimeSpan.FromSeconds(90);
     public LogLevel LogLevel { get; init; } = LogLevel.Information;
 
+    /// <summary>Gets a copy of each entry of the components' log files.</summary>
+    public ILoggerFactory? LogCopies { get; init; }
+
     /// <summary>Neither controllers nor scheduler run, so nothing acts on what is written.</summary>
     public bool ApiServerOnly { get; init; }
 

@@ -11,7 +11,7 @@ internal delegate Task<int> ComponentMain(
 /// <summary>One component running inside this process, with its own log file and its own stop.</summary>
 internal sealed partial class Component(
     string name, ComponentMain main, Func<IReadOnlyList<string>> args, ClusterLayout layout, LogLevel level, TimeProvider time,
-    bool startsAgain) : IDisposable
+    bool startsAgain, ILoggerFactory? copies = null) : IDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private IReadOnlyList<string> _args = [];
@@ -40,12 +40,12 @@ internal sealed partial class Component(
     {
         _args = args();
         _began = time.GetTimestamp();
-        _logs = new FileLogs(LogFile, level, time);
+        _logs = new FileLogs(LogFile, level, time, copies);
         _running = Task.Run(() => main(_args, time, seed, _logs, TextWriter.Synchronized(_said), _stopping.Token));
     }
 
     /// <summary>The same component, not started.</summary>
-    public Component Again() => new(name, main, args, layout, level, time, startsAgain);
+    public Component Again() => new(name, main, args, layout, level, time, startsAgain, copies);
 
     public async Task StopAsync()
     {

@@ -6,7 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cluster;
 
 /// <summary>The components that run in this process: started one by one, looked after, stopped in reverse.</summary>
-internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output) : IAsyncDisposable
+internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output,
+    ILoggerFactory? copies = null) : IAsyncDisposable
 {
     private static readonly TimeSpan RestartPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RenewalPeriod = TimeSpan.FromHours(1);
@@ -21,7 +22,7 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
     /// <param name="startsAgain">Its end is no end of the others: see <see cref="WaitAsync"/>.</param>
     public void Start(string name, ComponentMain main, Func<IReadOnlyList<string>> args, bool startsAgain = false)
     {
-        Component component = new(name, main, args, layout, level, time, startsAgain);
+        Component component = new(name, main, args, layout, level, time, startsAgain, copies);
         _components.Add(component);
         component.Start(NewSeed());
     }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Client;
@@ -32,6 +33,8 @@ public sealed class TestCluster : IAsyncDisposable
     private readonly TestClock _clock = new();
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-test-");
     private readonly Ports _ports;
+    private readonly KeptLogs _logs;
+    private readonly ConcurrentBag<KubeClient> _given = [];
     private ClusterHost? _host;
     private Task _running = Task.CompletedTask;
     private KubeClient? _client;
@@ -44,15 +47,16 @@ public sealed class TestCluster : IAsyncDisposable
         _options = options;
         _ports = new Ports(PortsOfControlPlane + options.Nodes);
         Layout = new ClusterLayout(_folder.FullName);
+        _logs = new KeptLogs(Layout.Logs, options.LogFolder, _folder.Name);
     }
 
     /// <summary>Where the API server listens, on this machine's loopback.</summary>
     public Uri Server => new($"https://127.0.0.1:{_ports.Numbers[0]}");
 
-    /// <summary>The file of the cluster's administrator, for clients that want a path and for <c>kubectl --kubeconfig</c>.</summary>
+    /// <summary>The path of the administrator's kubeconfig, for Kubernetes clients and <c>kubectl --kubeconfig</c>.</summary>
     public string KubeconfigPath => Layout.Kubeconfig;
 
-    /// <summary>The content of that file.</summary>
+    /// <summary>The text of the administrator's kubeconfig.</summary>
     public string Kubeconfig => File.ReadAllText(KubeconfigPath);
 
     /// <summary>
@@ -106,7 +110,7 @@ public sealed class TestCluster : IAsyncDisposable
             }
             catch (Exception e)
             {
-                string report = cluster.Report();
+                string report = cluster.Report() + (e is OperationCanceledException ? "" : cluster._logs.AfterFailure());
                 await cluster.DisposeAsync();
                 if (e is UpException && start < StartsMax && !cluster._ports.AreFree())
                 {
@@ -123,7 +127,22 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Makes a namespace of its own for a test, so that tests share a cluster and do not meet.</summary>
+    /// <summary>Creates a client with the administrator's rights. The cluster disposes it at its own end.</summary>
+    public KubeClient CreateClient()
+    {
+        // Request timeouts run on the real clock, or a jump would fail every call in flight.
+        KubeClient client = new(Kapell.Client.Kubeconfig.LoadRestConfig(KubeconfigPath), TimeProvider.System);
+        _given.Add(client);
+        return client;
+    }
+
+    /// <summary>
+    /// Copies the log files of all components to a folder that stays, now and again at the disposal, and returns that folder. Call it when
+    /// a test has failed. The folder is below <see cref="TestClusterOptions.LogFolder"/>, or else below the temporary folder.
+    /// </summary>
+    public string KeepLogs() => _logs.Keep();
+
+    /// <summary>Creates a namespace with a new name, so that tests can share a cluster without affecting each other.</summary>
     /// <param name="prefix">How its name begins.</param>
     /// <returns>Its name.</returns>
     public async Task<string> CreateNamespaceAsync(string prefix = "test", CancellationToken cancellation = default)
@@ -171,7 +190,7 @@ public sealed class TestCluster : IAsyncDisposable
             cancellation: cancellation);
     }
 
-    /// <summary>Reads again and again, by the real clock, until what was read is as wanted.</summary>
+    /// <summary>Polls, by the real clock, until what <paramref name="read"/> returns satisfies <paramref name="holds"/>.</summary>
     /// <param name="read">May throw, for something that is not there yet, say; it is tried again then.</param>
     /// <param name="holds">Whether the test can go on.</param>
     /// <param name="timeout">A minute when it is not given.</param>
@@ -207,7 +226,7 @@ public sealed class TestCluster : IAsyncDisposable
             {
                 throw new TimeoutException(
                     $"after {(timeout ?? PatienceMax).TotalSeconds:0.#} s the cluster is not as the test wants it; last: "
-                        + $"{last}\n{await DescribeAsync(cancellation)}", trouble);
+                        + $"{last}\n{await DescribeAsync(cancellation)}{_logs.AfterFailure()}", trouble);
             }
 
             await Task.Delay(LookEvery, cancellation);
@@ -215,7 +234,7 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// For the text of a failure: pods that do not run, the last warnings of events, and those of the cluster's own parts.
+    /// Describes the cluster for a failure message: pods that do not run, the last warning events, and the components' last warnings.
     /// </summary>
     public async Task<string> DescribeAsync(CancellationToken cancellation = default)
     {
@@ -258,6 +277,11 @@ public sealed class TestCluster : IAsyncDisposable
         await _stop.CancelAsync();
         await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // tests have seen its failure already
         _client?.Dispose();
+        foreach (KubeClient client in _given)
+        {
+            client.Dispose();
+        }
+
         if (_host is not null)
         {
             await _host.DisposeAsync();
@@ -266,7 +290,8 @@ public sealed class TestCluster : IAsyncDisposable
         _ports.Dispose();
         _stop.Dispose();
         _said.Dispose();
-        _folder.Delete(recursive: true);
+        _logs.Complete();
+        await TemporaryFolder.DeleteAsync(_folder);
     }
 
     private async Task StartPartsAsync(CancellationToken cancellation)
@@ -275,7 +300,7 @@ public sealed class TestCluster : IAsyncDisposable
         ClusterOptions cluster = new()
         {
             DataDir = _folder.FullName, NodeName = SimulatedNodes.NameOf(0), BindAddress = "127.0.0.1", Durable = false,
-            ReadyTimeout = _options.StartTimeout, Disabled = ["history"],
+            ReadyTimeout = _options.StartTimeout, Disabled = ["history"], LogCopies = _options.Logs,
             SecurePort = _ports.Numbers[0], EtcdPort = _ports.Numbers[1], EtcdPeerPort = _ports.Numbers[2],
             KubeletPort = nodePorts.FirstOrDefault(),
             ApiServerOnly = _options.ApiServerOnly, AdmissionPlugins = _options.AdmissionPlugins, RuntimeConfig = _options.RuntimeConfig,
@@ -308,7 +333,8 @@ public sealed class TestCluster : IAsyncDisposable
     {
         if (_running.IsCompleted)
         {
-            throw new TestClusterException($"the test's cluster has ended: {_running.Exception?.GetBaseException().Message}\n{Report()}",
+            throw new TestClusterException(
+                $"the test's cluster has ended: {_running.Exception?.GetBaseException().Message}\n{Report()}{_logs.AfterFailure()}",
                 _running.Exception);
         }
     }

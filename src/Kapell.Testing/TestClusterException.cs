@@ -1,6 +1,6 @@
 namespace Kapell.Testing;
 
-/// <summary>A test's cluster did not start, or has ended. The message holds the reason and the last lines of its logs.</summary>
+/// <summary>A test's cluster or store did not start, has ended, or refused an object. The message has the reason.</summary>
 public sealed class TestClusterException : Exception
 {
     internal TestClusterException(string message, Exception? inner)

@@ -1,6 +1,8 @@
+using Microsoft.Extensions.Logging;
+
 namespace Kapell.Testing;
 
-/// <summary>What a <see cref="TestCluster"/> is to have. The defaults give one node and everything that runs pods.</summary>
+/// <summary>The settings of a <see cref="TestCluster"/>. The defaults give one node and everything that runs pods.</summary>
 public sealed record TestClusterOptions
 {
     internal const int NodesMax = 50;
@@ -26,6 +28,18 @@ public sealed record TestClusterOptions
     /// <summary>APIs to switch on or off, such as <c>api/beta=true</c>. Beta APIs are off by default.</summary>
     public IReadOnlyList<string> RuntimeConfig { get; init; } = [];
 
-    /// <summary>How long the start may take.</summary>
+    /// <summary>How long the cluster's start may take. The default is one minute.</summary>
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(60);
+
+    /// <summary>
+    /// Gets the log entries of all components from the level Information on. A category begins with the component's name, such as
+    /// <c>apiserver.</c> or <c>scheduler.</c>. The cluster does not dispose the factory.
+    /// </summary>
+    public ILoggerFactory? Logs { get; init; }
+
+    /// <summary>
+    /// The folder below which all log files are kept after a failed start, a failed <see cref="TestCluster.UntilAsync"/> or
+    /// <see cref="TestCluster.KeepLogs"/>. The default is the variable <c>KAPELL_TEST_LOGS</c>. Empty: failures keep no files.
+    /// </summary>
+    public string LogFolder { get; init; } = KeptLogs.DefaultParent;
 }

@@ -10,7 +10,8 @@ namespace Kapell.Cluster.DataFolder;
 /// A log file per component, one line an entry, turned over once at 32 MiB. Lines are written by the caller, under a lock. A line that
 /// cannot be written, on a full disk say, is counted and not thrown at who logs: the work goes on, and the log says later what it lacks.
 /// </summary>
-internal sealed class FileLogs(string path, LogLevel level, TimeProvider time) : ILoggerFactory
+/// <param name="copies">Gets each entry too, in a category that begins with the file's name: <c>scheduler.CATEGORY</c>.</param>
+internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, ILoggerFactory? copies = null) : ILoggerFactory
 {
     private const long BytesMax = 32 << 20;
     private readonly ConcurrentDictionary<string, ILogger> _loggers = new(StringComparer.Ordinal);
@@ -20,7 +21,8 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time) :
     private long _lost;
     private string _lostBecause = "";
 
-    public ILogger CreateLogger(string categoryName) => _loggers.GetOrAdd(categoryName, name => new Entry(this, name));
+    public ILogger CreateLogger(string categoryName) => _loggers.GetOrAdd(categoryName,
+        name => new Entry(this, name, copies?.CreateLogger($"{Path.GetFileNameWithoutExtension(path)}.{name}")));
 
     public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException("a log file takes no further provider");
 
@@ -68,7 +70,7 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time) :
 
     private string Stamp() => time.GetUtcNow().ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
-    private sealed class Entry(FileLogs owner, string category) : ILogger
+    private sealed class Entry(FileLogs owner, string category, ILogger? copy) : ILogger
     {
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
@@ -84,6 +86,7 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time) :
             {
                 string text = exception is null ? "" : "\n" + exception;
                 owner.Write($"{owner.Stamp()} {Letter(logLevel)} {category} {formatter(state, exception)}{text}");
+                copy?.Log(logLevel, eventId, state, exception, formatter);
             }
         }
 
