@@ -1,0 +1,28 @@
+using Kapell.Etcd.Client;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace Kapell.Etcd.Extensions;
+
+/// <summary>A health check that passes if a linearizable read succeeds, which needs a quorum of the store's members.</summary>
+/// <param name="client">The client whose store is checked.</param>
+public sealed class EtcdHealthCheck(IEtcdClient client) : IHealthCheck
+{
+    /// <inheritdoc/>
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            EtcdRangeResult read = await client.RangeAsync(new EtcdRange("health"u8.ToArray()) { CountOnly = true }, cancellationToken);
+            return HealthCheckResult.Healthy($"revision {read.Revision}");
+        }
+        catch (EtcdException e) when (e.Message == "etcdserver: permission denied")
+        {
+            // A user need not have this key. etcdctl endpoint health counts the refusal as healthy too.
+            return HealthCheckResult.Healthy("the store answers");
+        }
+        catch (EtcdException e)
+        {
+            return new HealthCheckResult(context.Registration.FailureStatus, e.Message, e);
+        }
+    }
+}
