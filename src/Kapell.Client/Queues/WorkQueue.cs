@@ -32,12 +32,14 @@ public sealed class WorkQueue<TKey> : IDisposable
     private long _adds;
     private string? _name;
 
+    /// <summary>Creates an empty queue whose delays run on this clock.</summary>
     public WorkQueue(TimeProvider time)
     {
         _time = time;
         _timer = time.CreateTimer(_ => ReleaseDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
+    /// <summary>The clock of the queue's delays.</summary>
     public TimeProvider Time => _time;
 
     /// <summary>Keys ready to be taken.</summary>
@@ -59,6 +61,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         ClientMeters.Watch(name, () => (Count, Volatile.Read(ref _adds)));
     }
 
+    /// <summary>Adds a key unless it is waiting already. A key that a worker has is queued again after <see cref="Done"/>.</summary>
     public void Add(TKey key)
     {
         lock (_gate)
@@ -118,6 +121,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>How often <see cref="AddRateLimited"/> was called for a key since its last <see cref="Forget"/>.</summary>
     public int Failures(TKey key)
     {
         lock (_gate)
@@ -167,6 +171,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>Reports that a worker has finished with a key from <see cref="GetAsync"/>.</summary>
     public void Done(TKey key)
     {
         lock (_gate)
@@ -193,6 +198,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
+    /// <summary>Shuts the queue down and stops its timer.</summary>
     public void Dispose()
     {
         ShutDown();
