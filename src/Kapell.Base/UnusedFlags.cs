@@ -1,6 +1,6 @@
 namespace Kapell.Base;
 
-/// <summary>What setting a flag does.</summary>
+/// <summary>Whether a flag acts, has no effect, or is refused.</summary>
 public enum FlagEffect
 {
     Acts,
@@ -25,7 +25,7 @@ public static class UnusedFlags
         flags.Mark(name, FlagEffect.None, reason);
     }
 
-    /// <summary>Declares a flag whose effect somebody would count on. Only its default is accepted.</summary>
+    /// <summary>Declares an unimplemented flag that would be unsafe to ignore. Only its default is accepted.</summary>
     /// <param name="reason">Why it cannot act, and what to do instead.</param>
     public static void Refused<T>(this FlagSet flags, string name, T value, string reason)
     {

@@ -74,7 +74,7 @@ internal sealed record ClusterOptions
         }
     } = [];
 
-    /// <summary>Where controllers, scheduler and proxy serve metrics on upstream's ports. Empty: they have no ports.</summary>
+    /// <summary>The bind address of the metrics ports of controllers, scheduler and proxy. Empty: they have no ports.</summary>
     public string MetricsAddress { get; init; } = "";
 
     /// <summary>Containers that name no seccomp profile get containerd's.</summary>

@@ -128,7 +128,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         .. options.SeccompDefault ? (string[])["--seccomp-default"] : [],
         "--cgroup-driver=cgroupfs", $"--cluster-dns={ClusterDns.Address(options.ServiceCidr)}", "--cluster-domain=cluster.local",
 
-        // The machine is often somebody's own, whose disk others fill: that keeps new pods away, and must not end those that run.
+        // DiskPressure evicts no pods: on a workstation, other programs often fill the disk.
         "--evict-for=memory.available,pid.available", "--healthz-port=0",
         .. node.Flags,
     ];

@@ -25,7 +25,7 @@ internal static class Responses
     {
         if (format.Protobuf)
         {
-            // What has no protobuf form, such as /version, is JSON for everybody.
+            // A document without a protobuf schema, such as /version, is sent as JSON.
             return new ProtobufEncoder(BuiltinSchemas.Set).Enveloped(json) is { IsEmpty: false } message
                 ? WriteBytesAsync(context, code, format.ContentType, message, newline: false, cancellation)
                 : WriteAsync(context, code, json, format with { Protobuf = false }, cancellation);

@@ -180,7 +180,7 @@ public sealed record ServerOptions
     /// <summary>The host, with or without a port, in links to this server; empty for <see cref="AdvertiseAddress"/>.</summary>
     internal string ExternalHostname { get; init; } = "";
 
-    /// <summary>Where others fetch the keys of service account tokens; empty for this server's own path.</summary>
+    /// <summary>The JWKS URI in the OIDC discovery document; empty for this server's own path.</summary>
     internal string ServiceAccountJwksUri { get; init; } = "";
 
     /// <summary>Projected tokens are accepted for a year.</summary>

@@ -83,7 +83,7 @@ internal sealed class RequestTraces : IDisposable
         _source.Dispose();
     }
 
-    /// <summary>The path with placeholders for names, so that spans have few different names.</summary>
+    /// <summary>The route template of a request, which keeps the cardinality of span names low.</summary>
     private static string RouteOf(RequestInfo info) => !info.IsResourceRequest ? info.Path
         : (info.Group.Length == 0 ? "/api/" : $"/apis/{info.Group}/") + info.Version
             + (info.Namespace.Length > 0 && info.Resource != "namespaces" ? "/namespaces/{:namespace}/" : "/") + info.Resource

@@ -1,6 +1,6 @@
 namespace Kapell.Component.Ports;
 
-/// <summary>What <see cref="ListenerFlags"/> says about an HTTPS port.</summary>
+/// <summary>The settings of an HTTPS port, read from <see cref="ListenerFlags"/>.</summary>
 public sealed record ListenerOptions
 {
     public const int UsualStreamsMax = 1000;
