@@ -3,9 +3,12 @@ namespace Kapell.Client;
 /// <summary>The version of Kubernetes whose API and behaviour this program has.</summary>
 public static class KubernetesVersion
 {
-    /// <summary>The Kubernetes version that Kapell implements, without a build suffix.</summary>
-    public const string Plain = "v1.35.0";
+    /// <summary>The major and minor version of Kubernetes that Kapell implements.</summary>
+    public const string MajorMinor = "1.37";
 
-    /// <summary>As servers and nodes report it.</summary>
+    /// <summary>The Kubernetes version that Kapell implements, without a build suffix.</summary>
+    public const string Plain = $"v{MajorMinor}.0";
+
+    /// <summary>The version that API servers and nodes report: <see cref="Plain"/> with Kapell's build suffix.</summary>
     public const string Reported = Plain + "+kapell";
 }

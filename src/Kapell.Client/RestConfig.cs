@@ -51,7 +51,7 @@ public sealed record RestConfig
     public string Namespace { get; init; } = "default";
 
     /// <summary>
-    /// The same server and credentials under another user agent, such as <c>kube-controller-manager/v1.35.0 ... job-controller</c>.
+    /// The same server and credentials under another user agent, such as <c>kube-controller-manager/v1.37.0 ... job-controller</c>.
     /// </summary>
     public RestConfig WithUserAgent(string component) => this with { UserAgent = component };
 }

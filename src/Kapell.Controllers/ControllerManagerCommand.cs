@@ -12,7 +12,7 @@ namespace Kapell.Controllers;
 /// <summary>kube-controller-manager: upstream's flags, one leader at a time, all controllers over shared caches.</summary>
 public static class ControllerManagerCommand
 {
-    private const string UserAgent = "kube-controller-manager/v1.35.0 (linux/amd64) kubernetes/kapell";
+    private const string UserAgent = $"kube-controller-manager/{KubernetesVersion.Plain} (linux/amd64) kubernetes/kapell";
     private static readonly TimeSpan RestartPauseMin = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RestartPauseMax = TimeSpan.FromMinutes(5);
 

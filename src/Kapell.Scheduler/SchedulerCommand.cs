@@ -38,7 +38,8 @@ public static class SchedulerCommand
             }
 
             flags.Common.Start(logs);
-            RestConfig server = flags.Connection.Load(settings.Kubeconfig).WithUserAgent("kube-scheduler/v1.35.0 (linux/amd64) kapell");
+            RestConfig server = flags.Connection.Load(settings.Kubeconfig)
+                .WithUserAgent($"kube-scheduler/{KubernetesVersion.Plain} (linux/amd64) kapell");
             using KubeClient client = new(server with { Qps = Math.Max(0, settings.Qps), Burst = settings.Burst }, time, logs);
             ComponentPages pages = new("kube-scheduler", flags.Set, flags.Common.Version, SecurePort.Paths, time)
             {

@@ -34,7 +34,9 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
         typeof(V1CSIStorageCapacity), typeof(V1VolumeAttributesClass), typeof(V1IPAddress), typeof(V1ServiceCIDR),
         typeof(V1ComponentStatus),
         typeof(V1HorizontalPodAutoscaler), typeof(V1DeviceClass), typeof(Resourcev1ResourceClaim), typeof(V1ResourceClaimTemplate),
-        typeof(V1ResourceSlice),
+        typeof(V1ResourceSlice), typeof(V1DeviceTaintRule), typeof(V1MutatingAdmissionPolicy), typeof(V1MutatingAdmissionPolicyBinding),
+        typeof(V1ClusterTrustBundle), typeof(V1PodCertificateRequest), typeof(V1StorageVersionMigration), typeof(V1beta1Workload),
+        typeof(V1beta1PodGroup),
     ];
 
     private static readonly Dictionary<Type, string> Plain = new()

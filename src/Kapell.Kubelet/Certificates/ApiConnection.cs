@@ -15,7 +15,7 @@ namespace Kapell.Kubelet.Certificates;
 /// </summary>
 internal sealed class ApiConnection : IDisposable
 {
-    private const string UserAgent = "kubelet/v1.35.0 (linux/amd64)";
+    private const string UserAgent = $"kubelet/{KubernetesVersion.Plain} (linux/amd64)";
 
     private readonly ApiAccess _access;
     private readonly TimeProvider _time;

@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
+using Kapell.Client;
 using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Probing;
@@ -100,7 +101,7 @@ internal sealed class HttpCalls : IDisposable
     private static HttpRequestMessage Request(Uri uri, JsonElement get)
     {
         HttpRequestMessage request = new(HttpMethod.Get, uri);
-        request.Headers.UserAgent.Add(new ProductInfoHeaderValue("kube-probe", "1.35"));
+        request.Headers.UserAgent.Add(new ProductInfoHeaderValue("kube-probe", KubernetesVersion.MajorMinor));
         request.Headers.TryAddWithoutValidation("Accept", "*/*");
         foreach (JsonElement header in get.Items("httpHeaders"))
         {

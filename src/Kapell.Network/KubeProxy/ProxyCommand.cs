@@ -102,7 +102,8 @@ public static class ProxyCommand
                 Configuration = (ProxySettingsFile.Group, ProxySettingsFile.Format.Describe(flags.Set)),
             };
             using KubeClient client = new(
-                flags.Connection.Load(flags.Connection.Kubeconfig.Value).WithUserAgent("kube-proxy/v1.35.0 (linux/amd64) kapell"),
+                flags.Connection.Load(flags.Connection.Kubeconfig.Value)
+                    .WithUserAgent($"kube-proxy/{KubernetesVersion.Plain} (linux/amd64) kapell"),
                 time, logs);
             InformerFactory informers = new(client, time, random.Split(), logs);
             ServiceProxy proxy = new(informers, nft, options, time, random.Split(), log);
