@@ -11,8 +11,8 @@ using Xunit;
 namespace Kapell.Cluster.Tests;
 
 /// <summary>
-/// What envtest (controller-runtime) does with the programs of KUBEBUILDER_ASSETS: it looks for flags in their help, starts them with these
-/// flags and certificates, waits for their health, logs users in with certificates, and ends them with SIGTERM.
+/// Imitates how controller-runtime's envtest uses the programs in KUBEBUILDER_ASSETS: it searches their help for flags, starts them with
+/// those flags and certificates, polls their health, authenticates users by certificate, and stops them with SIGTERM.
 /// </summary>
 public sealed partial class EnvtestTests : IDisposable
 {
@@ -93,7 +93,7 @@ public sealed partial class EnvtestTests : IDisposable
         return new HttpClient(handler);
     }
 
-#pragma warning disable CA5400 // Envtest looks no closer either.
+#pragma warning disable CA5400 // envtest does not verify the certificate either.
     private static HttpClientHandler Trusting() =>
         new() { ServerCertificateCustomValidationCallback = HttpClientHandler.DangerousAcceptAnyServerCertificateValidator };
 #pragma warning restore CA5400
@@ -122,7 +122,7 @@ public sealed partial class EnvtestTests : IDisposable
             }
             catch (HttpRequestException)
             {
-                // It does not listen yet.
+                // The program is not listening yet.
             }
 
             await Task.Delay(50, None);

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests;
 
-/// <summary>No object stops a component, whatever stands in its numbers and times, as long as the API server takes it.</summary>
+/// <summary>Tests that no component crashes on an object with extreme numbers or times, provided that the API server accepts it.</summary>
 public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private const string PodSpec = """
@@ -16,7 +16,7 @@ public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<C
                         "startupProbe":{"tcpSocket":{"port":80}},"resources":{"requests":{"cpu":"1m"}}}]}
         """;
 
-    // These would only make very many pods; the unit tests of the plans have them.
+    // Extreme values in these fields would only create huge numbers of pods; the controllers' unit tests cover them.
     private static readonly HashSet<string> Skipped = ["replicas", "parallelism", "completions"];
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
@@ -44,7 +44,7 @@ public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<C
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Everything_goes_on(string apiVersion, string kind, string spec)
+    public async Task Components_keep_working_after_objects_with_extreme_values(string apiVersion, string kind, string spec)
     {
         GroupVersionResource resource = new(apiVersion.Contains('/', StringComparison.Ordinal) ? apiVersion.Split('/')[0] : "",
             apiVersion.Split('/')[^1], kind.ToLowerInvariant() + "s");
@@ -57,7 +57,7 @@ public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<C
             ["metadata"] = new JsonObject { ["generateName"] = "x-", ["labels"] = new JsonObject { ["app"] = "x" } },
             ["spec"] = JsonNode.Parse(spec),
         };
-        // Every kind above is built in.
+        // Every kind in this test is built in, so Find does not return null.
         Machinery.Schemas.TypeSchema type = BuiltinSchemas.Set.Find(new GroupVersionKind(group, resource.Version, kind))!;
         int accepted = 0;
         await Parallel.ForEachAsync(ExtremeValues.Of(sound, type, "spec", Skipped), None, async (variant, cancellation) =>
@@ -69,7 +69,7 @@ public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<C
             }
             catch (StatusException e) when (e.Code is 400 or 422 or 403)
             {
-                // Refused with a reason: then no component meets it.
+                // The API server rejected the object, so no component sees it.
             }
         });
         KubeObject one = await cluster.Client.CreateAsync(resource, ns, sound, None);
@@ -82,7 +82,7 @@ public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<C
             }
             catch (StatusException e) when (e.Code is 400 or 422 or 404)
             {
-                // The same.
+                // The API server rejected the object, so no component sees it.
             }
         }
 
@@ -93,7 +93,7 @@ public sealed class ExtremeObjectTests(ClusterFixture cluster) : IClassFixture<C
             None);
     }
 
-    /// <summary>A deployment and a job still work, and nothing ended or threw on the way.</summary>
+    /// <summary>Asserts that a Deployment and a Job still work, and that no component has exited or thrown.</summary>
     private async Task AssertWellAsync(string ns)
     {
         await cluster.CreateAsync(Resources.Deployments, ns, """

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests;
 
-/// <summary>Jobs and the pods that they lose and find.</summary>
+/// <summary>Tests how Jobs adopt and release pods.</summary>
 public sealed class JobTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private const string Tracking = "batch.kubernetes.io/job-tracking";
@@ -24,7 +24,7 @@ public sealed class JobTests(ClusterFixture cluster) : IClassFixture<ClusterFixt
     }
 
     [Fact]
-    public async Task A_pod_that_no_job_wants_loses_the_finalizer_and_can_go()
+    public async Task An_orphaned_pod_loses_the_job_finalizer_and_can_be_deleted()
     {
         await CreateJobAsync("orphan");
         KubeObject pod = await OnlyPodAsync("orphan");

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests;
 
-/// <summary>What the package Kapell.Testing promises to the tests of other projects.</summary>
+/// <summary>Tests the public behavior of the package Kapell.Testing.</summary>
 public sealed class TestClusterTests
 {
     private const string Widgets = """
@@ -93,7 +93,7 @@ public sealed class TestClusterTests
     }
 
     [Fact]
-    public async Task What_a_new_kind_owns_goes_with_it_at_once()
+    public async Task Dependents_of_a_new_custom_kind_are_garbage_collected_at_once()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(cancellation: None);
         await cluster.ApplyAsync(Widgets + "\n---\n{apiVersion: example.com/v1, kind: Widget, metadata: {name: owner}}\n",

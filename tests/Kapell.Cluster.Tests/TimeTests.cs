@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests;
 
-/// <summary>What happens after days and years. Each test jumps on from where the one before has left the clock.</summary>
+/// <summary>Tests a cluster over days and years. The tests share one clock, so each continues from the previous test's time.</summary>
 public sealed class TimeTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private const string Template =
@@ -14,7 +14,7 @@ public sealed class TimeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
     [Fact]
     public async Task A_cron_job_that_runs_once_a_year_runs_once_a_year()
     {
-        // The next time is always further away than a timer of .NET reaches.
+        // The next scheduled time is always beyond the maximum delay of a .NET timer.
         DateTimeOffset next = cluster.Clock.GetUtcNow().AddDays(-2);
         await cluster.CreateAsync(Resources.CronJobs, "yearly", $$"""
             apiVersion: batch/v1

@@ -35,7 +35,7 @@ public sealed class WorkloadTests(ClusterFixture cluster) : IClassFixture<Cluste
     }
 
     [Fact]
-    public async Task Claims_go_with_the_pod_that_is_scaled_away_and_with_the_set()
+    public async Task Claims_are_deleted_on_scale_down_and_with_the_stateful_set()
     {
         await cluster.CreateAsync(Resources.StatefulSets, "claims", """
             apiVersion: apps/v1
@@ -61,7 +61,7 @@ public sealed class WorkloadTests(ClusterFixture cluster) : IClassFixture<Cluste
     }
 
     [Fact]
-    public async Task Endpoints_say_that_a_pod_is_going_and_whether_it_still_serves()
+    public async Task Endpoints_report_terminating_and_serving_for_a_deleted_pod()
     {
         await cluster.CreateAsync(Resources.Services, "ends",
             "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}");
@@ -77,7 +77,7 @@ public sealed class WorkloadTests(ClusterFixture cluster) : IClassFixture<Cluste
         await cluster.Client.DeleteAsync(Resources.Pods, new ObjectKey("ends", "web"), new DeleteOptions(),
             TestContext.Current.CancellationToken);
         await EndpointAsync(ready: false, serving: true, terminating: true);
-        await cluster.JumpAsync(TimeSpan.FromMinutes(11)); // its readiness probe fails from now on
+        await cluster.JumpAsync(TimeSpan.FromMinutes(11)); // the pod's readiness probe fails from now on
         await EndpointAsync(ready: false, serving: false, terminating: true);
         await cluster.UntilAsync(Resources.Endpoints, "ends", "web", e => !e!.Root.Items("subsets").Any());
     }

@@ -7,7 +7,9 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>What the conformance suite asks of the API server since version 1.24, beside the life of each kind.</summary>
+/// <summary>
+/// API server behavior that the Kubernetes conformance suite has required since 1.24, other than the life cycle of each kind.
+/// </summary>
 public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private static readonly GroupVersionResource PodTemplates = new("", "v1", "podtemplates");
@@ -15,7 +17,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Pods_go_before_everything_else_in_their_namespace()
+    public async Task Namespace_deletion_removes_pods_before_all_other_objects()
     {
         await cluster.CreateAsync(Resources.Pods, "ordered", """
             {apiVersion: v1, kind: Pod, metadata: {name: p, finalizers: [example.com/hold]}, spec: {terminationGracePeriodSeconds: 1, containers: [{name: a, image: web}]}}
@@ -34,7 +36,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_namespace_takes_finalizers_and_a_status()
+    public async Task A_namespace_accepts_updates_of_finalizers_and_status()
     {
         await cluster.EnsureNamespaceAsync("space");
         ObjectKey key = new("", "space");
@@ -53,7 +55,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_list_goes_on_after_its_version_was_compacted_away()
+    public async Task A_paged_list_continues_after_its_version_was_compacted()
     {
         await cluster.EnsureNamespaceAsync("pages");
         for (int i = 0; i < 40; i++)
@@ -65,7 +67,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
         KubeList first = await cluster.Client.ListPageAsync(PodTemplates, "pages", new ListOptions { Limit = 10 }, None);
         string? next = await cluster.UntilAsync("the first page's version", async () =>
         {
-            await cluster.JumpAsync(TimeSpan.FromMinutes(6)); // the server compacts every five
+            await cluster.JumpAsync(TimeSpan.FromMinutes(6)); // the server compacts every five minutes
             try
             {
                 await cluster.Client.ListPageAsync(PodTemplates, "pages", new ListOptions { Limit = 10, Continue = first.Continue }, None);
@@ -92,7 +94,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_service_account_gets_a_token_that_a_review_knows()
+    public async Task A_service_account_token_passes_a_token_review()
     {
         await cluster.EnsureNamespaceAsync("tokens");
         KubeObject request = await cluster.Client.CreateAsync(Resources.ServiceAccounts, new ObjectKey("tokens", "default"),
@@ -112,7 +114,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
         "strict decoding error: unknown field \"spec.unknownField\", duplicate field \"spec.replicas\"")]
     [InlineData("""{"metadata":{"name":"d","unknownMeta":"foo"},"spec":{"selector":{"matchLabels":{"a":"b"}}}}""",
         "strict decoding error: unknown field \"metadata.unknownMeta\"")]
-    public async Task Unknown_and_repeated_fields_are_named(string body, string message)
+    public async Task Unknown_and_duplicate_fields_are_reported(string body, string message)
     {
         await cluster.EnsureNamespaceAsync("fields");
         StatusException e = await Assert.ThrowsAsync<StatusException>(() => cluster.Client.CreateAsync(
@@ -159,7 +161,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
         await foreach (WatchEvent change in cluster.Client.WatchAsync(shirts, "shirts",
             new ListOptions { FieldSelector = "spec.color=blue", ResourceVersion = from }, None))
         {
-            Assert.Equal((WatchEventType.Deleted, "a"), (change.Type, change.Object.Name)); // it is blue no more
+            Assert.Equal((WatchEventType.Deleted, "a"), (change.Type, change.Object.Name)); // the object no longer matches the selector
             break;
         }
     }
@@ -257,7 +259,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task Revisions_of_a_daemon_set_count_on()
+    public async Task Revision_numbers_of_a_daemon_set_keep_increasing()
     {
         GroupVersionResource revisions = Resources.ControllerRevisions;
         await cluster.CreateAsync(Resources.DaemonSets, "revisions", """
@@ -315,7 +317,7 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_quota_counts_itself_and_what_was_there_before_it()
+    public async Task A_quota_counts_itself_and_objects_that_existed_before_it()
     {
         GroupVersionResource quotas = new("", "v1", "resourcequotas");
         for (int i = 0; i < 10; i++)
@@ -324,11 +326,11 @@ public sealed class ApiSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
             await cluster.CreateAsync(Resources.ConfigMaps, ns, "{apiVersion: v1, kind: ConfigMap, metadata: {name: before}}");
             await cluster.CreateAsync(quotas, ns,
                 "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {resourcequotas: 1, configmaps: 5}}}");
-            // kube-root-ca.crt may come later.
+            // The ConfigMap kube-root-ca.crt may not exist yet, so the count is 1 or 2.
             await cluster.UntilAsync(quotas, ns, "q",
                 q => q!.Status.Get("used").Text("resourcequotas") == "1" && q.Status.Get("used").Text("configmaps") is "1" or "2");
         }
     }
 
-    private static JsonNode Node(string json) => JsonNode.Parse(json)!; // written above
+    private static JsonNode Node(string json) => JsonNode.Parse(json)!; // the tests pass valid JSON objects
 }

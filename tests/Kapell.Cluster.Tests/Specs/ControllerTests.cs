@@ -8,23 +8,23 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>Each controller does its work. Switched off, its test fails.</summary>
+/// <summary>One end-to-end test per controller, which fails if that controller is disabled.</summary>
 public sealed class ControllerTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
-    // They run only when they are named, and have tests of their own.
+    // Controllers that are off by default and have their own tests.
     private static readonly string[] Elsewhere = ["bootstrap-signer-controller", "token-cleaner-controller", "kubelet-serving-approver"];
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     public static TheoryData<string> Names => [.. ControllerWork.All.Select(static w => w.Controller)];
 
     [Fact]
-    public void Each_has_a_test() =>
+    public void Every_controller_has_a_test() =>
         Assert.Equal(ControllerRegistry.All.Select(static c => c.Name).Distinct().Except(Elsewhere).Order(),
             ControllerWork.All.Select(static w => w.Controller).Order());
 
     [Theory]
     [MemberData(nameof(Names))]
-    public async Task Each_does_its_work(string controller)
+    public async Task Every_controller_reconciles_its_objects(string controller)
     {
         ControllerWork work = ControllerWork.All.Single(w => w.Controller == controller);
         string ns = "of-" + controller;
@@ -48,13 +48,13 @@ public sealed class ControllerTests(ClusterFixture cluster) : IClassFixture<Clus
             if (work.Step > TimeSpan.Zero)
             {
                 await cluster.JumpAsync(work.Step);
-                // A busy machine needs longer, and each jump may end the controllers' lease.
+                // Wait longer each round: a busy machine is slow, and each clock jump may expire the controller manager's lease.
                 rest += rest < TimeSpan.FromSeconds(1.5) ? TimeSpan.FromMilliseconds(200) : TimeSpan.Zero;
-                await Task.Delay(rest, None); // for what is due now, such as the renewal of leases
+                await Task.Delay(rest, None); // lets due timers run, such as lease renewals
             }
 
             return key.Name.Length > 0 ? await TryGetAsync(work.Resource, key)
-                // Only a name can be gone.
+                // A case without a name searches the list for a matching object; a deletion can be awaited only by name.
                 : (await cluster.Client.ListAsync(work.Resource, key.Namespace, None)).Items.FirstOrDefault(work.Then!);
         }, o => work.Then is { } then ? o is not null && then(o) : o is null);
     }

@@ -4,25 +4,25 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>What one controller does: these objects are made, then this one looks so.</summary>
-/// <param name="Yaml">Documents between lines of three dashes. NS stands for the namespace.</param>
-/// <param name="Name">Of the object that shows the work.</param>
-/// <param name="Then">Null: it is there no more.</param>
+/// <summary>A test case for one controller: the objects to create, and the expected state of one object afterwards.</summary>
+/// <param name="Yaml">YAML documents separated by <c>---</c>. NS is replaced by the namespace.</param>
+/// <param name="Name">The name of the object to check.</param>
+/// <param name="Then">The condition that the object must meet, or null if it must be deleted.</param>
 internal sealed record ControllerWork(string Controller, string Yaml, GroupVersionResource Resource, string Name,
     Func<KubeObject, bool>? Then)
 {
     private const string Web = "{metadata: {labels: {app: w}}, spec: {containers: [{name: a, image: web}]}}";
     private const string Task = "{spec: {restartPolicy: Never, containers: [{name: a, image: busybox, command: [\"true\"]}]}}";
 
-    // Leaders renew their lease within ten seconds, or lose it.
+    // A clock step below ten seconds, the time within which a leader must renew its lease.
     private static readonly TimeSpan Little = TimeSpan.FromSeconds(4);
     private static readonly GroupVersionResource Autoscalers = new("autoscaling", "v2", "horizontalpodautoscalers");
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
 
-    /// <summary>The object goes after the others are made.</summary>
+    /// <summary>True if the test deletes the checked object after creating all objects.</summary>
     public bool Deletes { get; init; }
 
-    /// <summary>The clock moves on by this, again and again, until the work is done.</summary>
+    /// <summary>The step by which the clock is advanced repeatedly until the condition holds.</summary>
     public TimeSpan Step { get; init; }
 
     public static IReadOnlyList<ControllerWork> All { get; } =

@@ -12,7 +12,7 @@ public sealed class DaemonSetTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Who_takes_an_update_back_restarts_only_the_pods_that_had_it()
+    public async Task A_rollback_restarts_only_the_pods_that_were_updated()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new TestClusterOptions { Nodes = 3 }, Cancellation);
         cluster.Rules.ForImage("web:broken", "pull-error=there is no such image");

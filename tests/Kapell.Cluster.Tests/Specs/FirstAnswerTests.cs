@@ -9,7 +9,9 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>A port opens when its answers are right: a client that waits for the port must not hear that there is nothing.</summary>
+/// <summary>
+/// Tests that a port opens only when the component has synced, so that a client that waits for the port never gets a wrong 404.
+/// </summary>
 public sealed class FirstAnswerTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -43,7 +45,7 @@ public sealed class FirstAnswerTests(ClusterFixture cluster) : IClassFixture<Clu
             }
             catch (HttpRequestException e) when (e.InnerException is SocketException)
             {
-                await Task.Delay(1, None); // closed
+                await Task.Delay(1, None); // the port is not open yet
             }
         }
 

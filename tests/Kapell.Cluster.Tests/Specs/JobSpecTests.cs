@@ -6,8 +6,8 @@ using Xunit;
 namespace Kapell.Cluster.Tests.Specs;
 
 /// <summary>
-/// What the conformance suite asks of jobs since version 1.24. Each pod ends with the number of its index as exit code: index 0 succeeds,
-/// and the others fail.
+/// Job behavior that the Kubernetes conformance suite has required since 1.24. Each pod exits with its completion index, so index 0
+/// succeeds and the others fail.
 /// </summary>
 public sealed class JobSpecTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
@@ -30,7 +30,7 @@ public sealed class JobSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_rule_fails_an_index_without_another_try()
+    public async Task A_FailIndex_rule_fails_an_index_without_a_retry()
     {
         KubeObject job = await EndedAsync("fail-index",
             "completions: 2, parallelism: 2, backoffLimitPerIndex: 5, podFailurePolicy: {rules: [{action: FailIndex, onExitCodes: "
@@ -50,7 +50,7 @@ public sealed class JobSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     [InlineData("all", "completions: 1, parallelism: 1, successPolicy: {rules: [{succeededCount: 1}]}")]
     [InlineData("count", "completions: 3, parallelism: 3, successPolicy: {rules: [{succeededCount: 1}]}")]
     [InlineData("indexes", "completions: 3, parallelism: 3, successPolicy: {rules: [{succeededIndexes: '0'}]}")]
-    public async Task A_job_succeeds_by_its_own_measure(string name, string spec)
+    public async Task A_success_policy_completes_the_job(string name, string spec)
     {
         // Index 0 ends at once, the others run for a thousand seconds and more.
         KubeObject job = await EndedAsync("success-" + name, spec, "sleep $(JOB_COMPLETION_INDEX)000");
@@ -59,9 +59,9 @@ public sealed class JobSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_pod_that_was_evicted_is_no_failure_when_the_job_says_so()
+    public async Task An_evicted_pod_is_not_a_failure_when_the_failure_policy_ignores_it()
     {
-        cluster.Rules.ForImage("stubborn", "stop=60s"); // it is killed, so its exit code is none of success
+        cluster.Rules.ForImage("stubborn", "stop=60s"); // the container is killed, so its exit code is not 0
         await CreateAsync("evicted",
             "completions: 1, parallelism: 1, backoffLimit: 0, podFailurePolicy: {rules: [{action: Ignore, onPodConditions: [{type: "
                 + "DisruptionTarget}]}]}", "run", "stubborn");
@@ -102,7 +102,7 @@ public sealed class JobSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
         spec: {completionMode: Indexed, {{spec}}, template: {spec: {restartPolicy: Never, terminationGracePeriodSeconds: 1, containers: [{name: a, image: {{image}}, command: [sh, -c, "{{script}}"]}]} } }
         """);
 
-    /// <summary>The reason of a condition that holds.</summary>
+    /// <summary>Returns the reason of the job's condition of this type, if its status is True.</summary>
     private static string Condition(KubeObject job, string type) =>
         job.Status.Items("conditions")
             .FirstOrDefault(c => c.Text("type") == type

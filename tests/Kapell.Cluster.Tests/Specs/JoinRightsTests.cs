@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>What a node may do that joined after an invitation: it speaks for itself, and the cluster's controllers act on it.</summary>
+/// <summary>Tests the permissions of a node that joined by invitation, and how the cluster's controllers handle its requests.</summary>
 public sealed class JoinRightsTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -38,7 +38,7 @@ public sealed class JoinRightsTests(ClusterFixture cluster) : IClassFixture<Clus
         Assert.Empty((await cluster.Client.GetAsync(Resources.CertificateSigningRequests, new ObjectKey("", "foreign"), None)).Status.Items(
             "conditions"));
 
-        // Its address changes, and the request that waited is looked at again.
+        // When the node's address changes, the pending signing request is evaluated again.
         await node.PatchAsync(Resources.Nodes, new ObjectKey("", "joined"), PatchKind.Merge, JsonNode.Parse(
             """{"status":{"addresses":[{"type":"InternalIP","address":"192.0.2.51"}]}}""")!, RequestOptions.For("status"), None);
         await cluster.UntilAsync(Resources.CertificateSigningRequests, "", "foreign", static r => r?.Status.Text("certificate").Length > 0);

@@ -11,8 +11,8 @@ using Xunit;
 namespace Kapell.Cluster.Tests.Specs;
 
 /// <summary>
-/// What Kubernetes' conformance suite asks of every kind that came after its version 1.23: made, read, changed, patched, found by its
-/// label and taken away, with its status, while a watch sees each step once. All controllers run, as in a real cluster.
+/// The life cycle that the Kubernetes conformance suite requires of each kind added after 1.23: create, get, update, patch, list by label,
+/// update status and delete, while a watch sees each step once. All controllers run, as in a real cluster.
 /// </summary>
 public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
@@ -21,7 +21,7 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
     private const string Pod = "metadata: {labels: {a: b}}, spec: {restartPolicy: Never, containers: [{name: a, image: busybox}]}";
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
-    /// <summary>Resource, whether it has a namespace, the object, and what its status becomes.</summary>
+    /// <summary>Each row has the resource, whether it is namespaced, the object, and the status to set.</summary>
     public static TheoryData<string, bool, string, string> Kinds { get; } = new()
     {
         { "/v1/podtemplates", true, $"template: {{{Pod}}}", "" },
@@ -70,7 +70,7 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Each_kind_passes_through_its_life(string path, bool hasNamespace, string yaml, string status)
+    public async Task Each_kind_passes_through_its_life_cycle(string path, bool hasNamespace, string yaml, string status)
     {
         string[] parts = path.Split('/');
         GroupVersionResource resource = new(parts[0], parts[1], parts[2]);
@@ -83,7 +83,7 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
 
         ObjectKey key = new(ns, name);
         ListOptions ours = new() { LabelSelector = "life=" + parts[2] };
-        JsonObject wanted = YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject(); // written above
+        JsonObject wanted = YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject(); // the test data are YAML objects
         wanted["metadata"] = new JsonObject { ["name"] = name, ["labels"] = new JsonObject { ["life"] = parts[2] } };
 
         string from = (await cluster.Client.ListAsync(resource, "", ours, None)).ResourceVersion;
@@ -157,11 +157,11 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
-            // The test has seen enough.
+            // The test has canceled the watch.
         }
     }
 
-    /// <summary>Until the event comes; changes by controllers may come before, and nothing else.</summary>
+    /// <summary>Waits for a watch event. Only modifications by controllers may precede it.</summary>
     private static async Task SeeAsync(ChannelReader<WatchEvent> events, WatchEventType type, KubeObject about)
     {
         while (true)
@@ -177,5 +177,5 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         }
     }
 
-    private static JsonNode Node(string json) => JsonNode.Parse(json)!; // written above
+    private static JsonNode Node(string json) => JsonNode.Parse(json)!; // the tests pass valid JSON objects
 }

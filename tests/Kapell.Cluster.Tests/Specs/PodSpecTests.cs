@@ -6,13 +6,15 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>What the conformance suite asks of pods since version 1.25: their generation, their resizing, and how they give way.</summary>
+/// <summary>
+/// Pod behavior that the Kubernetes conformance suite has required since 1.25: generation, in-place resize and preemption.
+/// </summary>
 public sealed class PodSpecTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Each_change_of_the_spec_is_a_generation_that_the_node_confirms()
+    public async Task Each_spec_change_increments_the_generation_and_the_kubelet_observes_it()
     {
         ObjectKey key = await RunAsync("generations", "{name: a, image: web}");
         KubeObject pod = (await cluster.UntilAsync(Resources.Pods, "generations", "p", p => p!.Status.Long("observedGeneration") == 1))!;
@@ -30,7 +32,7 @@ public sealed class PodSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_pod_that_is_to_go_has_one_more_generation_and_nobody_chooses_the_first()
+    public async Task Graceful_deletion_increments_the_generation_and_clients_cannot_set_the_first_one()
     {
         await cluster.CreateAsync(Resources.Pods, "going", """
             {apiVersion: v1, kind: Pod, metadata: {name: p, generation: 100, finalizers: [example.com/hold]}, spec: {containers: [{name: a, image: web}]}}
@@ -65,7 +67,7 @@ public sealed class PodSpecTests(ClusterFixture cluster) : IClassFixture<Cluster
     }
 
     [Fact]
-    public async Task A_pod_that_gives_way_to_a_more_important_one_says_so()
+    public async Task A_preempted_pod_gets_the_DisruptionTarget_condition()
     {
         await cluster.CreateAsync(Resources.PriorityClasses, "",
             "{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: vital}, value: 1000}");

@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Kapell.Cluster.Tests.Specs;
 
-/// <summary>Requests for certificates, as kubelets send them.</summary>
+/// <summary>Builds CertificateSigningRequests as kubelets send them.</summary>
 internal static class SigningRequest
 {
     public static string Yaml(string name, string signer, string subject)

@@ -7,14 +7,14 @@ using Xunit;
 namespace Kapell.Cluster.Tests.Specs;
 
 /// <summary>
-/// What another writer has changed in a status, its owner puts right: it compares with the server's copy, not with what it sent last.
+/// Tests that the owner of a status repairs another writer's changes: it compares with the server's copy, not with its last write.
 /// </summary>
 public sealed class StatusRepairTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task A_pod_that_was_marked_not_ready_during_a_silence_is_ready_again()
+    public async Task A_pod_marked_not_ready_while_its_node_was_unreachable_becomes_ready_again()
     {
         await cluster.CreateAsync(Resources.Pods, "repair",
             "{metadata: {name: web, labels: {app: web}}, spec: {containers: [{name: a, image: web}]}}");
@@ -31,7 +31,7 @@ public sealed class StatusRepairTests(ClusterFixture cluster) : IClassFixture<Cl
     }
 
     [Fact]
-    public async Task A_node_says_again_what_somebody_overwrote()
+    public async Task The_kubelet_restores_an_overwritten_node_status()
     {
         KubeObject? node = await cluster.UntilAsync(Resources.Nodes, "", "node-1", static n => IsTrue(n!, "Ready"));
         string version = node!.Status.Get("nodeInfo").Text("kubeletVersion");

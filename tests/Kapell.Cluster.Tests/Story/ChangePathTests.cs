@@ -8,7 +8,7 @@ public sealed class ChangePathTests
     private static readonly DateTimeOffset Begin = new(2026, 12, 24, 10, 0, 0, TimeSpan.Zero);
 
     [Fact]
-    public void A_request_is_followed_over_owners_to_the_pod()
+    public void A_request_is_traced_through_owners_to_the_pod()
     {
         ObjectWrite[] writes =
         [

@@ -46,7 +46,7 @@ public sealed class DiagnosisTests
     }
 
     [Fact]
-    public void A_probe_is_named_with_its_own_words()
+    public void A_failing_probe_is_reported_with_its_message()
     {
         Finding found = _english.Of(
             Pod("""{"nodeName":"n"}""", """{"phase":"Running","containerStatuses":[{"name":"c","ready":false,"state":{"running":{}}}]}"""),
@@ -55,7 +55,7 @@ public sealed class DiagnosisTests
     }
 
     [Fact]
-    public void A_pod_on_a_silent_node_is_gone_whatever_its_status_says()
+    public void A_pod_on_an_unreachable_node_is_diagnosed_so_regardless_of_its_status()
     {
         KubeObject pod = Pod("""{"nodeName":"n"}""", """{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]}""");
         Assert.Equal(("is on node n, which does not answer", "no heartbeat"),

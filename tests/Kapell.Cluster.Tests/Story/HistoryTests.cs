@@ -32,7 +32,7 @@ public sealed class HistoryTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void A_write_is_told_with_its_writer_and_the_fields_that_changed(bool isOnDisk)
+    public void A_write_is_reported_with_its_author_and_the_changed_fields(bool isOnDisk)
     {
         DateTimeOffset begin = Later();
         Write(RecordKind.Added, 5, 2);
@@ -49,7 +49,7 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void The_difference_of_two_moments_leaves_out_what_came_and_went()
+    public void A_net_diff_omits_objects_that_were_created_and_deleted_in_between()
     {
         Write(RecordKind.Added, 5, 2);
         DateTimeOffset begin = Later();
@@ -62,7 +62,7 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void A_moment_is_known_also_when_later_files_have_begun()
+    public void A_past_state_can_be_read_after_newer_files_were_started()
     {
         Write(RecordKind.Added, 5, 2);
         Write(RecordKind.Added, 6, 1, "gone");
@@ -80,7 +80,7 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void A_heartbeat_is_no_change()
+    public void A_heartbeat_is_not_recorded_as_a_change()
     {
         DateTimeOffset begin = Later();
         Write(RecordKind.Added, 5, 2);
@@ -119,11 +119,11 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void A_disk_that_refuses_records_is_told_once_and_a_new_file_begins()
+    public void A_write_failure_is_reported_once_and_a_new_file_is_started()
     {
         string file = HistoryFile.All(_folder.FullName)[0].Path;
         File.Delete(file);
-        Directory.CreateDirectory(file); // nobody can write there, not even root
+        Directory.CreateDirectory(file); // a directory cannot be opened for writing, even by root
         Write(RecordKind.Added, 5, 2);
         _history.Flush(all: true);
         Assert.Throws<HistoryWriteException>(() => _history.Flush(all: false));
@@ -136,7 +136,7 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void Old_files_go_when_they_are_over_a_week_old()
+    public void Files_older_than_a_week_are_deleted()
     {
         Write(RecordKind.Added, 5, 2);
         for (int day = 0; day < 9; day++)
@@ -168,7 +168,7 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void Objects_that_came_and_went_do_not_use_up_the_limit()
+    public void Objects_created_and_deleted_in_between_do_not_use_up_the_limit()
     {
         DateTimeOffset begin = Later();
         Write(RecordKind.Added, 1, 1);
@@ -242,7 +242,7 @@ public sealed class HistoryTests : IDisposable
             .Select(static c => c.Path));
 
     [Fact]
-    public void The_difference_of_two_moments_names_the_creator_or_who_changed_more_than_a_status()
+    public void A_net_diff_names_the_creator_or_the_author_of_a_change_outside_the_status()
     {
         void Node(RecordKind kind, int revision, int spec, int status) => _recorder.Add(new(KubeResources.Nodes, "Node"), new KubeObject(
             Encoding.UTF8.GetBytes($$"""

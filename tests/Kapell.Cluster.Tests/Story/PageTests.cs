@@ -21,7 +21,7 @@ public sealed class PageTests
     [InlineData("""["a","b","c"]""", """["c","a","x","b"]""", """[[2,1],[0,1],"x",[1,1]]""")]
     [InlineData("""{"n":1,"l":[{"a":1}],"m":[]}""", """{"n":2,"l":[{"a":1}],"m":[{"a":1}]}""", """{"n":2,"l":[[0,1]],"m":[{"a":1}]}""")]
     [InlineData("\"001\"", "\"00x\"", "\"00x\"")]
-    public void Rows_that_the_page_has_are_not_sent_again(string first, string second, string sent)
+    public void Rows_that_the_page_already_has_are_not_sent_again(string first, string second, string sent)
     {
         RowDelta delta = new();
         Assert.Equal(first, Encoding.UTF8.GetString(delta.Next(Encoding.UTF8.GetBytes(first))));
@@ -29,7 +29,7 @@ public sealed class PageTests
     }
 
     [Fact(Timeout = 60_000)]
-    public async Task A_view_that_hangs_holds_up_no_other_and_an_overtaken_question_is_dropped()
+    public async Task A_hanging_view_blocks_no_other_and_a_superseded_query_is_dropped()
     {
         FakeTimeProvider time = new();
         LiveAnswer View(string name) => new(name, TimeSpan.Zero, time, _ => ValueTask.FromResult("1"u8.ToArray()));

@@ -17,8 +17,8 @@ public sealed class PastTimeTests
     [InlineData("yesterday", "2026-12-23T15:00:00Z")]
     [InlineData("2026-12-24T14:05:00Z", "2026-12-24T14:05:00Z")]
     [InlineData("2026-12-24 14:05", "2026-12-24T05:05:00Z")] // in Seoul
-    [InlineData("00:00", "2026-12-24T15:00:00Z")] // where it is the 25th by now
-    public void People_write_times_in_many_ways(string text, string expected) =>
+    [InlineData("00:00", "2026-12-24T15:00:00Z")] // the date in Seoul is already the 25th
+    public void Times_are_parsed_in_many_formats(string text, string expected) =>
         Assert.Equal(DateTimeOffset.Parse(expected), PastTime.Parse(text, Now, Seoul));
 
     [Theory]
@@ -26,6 +26,6 @@ public sealed class PastTimeTests
     [InlineData("")]
     [InlineData("2027-01-01T00:00:00Z")]
     [InlineData("99999999999 weeks ago")]
-    public void What_is_no_time_of_the_past_is_refused(string text) =>
+    public void Anything_but_a_time_in_the_past_is_refused(string text) =>
         Assert.Throws<FlagException>(() => PastTime.Parse(text, Now, Seoul));
 }

@@ -11,7 +11,7 @@ public sealed class QuorumTests
     private static readonly DateTimeOffset Begin = new(2026, 12, 24, 10, 0, 0, TimeSpan.Zero);
 
     [Fact]
-    public void A_cut_makes_two_sides_and_the_leaders_writes()
+    public void A_partition_has_two_sides_and_only_the_leaders_side_can_write()
     {
         IReadOnlyList<Side> sides = Side.Of(Facts("c") with { Cuts = [["d", "e"]] });
         Assert.Equal(["a,b,c True", "d,e False"], sides.Select(static s => $"{string.Join(',', s.Members)} {s.Writes}"));
@@ -45,7 +45,7 @@ public sealed class QuorumTests
     [InlineData("127.0.0.1.example.com", false)]
     [InlineData("example.com:4455", false)]
     [InlineData("", false)]
-    public void Only_names_of_this_machine_lead_to_the_page(string host, bool isGood) =>
+    public void Only_loopback_host_names_may_access_the_page(string host, bool isGood) =>
         Assert.Equal(isGood, PageAccess.IsLoopback(new HostString(host)));
 
     [Fact]

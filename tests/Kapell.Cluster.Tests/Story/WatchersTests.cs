@@ -44,7 +44,10 @@ public sealed class WatchersTests : IDisposable
         }
     }
 
-    /// <summary>After <see cref="Expiry"/> the first watch of config maps is too old, one of them is gone, and pods fail.</summary>
+    /// <summary>
+    /// A fake API server. After <see cref="Expiry"/> the first ConfigMap watch has expired, one ConfigMap is deleted, and requests for pods
+    /// fail.
+    /// </summary>
     private sealed class Server : HttpMessageHandler
     {
         public TaskCompletionSource Expiry { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -12,14 +12,12 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Testing;
 
-/// <summary>
-/// A <see cref="TestCluster"/> that the tests of one class share, each in a namespace of its own, spoken to with our own client.
-/// </summary>
+/// <summary>A <see cref="TestCluster"/> shared by the tests of one class. Each test uses its own namespace and Kapell's client.</summary>
 public sealed class ClusterFixture : IAsyncLifetime
 {
     private TestCluster? _cluster;
 
-    public TestCluster Cluster => _cluster!; // made before the first test
+    public TestCluster Cluster => _cluster!; // set before the first test
 
     public TimeProvider Clock => Cluster.Clock;
 
@@ -27,7 +25,7 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     public KubeClient Client => Cluster.Client;
 
-    /// <summary>What up has said so far.</summary>
+    /// <summary>The output of <c>kapell up</c> so far.</summary>
     public string Said => Cluster.Said;
 
     public async ValueTask InitializeAsync() => _cluster = await TestCluster.StartAsync(
@@ -35,23 +33,23 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? ValueTask.CompletedTask;
 
-    /// <summary>What the API server shows to whoever connects now.</summary>
+    /// <summary>Connects to the API server and returns its current serving certificate.</summary>
     public X509Certificate2 ServerCertificate()
     {
         using TcpClient tcp = new("127.0.0.1", Cluster.Server.Port);
-#pragma warning disable CA5359 // The certificate is what is looked at.
+#pragma warning disable CA5359 // The test inspects the certificate itself.
         using SslStream tls = new(tcp.GetStream(), false, static (_, _, _, _) => true);
 #pragma warning restore CA5359
         tls.AuthenticateAsClient("localhost");
-        return new X509Certificate2(tls.RemoteCertificate!); // the server always shows one
+        return new X509Certificate2(tls.RemoteCertificate!); // the server always presents a certificate
     }
 
     public Task JumpAsync(TimeSpan by) => Cluster.AdvanceAsync(by, TestContext.Current.CancellationToken);
 
-    /// <summary>Makes an object from YAML; its namespace is made first when it is not there.</summary>
+    /// <summary>Creates an object from YAML, and first its namespace if that does not exist.</summary>
     public async Task<KubeObject> CreateAsync(GroupVersionResource resource, string ns, string yaml)
     {
-        JsonObject json = YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject(); // the test writes an object
+        JsonObject json = YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject(); // the tests pass YAML objects
         if (ns.Length > 0)
         {
             await EnsureNamespaceAsync(ns);
@@ -60,7 +58,7 @@ public sealed class ClusterFixture : IAsyncLifetime
         return await Client.CreateAsync(resource, ns, json, TestContext.Current.CancellationToken);
     }
 
-    /// <summary>Reads an object, or a subresource of it, and writes it changed, until nobody came between.</summary>
+    /// <summary>Reads, changes and writes an object or its subresource, and retries on conflicts.</summary>
     public async Task<KubeObject> ChangeAsync(GroupVersionResource resource, ObjectKey key, string subresource, Action<JsonObject> change)
     {
         RequestOptions options = RequestOptions.For(subresource);
@@ -74,12 +72,12 @@ public sealed class ClusterFixture : IAsyncLifetime
             }
             catch (StatusException e) when (e.IsConflict)
             {
-                // A controller has written too.
+                // Conflict with a controller's write: retry.
             }
         }
     }
 
-    /// <summary>Waits, by the real clock, until the condition holds for an object; null stands for one that is not there.</summary>
+    /// <summary>Waits in real time until the condition holds for an object. The condition gets null if the object does not exist.</summary>
     public Task<KubeObject?> UntilAsync(GroupVersionResource resource, string ns, string name, Func<KubeObject?, bool> holds) =>
         UntilAsync($"{resource.Resource} {ns}/{name}", async () =>
         {
@@ -123,13 +121,13 @@ public sealed class ClusterFixture : IAsyncLifetime
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // An earlier object of the test made it.
+            // The namespace was created for an earlier object of the test.
         }
 
-        await UntilAsync(Resources.ServiceAccounts, ns, "default", a => a is not null); // pods need it
+        await UntilAsync(Resources.ServiceAccounts, ns, "default", a => a is not null); // pods need the default service account
     }
 
-    /// <summary>What the parts have logged, each line with its file.</summary>
+    /// <summary>Returns the matching log lines of all components, each with its file name.</summary>
     public IReadOnlyList<string> LogLines(Func<string, bool> which) =>
         [.. Directory.GetFiles(Cluster.Layout.Logs, "*.log").SelectMany(f => TestCluster.LogLines(f, which))];
 }

@@ -3,15 +3,14 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.Cluster.Tests.Testing;
 
-/// <summary>
-/// Documents that differ from a sound one in a single number or time, at the ends of its type: one for each such field of the schema.
-/// </summary>
+/// <summary>Generates variants of a valid document: each sets one number or time field of the schema to a limit of its type.</summary>
 internal static class ExtremeValues
 {
     private const int DepthMax = 7;
 
+    /// <summary>Returns the variants of a valid document, each with the path of the changed field.</summary>
     /// <param name="part"><c>spec</c> or <c>status</c>.</param>
-    /// <param name="skipped">Fields that would only make very many objects.</param>
+    /// <param name="skipped">Fields to leave alone, because extreme values would only create huge numbers of objects.</param>
     public static IEnumerable<(string Path, JsonObject Document)> Of(JsonObject sound, TypeSchema type, string part,
         IReadOnlySet<string> skipped)
     {

@@ -12,7 +12,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>The backups of a running store and API server. Only the keeper's clock jumps.</summary>
+/// <summary>Tests backups of a running store and API server. Only the clock of the <c>BackupKeeper</c> is advanced.</summary>
 public sealed class BackupKeeperTests : IAsyncLifetime
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -23,7 +23,7 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     private readonly ClusterLayout _layout;
     private readonly ClusterOptions _options;
     private readonly ClusterHost _host;
-    private KubeClient _client = null!; // InitializeAsync sets it
+    private KubeClient _client = null!; // set by InitializeAsync
 
     public BackupKeeperTests()
     {
@@ -77,7 +77,7 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_new_backup_follows_when_the_log_cannot_go_on()
+    public async Task A_new_backup_is_made_when_the_change_log_cannot_be_continued()
     {
         BackupKeeper keeper = Keeper();
         await LookAsync(keeper, TimeSpan.FromMinutes(9));
@@ -134,6 +134,7 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         return Task.CompletedTask;
     }
 
+    /// <summary>Advances the clock and runs one round of the keeper.</summary>
     /// <returns>The number of backups afterwards.</returns>
     private async Task<int> LookAsync(BackupKeeper keeper, TimeSpan after)
     {

@@ -9,7 +9,7 @@ public sealed class BackupLogTests : IDisposable
     private const string Phrase = "0123-4567-89AB-CDEF-GHJK-MNPQ-RSTV-WXYZ";
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-log-");
     private readonly BackupLog _log;
-    private readonly long[] _ends; // of the three records
+    private readonly long[] _ends; // the end offsets of the three records
 
     public BackupLogTests()
     {
@@ -27,9 +27,9 @@ public sealed class BackupLogTests : IDisposable
     }
 
     [Theory]
-    [InlineData(2, false)] // within the length
+    [InlineData(2, false)] // torn inside the length field
     [InlineData(30, false)]
-    [InlineData(0, true)] // the file has its size, and the content did not reach the disk
+    [InlineData(0, true)] // the file has its full size, but the content did not reach the disk
     [InlineData(30, true)]
     public void A_torn_last_record_is_left_out_and_the_log_goes_on_after_a_repair(int written, bool zeros)
     {

@@ -5,7 +5,7 @@ using Kapell.Testing;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>A simulated node whose pods have a bridge, as those of a machine do. The test says what becomes of the machine.</summary>
+/// <summary>A simulated node whose pods are on a bridge, as on a real machine. The test controls the machine's state.</summary>
 internal sealed class BridgedNodes(ClusterOptions options, TimeProvider time) : IClusterNodes
 {
     private readonly SimulatedNodes _nodes = new([options.KubeletPort], new SimulationRules(), time);

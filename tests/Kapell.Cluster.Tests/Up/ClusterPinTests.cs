@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>An API server's client of the store, when one of its fallback endpoints belongs to another epoch's store.</summary>
+/// <summary>Tests the API server's store client when one of its fallback endpoints belongs to a store of another epoch.</summary>
 public sealed class ClusterPinTests : IDisposable
 {
     private static readonly EtcdRange Key = new("k"u8.ToArray());
@@ -25,7 +25,7 @@ public sealed class ClusterPinTests : IDisposable
         Task ownMember = await StartAsync(own, ports.Numbers[1], ownEnd.Token);
         Task foreignMember = await StartAsync(foreign, ports.Numbers[3], foreignEnd.Token);
 
-        // The second endpoint is the first one's member under another name: a fallback of the same cluster is served.
+        // The second endpoint is an alias of the same member: a fallback within the same cluster is used.
         string alias = own.Replace("127.0.0.1", "localhost", StringComparison.Ordinal);
         await using (EtcdClient same = Following("http://127.0.0.1:1", alias))
         {

@@ -19,7 +19,7 @@ public sealed class ClusterPkiTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public void A_second_start_makes_nothing()
+    public void A_second_start_creates_no_certificates()
     {
         Assert.NotEmpty(Ensure());
         Assert.Empty(Ensure());
@@ -40,7 +40,7 @@ public sealed class ClusterPkiTests : IDisposable
                 X509Certificate2 leaf = Leaf(name);
                 Assert.True(leaf.NotAfter.ToUniversalTime() > _time.GetUtcNow().AddDays(100).UtcDateTime, $"{name} after {day} days");
                 Assert.True(Verifies(leaf, Trusted("ca")), $"{name} after {day} days");
-                // A kubeconfig that was copied on the first day holds the first authority, which lives ten years.
+                // A kubeconfig copied on the first day trusts only the first CA, which is valid for ten years.
                 Assert.True(day >= 3650 || Verifies(leaf, firstAuthority), $"{name} after {day} days by the first authority");
             }
         }
@@ -49,7 +49,7 @@ public sealed class ClusterPkiTests : IDisposable
     }
 
     [Fact]
-    public void Tokens_stay_good_when_a_file_of_their_key_is_lost()
+    public void Tokens_stay_valid_when_the_public_key_file_is_lost()
     {
         Ensure();
         string before = File.ReadAllText(_layout.PkiFile("sa.pub"));
@@ -82,7 +82,7 @@ public sealed class ClusterPkiTests : IDisposable
     [InlineData("apiserver.key")]
     [InlineData("admin.key")]
     [InlineData("ca.crt")]
-    public void A_missing_file_is_made_again_and_clients_of_before_go_on(string file)
+    public void A_missing_file_is_recreated_and_existing_clients_keep_working(string file)
     {
         Ensure();
         X509Certificate2Collection before = Trusted("ca");
@@ -95,7 +95,7 @@ public sealed class ClusterPkiTests : IDisposable
     }
 
     [Fact]
-    public void Without_the_authoritys_key_a_new_one_stands_beside_the_old_one()
+    public void Without_the_CA_key_a_new_CA_is_trusted_beside_the_old_one()
     {
         Ensure();
         X509Certificate2Collection before = Trusted("ca");
@@ -103,8 +103,8 @@ public sealed class ClusterPkiTests : IDisposable
         File.Delete(_layout.PkiFile("ca.key"));
         Ensure();
         Assert.Equal(2, Trusted("ca").Count);
-        Assert.True(Verifies(client, Trusted("ca"))); // kubeconfigs of before log in,
-        Assert.True(Verifies(Leaf("apiserver"), before)); // and still trust the server.
+        Assert.True(Verifies(client, Trusted("ca"))); // old kubeconfigs still authenticate
+        Assert.True(Verifies(Leaf("apiserver"), before)); // old kubeconfigs still trust the server
         _time.Advance(TimeSpan.FromDays(300));
         Assert.Contains(Ensure(), m => m.StartsWith("apiserver ", StringComparison.Ordinal));
         Assert.True(Verifies(Leaf("apiserver"), Trusted("ca")));
@@ -117,14 +117,14 @@ public sealed class ClusterPkiTests : IDisposable
         _time.Advance(TimeSpan.FromHours(1));
         DateTime removed = _time.GetUtcNow().UtcDateTime;
         _time.Advance(TimeSpan.FromSeconds(2));
-        File.Delete(_layout.PkiFile("kubelet-client.crt")); // an empty disk
+        File.Delete(_layout.PkiFile("kubelet-client.crt")); // simulates an empty data folder
         Ensure();
         Assert.True(Leaf("kubelet-client").NotBefore.ToUniversalTime() > removed);
         Assert.True(Leaf("scheduler").NotBefore.ToUniversalTime() < removed);
     }
 
     [Fact]
-    public void A_key_that_is_not_the_certificates_is_noticed()
+    public void A_key_that_does_not_match_its_certificate_is_detected()
     {
         Ensure();
         File.Copy(_layout.PkiFile("admin.key"), _layout.PkiFile("kubelet.key"), overwrite: true);
@@ -155,12 +155,12 @@ public sealed class ClusterPkiTests : IDisposable
     }
 
     [Fact]
-    public void Everybody_may_read_certificates_and_only_the_owner_keys()
+    public void Certificates_are_world_readable_and_keys_are_private()
     {
         Ensure();
         foreach (string file in Directory.GetFiles(_layout.Pki))
         {
-            bool open = Path.GetExtension(file) is ".crt" or ".pub"; // all others are keys, that of the store's secrets too
+            bool open = Path.GetExtension(file) is ".crt" or ".pub"; // all other files are keys, including the encryption key
             Assert.Equal(open, File.GetUnixFileMode(file).HasFlag(UnixFileMode.OtherRead));
         }
     }

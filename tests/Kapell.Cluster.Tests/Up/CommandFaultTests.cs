@@ -11,14 +11,15 @@ using Xunit;
 namespace Kapell.Cluster.Tests.Up;
 
 /// <summary>
-/// Each command says in one message what is wrong and what to do, ends soon and with code 1, whatever answers at the cluster's address.
+/// Tests that each command reports the problem and the next step in one message, and exits soon with code 1, regardless of what listens at
+/// the cluster's address.
 /// </summary>
 public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFixture<ClusterFixture>, IDisposable
 {
     private const string Token = "abcdef.0123456789abcdef";
-    private static readonly TimeSpan Soon = TimeSpan.FromSeconds(25); // a silent server has ten seconds; the machine may be busy
+    private static readonly TimeSpan Soon = TimeSpan.FromSeconds(25); // commands time out after 10 s; the machine may be busy
 
-    /// <summary>These work on files of this machine and ask no server, or are servers themselves and wait for the others.</summary>
+    /// <summary>Commands that only use local files, and servers, which wait for their peers instead of failing.</summary>
     private static readonly string[] AskNobody =
     [
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
@@ -39,7 +40,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
     [InlineData("dropping")]
     [InlineData("foreign")]
     public Task A_command_names_the_reason_and_the_next_step(string server) =>
-        Task.WhenAll(Asking.Select(c => Task.Run(() => TryAsync(c, server)))); // together, as most of them wait
+        Task.WhenAll(Asking.Select(c => Task.Run(() => TryAsync(c, server)))); // in parallel, because most commands wait
 
     private async Task TryAsync(string command, string server)
     {
@@ -62,7 +63,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
             "at" => ["10m", "get", "pods", "--kubeconfig", layout.Kubeconfig],
             "backup" => ["save", "--data-dir", layout.DataDir],
             "remove" => ["two", "--data-dir", layout.DataDir],
-            "upgrade" => [layout.Kubeconfig, "--data-dir", layout.DataDir], // no program
+            "upgrade" => [layout.Kubeconfig, "--data-dir", layout.DataDir], // any file that is not an executable
             "join" => [$"https://127.0.0.1:{port}", "--token", Token, "--data-dir", Path.Combine(folder, "joined"),
                 "--ready-timeout=2s"],
             "member" => ["replace", "one", "--peer-urls=http://127.0.0.1:1", $"--endpoints=http://127.0.0.1:{port}"],
@@ -80,7 +81,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
     }
 
     [Fact]
-    public async Task An_error_shows_where_it_happened_only_when_asked()
+    public async Task A_stack_trace_is_shown_only_on_request()
     {
         string damaged = Path.Combine(_folder.FullName, "damaged");
         File.WriteAllText(damaged, "clusters: [");
@@ -92,16 +93,19 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
         }
     }
 
-    /// <summary>A new command belongs to one of the two lists above.</summary>
+    /// <summary>Fails for a new command until it is added to <c>AskNobody</c> or <c>Asking</c>.</summary>
     [Fact]
-    public void Every_command_is_tried_or_asks_nobody()
+    public void Every_command_is_tested_or_contacts_no_server()
     {
         string[] commands = [.. HelpText.Commands.Except(["kapell"])];
         Assert.True(commands.Length > 15);
         Assert.Empty(commands.Except(AskNobody).Except(Asking));
     }
 
-    /// <summary>Dead: refuses. Silent: accepts and says nothing. Dropping: does not even accept. Foreign: another cluster.</summary>
+    /// <summary>
+    /// Sets up a faulty server: <c>dead</c> refuses connections, <c>silent</c> accepts but never answers, <c>dropping</c> drops SYNs, and
+    /// <c>foreign</c> is another cluster.
+    /// </summary>
     private int Listen(TcpListener listener, string server, out List<Socket> waiting)
     {
         waiting = [];
@@ -117,7 +121,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
             listener.Stop();
         }
 
-        // Once its queue is full, the kernel drops what asks for a connection.
+        // Fill the accept backlog, so that the kernel drops further SYNs.
         for (int i = 0; server == "dropping" && i < 3; i++)
         {
             Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { Blocking = false };
@@ -128,7 +132,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
             }
             catch (SocketException e) when (e.SocketErrorCode is SocketError.WouldBlock or SocketError.InProgress)
             {
-                // It is in the queue, or waits for it.
+                // The non-blocking connect is pending or already in the backlog.
             }
         }
 

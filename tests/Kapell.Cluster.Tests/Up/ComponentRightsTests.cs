@@ -14,7 +14,7 @@ public sealed class ComponentRightsTests
     [InlineData("""{"metadata": {}}""", """[{"verbs":["get"]},{"verbs":["create"]}]""")]
     [InlineData("""{"rules": [{"verbs": ["create"]}, {"verbs": ["get"]}]}""", null)]
     [InlineData("""{"metadata": {"annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"}}, "rules": []}""", null)]
-    public void A_role_of_an_earlier_release_gets_what_it_lacks(string role, string? rules)
+    public void A_role_of_an_earlier_release_gets_the_missing_rules(string role, string? rules)
     {
         JsonObject there = JsonNode.Parse(role)!.AsObject();
         Assert.Equal(rules is not null, ComponentRights.AddMissing(there, JsonNode.Parse(Wanted)!.AsObject()));

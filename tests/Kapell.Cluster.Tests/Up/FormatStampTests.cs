@@ -10,9 +10,9 @@ public sealed class FormatStampTests : IDisposable
     public void Dispose() => Directory.Delete(_layout.DataDir, recursive: true);
 
     [Fact]
-    public void A_folder_of_today_opens_and_one_of_a_newer_program_does_not()
+    public void A_current_data_folder_opens_and_one_of_a_newer_release_is_refused()
     {
-        FormatStamp.Check(_layout, "0.1.0"); // without a stamp, as all folders were
+        FormatStamp.Check(_layout, "0.1.0"); // folders of older releases have no stamp
         FormatStamp.Write(_layout, "0.1.0");
         FormatStamp.Check(_layout, "0.1.0");
         File.WriteAllText(_layout.FormatFile, $$"""{"format":{{FormatStamp.Known + 1}},"program":"9.1.0"}""");

@@ -14,7 +14,7 @@ public sealed class JoinOptionsTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public void A_start_without_an_invitation_has_the_flags_of_the_one_before()
+    public void A_start_without_an_invitation_reuses_the_previous_flags()
     {
         JoinOptions first = Parse("https://192.0.2.10:6443", "--token", "abcdef.0123456789abcdef", "--node-name=two", "--offline",
             "--kubelet-port", "11250");
@@ -35,7 +35,7 @@ public sealed class JoinOptionsTests : IDisposable
     [InlineData("\"192.0.2.10:6443\" is no address of a cluster", "192.0.2.10:6443", "--token", "a.b")]
     [InlineData("the cluster's address is missing", "--token", "abcdef.0123456789abcdef")]
     [InlineData("\"::1\" is no IPv4 address", "--node-ip", "::1")]
-    public void What_is_wrong_is_named(string reason, params string[] args) =>
+    public void Invalid_arguments_are_refused_with_the_reason(string reason, params string[] args) =>
     Assert.Contains(reason, Assert.Throws<FlagException>(() => Parse(args)).Message, StringComparison.Ordinal);
 
     [Fact]
@@ -50,6 +50,6 @@ public sealed class JoinOptionsTests : IDisposable
         Assert.Equal(["CNI-aaaa"], OldMasquerade.Chains(Rules, "0123abcd"));
     }
 
-    // No test asks for help.
+    // Parse returns null only for --help, which no test passes.
     private JoinOptions Parse(params string[] args) => JoinOptions.Parse([.. args, "--data-dir", _folder.FullName], TextWriter.Null)!;
 }

@@ -13,18 +13,20 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>Another machine joins a cluster. Its containers are simulated; certificates, rights and kubelet are real.</summary>
+/// <summary>
+/// Tests a second machine that joins a cluster. Its containers are simulated; certificates, RBAC and the kubelet are real.
+/// </summary>
 public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>, IDisposable
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-joined-");
-    private Machine? _machine; // of the node that was started last
-    private string _now = ""; // the machine's address
+    private Machine? _machine; // the machine of the node that was started last
+    private string _now = ""; // the machine's current address
 
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task It_joins_once_runs_pods_and_comes_back_without_an_invitation()
+    public async Task A_node_joins_once_runs_pods_and_restarts_without_an_invitation()
     {
         JoinRequest invited = await InviteAsync();
         await using (JoinedNode node = Node("joined", invited))
@@ -61,7 +63,7 @@ public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<Clus
     }
 
     [Fact]
-    public async Task A_name_that_a_ready_node_has_is_refused_and_nothing_of_it_stays()
+    public async Task The_name_of_a_ready_node_is_refused_and_the_failed_join_leaves_no_state()
     {
         JoinRequest invited = await InviteAsync();
         await using (JoinedNode thief = Node("node-1", invited))
@@ -77,7 +79,7 @@ public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<Clus
     }
 
     [Fact]
-    public async Task A_copy_of_a_node_is_refused_though_its_certificate_is_good()
+    public async Task A_copy_of_a_node_is_refused_though_its_certificate_is_valid()
     {
         await using JoinedNode node = Node("twin", await InviteAsync(), "192.0.2.62");
         await node.StartAsync(None);
@@ -97,7 +99,7 @@ public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<Clus
     }
 
     [Fact]
-    public async Task A_node_that_was_taken_over_while_it_was_silent_gives_way_and_stops_its_pods()
+    public async Task A_node_that_was_taken_over_while_unreachable_exits_and_stops_its_pods()
     {
         JoinedNode node = Node("lost", await InviteAsync(), "192.0.2.64");
         await using (node)

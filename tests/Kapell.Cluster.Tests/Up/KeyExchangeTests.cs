@@ -11,7 +11,7 @@ public sealed class KeyExchangeTests
         new("e1", new Dictionary<string, KeyStep> { ["one"] = KeyStep.Use }, DateTimeOffset.UnixEpoch, KeyStep.Trust);
 
     [Fact]
-    public void The_store_keeps_all_of_it()
+    public void A_key_exchange_survives_a_round_trip_through_the_store()
     {
         KeyExchange read = KeyExchange.Parse(Exchange.ToString());
         Assert.Equal(Exchange.ToString(), read.ToString());

@@ -12,7 +12,7 @@ public sealed class MachineMarkTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public void The_mark_outlives_the_data_folder_and_a_place_that_cannot_be_written_is_a_warning()
+    public void The_mark_outlives_the_data_folder_and_an_unwritable_path_gives_a_warning()
     {
         ClusterLayout layout = new(Path.Combine(_folder.FullName, "data"));
         new ClusterPki(layout, TimeProvider.System, durable: false).Ensure("one", "192.0.2.1", "10.96.0.1");

@@ -27,7 +27,7 @@ public sealed class NextKeysTests : IDisposable
     [InlineData("ca", "apiserver", "scheduler")]
     [InlineData("etcd-ca", "etcd-peer", "apiserver-etcd-client")]
     [InlineData("front-proxy-ca", "front-proxy-client", "front-proxy-client")]
-    public void At_every_moment_neighbours_in_the_exchange_accept_each_other(string authority, string serving, string client)
+    public void Servers_at_adjacent_steps_of_a_key_exchange_accept_each_other(string authority, string serving, string client)
     {
         List<(string Step, X509Certificate2Collection Trusted, X509Certificate2Collection Shown, X509Certificate2 Client)> moments = [];
         void Look(string step) => moments.Add((step, Read(authority), Read(serving), Read(client)[0]));
@@ -51,11 +51,11 @@ public sealed class NextKeysTests : IDisposable
             }
         }
 
-        Assert.False(Verifies([moments[0].Client], moments[^1].Trusted)); // a removed server's certificates are worth nothing
+        Assert.False(Verifies([moments[0].Client], moments[^1].Trusted)); // a removed server's certificates are no longer trusted
     }
 
     [Fact]
-    public void A_client_that_read_the_first_authority_at_its_start_goes_on_to_the_end()
+    public void A_client_that_trusts_only_the_first_CA_works_until_the_last_step()
     {
         X509Certificate2Collection first = Read("ca");
         foreach (KeyStep step in (KeyStep[])[KeyStep.Trust, KeyStep.Use, KeyStep.Retire])
@@ -70,7 +70,7 @@ public sealed class NextKeysTests : IDisposable
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_step_that_is_taken_twice_changes_nothing_more(int last)
+    public void Each_step_is_idempotent(int last)
     {
         for (int step = 1; step <= last; step++)
         {
@@ -99,14 +99,14 @@ public sealed class NextKeysTests : IDisposable
     }
 
     [Fact]
-    public void Encryption_settings_of_somebodys_own_stay()
+    public void Custom_encryption_settings_are_left_unchanged()
     {
         const string Own = "kind: EncryptionConfiguration\nresources:\n- resources: [secrets]\n  providers:\n  - kms: {name: vault}\n";
         Assert.Equal(Own, NextKeys.Encrypted(Own, ClusterPki.NewEncryptionKey(), KeyStep.Use));
     }
 
     [Fact]
-    public void Another_server_takes_the_same_keys()
+    public void Another_server_imports_the_same_keys()
     {
         DirectoryInfo other = _folder.CreateSubdirectory("other");
         NextKeys taken = new(new ClusterLayout(other.FullName), _time, durable: false);
@@ -128,7 +128,8 @@ public sealed class NextKeysTests : IDisposable
         return all;
     }
 
-    /// <param name="shown">The certificate, and what is sent with it.</param>
+    /// <summary>Returns true if a certificate chains to a trusted CA.</summary>
+    /// <param name="shown">The certificate and the intermediates sent with it.</param>
     private bool Verifies(X509Certificate2Collection shown, X509Certificate2Collection trusted)
     {
         using X509Chain chain = new();

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>The pods of a machine have the range that its node's object has, whatever the machine was called before.</summary>
+/// <summary>Tests that a machine's pods use the pod CIDR of its Node object, even if the node had another name before.</summary>
 public sealed class NodeRangeTests : IDisposable
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -23,7 +23,7 @@ public sealed class NodeRangeTests : IDisposable
         Assert.Equal(["start 10.200.1.0/24", "move 10.200.0.0/24"], await StartAsync("one"));
     }
 
-    /// <summary>Starts the cluster of the folder, and stops it again.</summary>
+    /// <summary>Starts and stops the cluster in the test's data folder with this node name.</summary>
     private async Task<IReadOnlyList<string>> StartAsync(string node)
     {
         using Ports ports = new(4);

@@ -16,6 +16,6 @@ public sealed class ObjectRestoreTests
     [InlineData(
         """{"kind":"Job","metadata":{"name":"a"},"spec":{"selector":{},"template":{"metadata":{"labels":{"controller-uid":"","x":""}}}}}""",
         """{"kind":"Job","metadata":{"name":"a"},"spec":{"template":{"metadata":{"labels":{"x":""}}}}}""")]
-    public void What_the_server_gives_to_each_new_object_is_left_out(string stored, string wanted) =>
+    public void Fields_that_the_server_assigns_are_left_out_of_a_restored_object(string stored, string wanted) =>
         Assert.Equal(wanted, ObjectRestore.Fresh(JsonNode.Parse(stored)!.AsObject()).ToJsonString());
 }

@@ -19,7 +19,7 @@ public sealed class PodNetworkTests : IDisposable
     }
 
     [Fact]
-    public async Task A_cluster_keeps_its_range_and_one_that_is_gone_gives_it_back()
+    public async Task A_cluster_keeps_its_range_and_a_deleted_cluster_releases_it()
     {
         string first = await ChooseAsync("a");
         string second = await ChooseAsync("b");

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>What a running cluster does when its machine changes.</summary>
+/// <summary>Tests how a running cluster reacts to changes of its machine.</summary>
 public sealed class RunningClusterTests : IDisposable
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -16,7 +16,7 @@ public sealed class RunningClusterTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task It_warns_before_the_disk_is_full_and_follows_the_machines_address()
+    public async Task The_cluster_warns_before_the_disk_is_full_and_follows_the_machines_address()
     {
         using Ports ports = new(4);
         ClusterLayout layout = new(_folder.FullName);
@@ -47,7 +47,7 @@ public sealed class RunningClusterTests : IDisposable
         await waiting;
     }
 
-    /// <summary>The cluster looks at its machine every ten seconds of its clock.</summary>
+    /// <summary>Advances the clock until the condition holds. The cluster checks its machine every ten seconds.</summary>
     private async Task UntilAsync(ClusterLayout layout, ClusterOptions options, string path, Func<JsonNode, bool> holds)
     {
         using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);

@@ -26,7 +26,7 @@ public sealed class S3BucketTests
     }
 
     [Fact]
-    public async Task A_refusal_says_what_the_server_said()
+    public async Task A_refusal_includes_the_servers_message()
     {
         using S3Bucket bucket = Open(new Answers(HttpStatusCode.Forbidden, "<Error><Message>Access Denied.</Message></Error>"));
         IOException refusal = await Assert.ThrowsAsync<IOException>(

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>Machines that ask the local network where their cluster's servers are. Here the network is the loopback.</summary>
+/// <summary>Tests the discovery of a cluster's servers on the local network, which is loopback here.</summary>
 public sealed class ServerSearchTests : IDisposable
 {
     private const string Nonce = "0123456789abcdef";
@@ -42,7 +42,7 @@ public sealed class ServerSearchTests : IDisposable
     }
 
     [Fact]
-    public void An_answer_is_good_for_one_question_and_must_come_from_a_server()
+    public void An_answer_is_valid_for_one_nonce_and_must_come_from_a_server()
     {
         ClusterLayout cluster = Cluster("own");
         byte[] answer = Notice.Seal(Nonce, Certificate(cluster, "apiserver"));
@@ -56,7 +56,7 @@ public sealed class ServerSearchTests : IDisposable
     }
 
     [Fact]
-    public async Task A_server_that_takes_connections_need_not_be_looked_for()
+    public async Task A_server_that_accepts_connections_needs_no_search()
     {
         using TcpListener listener = new(IPAddress.Loopback, 0);
         listener.Start();

@@ -11,7 +11,7 @@ public sealed class UpOptionsTests
     [InlineData("Node1", "a lowercase RFC 1123 subdomain must consist of")]
     [InlineData("my_node", "a lowercase RFC 1123 subdomain must consist of")]
     [InlineData("n2345678901234567890123456789012345678901234567890123456789012.45", "must be no more than 63 characters")]
-    public void A_name_that_no_node_can_have_is_refused_at_once(string name, string reason)
+    public void An_invalid_node_name_is_refused_at_once(string name, string reason)
     {
         FlagException e = Assert.Throws<FlagException>(() => UpOptions.Parse(["--node-name", name], TextWriter.Null));
         Assert.Contains(reason, e.Message, StringComparison.Ordinal);
@@ -23,9 +23,9 @@ public sealed class UpOptionsTests
         string folder = Directory.CreateTempSubdirectory("kapell-flags-").FullName;
         UpOptions Start(params string[] flags)
         {
-            UpOptions options = UpOptions.Parse(["--data-dir", folder, .. flags], TextWriter.Null)!; // no help is wanted
+            UpOptions options = UpOptions.Parse(["--data-dir", folder, .. flags], TextWriter.Null)!; // null only for --help
             Directory.CreateDirectory(Path.Combine(folder, "conf"));
-            new KeptFlags(new ClusterLayout(folder)).Write(options.Cluster.KeptFlags); // as the start does
+            new KeptFlags(new ClusterLayout(folder)).Write(options.Cluster.KeptFlags); // as `kapell up` does at its start
             return options;
         }
 
@@ -49,7 +49,7 @@ public sealed class UpOptionsTests
     }
 
     /// <summary>
-    /// A folder of an older release knows its node from the kubelet's credentials, also when the machine has another name by now.
+    /// A data folder of an older release takes its node name from the kubelet's credentials, even if the host name has changed.
     /// </summary>
     [Fact]
     public void An_older_folder_keeps_its_node()
@@ -70,7 +70,7 @@ public sealed class UpOptionsTests
     }
 
     [Fact]
-    public void The_log_of_the_start_before_stays()
+    public void The_log_of_the_previous_start_is_kept()
     {
         string log = Path.GetTempFileName();
         try

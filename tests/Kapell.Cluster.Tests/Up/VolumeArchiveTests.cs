@@ -11,7 +11,7 @@ public sealed class VolumeArchiveTests : IDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-volumes-");
 
-    public void Dispose() => Shell("rm -rf ./*; rmdir \"$PWD\""); // .NET cannot name a file that is not UTF-8
+    public void Dispose() => Shell("rm -rf ./*; rmdir \"$PWD\""); // .NET cannot delete a file whose name is not UTF-8
 
     [Fact]
     public async Task A_database_folder_comes_back_with_owners_modes_and_links()
