@@ -3,14 +3,14 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>One answer of the server, and what a test demands of it.</summary>
+/// <summary>A response of the API server, with assertions on it.</summary>
 internal sealed record Answer(int Code, string Body, IReadOnlyDictionary<string, string[]> Headers, string Request)
 {
     private JsonNode? _json;
 
     public JsonNode Json => _json ??= JsonNode.Parse(Body) ?? throw new InvalidOperationException("null");
 
-    /// <summary>The text at a dotted path (<c>items.0.metadata.name</c>); empty when there is nothing.</summary>
+    /// <summary>The text at a dotted path (<c>items.0.metadata.name</c>), or an empty string if the path does not exist.</summary>
     public string this[string path] => At(path)?.ToString() ?? "";
 
     public string[] Warnings => Headers.TryGetValue("Warning", out string[]? found) ? found : [];
@@ -36,14 +36,14 @@ internal sealed record Answer(int Code, string Body, IReadOnlyDictionary<string,
 
     public string[] Names() => [.. (At("items") as JsonArray ?? []).Select(i => (string)i!["metadata"]!["name"]!)];
 
-    /// <summary>Demands a code and gives the answer back.</summary>
+    /// <summary>Asserts the HTTP status code and returns this response.</summary>
     public Answer Is(int code)
     {
         Assert.True(Code == code, $"{Request}: {code} wanted, {Code} came: {Body}");
         return this;
     }
 
-    /// <summary>Demands a failure Status with exactly this code, reason and message.</summary>
+    /// <summary>Asserts a failure Status with exactly this code, reason and message.</summary>
     public Answer Fails(int code, string reason, string message)
     {
         Is(code);
@@ -56,14 +56,14 @@ internal sealed record Answer(int Code, string Body, IReadOnlyDictionary<string,
         return this;
     }
 
-    /// <summary>Demands details about this object; an empty text demands the absence of the field.</summary>
+    /// <summary>Asserts the object named in the Status details. An empty string means that the field must be absent.</summary>
     public Answer About(string kind, string group, string name)
     {
         Assert.Equal((kind, group, name), (this["details.kind"], this["details.group"], this["details.name"]));
         return this;
     }
 
-    /// <summary>Demands exactly these causes, each written as <c>reason|field|message</c>, in order.</summary>
+    /// <summary>Asserts exactly these Status causes in order, each written as <c>reason|field|message</c>.</summary>
     public Answer Because(params string[] causes)
     {
         string[] found = [.. (At("details.causes") as JsonArray ?? []).Select(c => $"{c!["reason"]}|{c["field"]}|{c["message"]}")];

@@ -6,7 +6,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Speaks plain HTTPS as one user, so that tests see the very bytes.</summary>
+/// <summary>A plain HTTPS client for one user, so that tests see the raw responses.</summary>
 internal sealed class ApiClient : IDisposable
 {
     public const string MergePatch = "application/merge-patch+json";
@@ -63,7 +63,7 @@ internal sealed class ApiClient : IDisposable
         return new Answer((int)response.StatusCode, text, found, $"{method} {path}");
     }
 
-    /// <summary>Opens a watch; a code other than 200 is a failure of the test.</summary>
+    /// <summary>Opens a watch and asserts that the status code is 200.</summary>
     public async Task<WatchReader> Watch(string path, string accept = "application/json")
     {
         using HttpRequestMessage request = Request("GET", path, accept, []);
@@ -98,7 +98,7 @@ internal sealed class WatchReader(HttpResponseMessage response, Stream stream) :
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private readonly StreamReader _lines = new(stream);
 
-    /// <summary>The next event as <c>TYPE name</c> and its object.</summary>
+    /// <summary>Reads the next event and returns its type and object.</summary>
     /// <exception cref="EndOfStreamException">The server ended the watch.</exception>
     public async Task<(string Type, JsonNode Object)> Next()
     {
@@ -107,7 +107,7 @@ internal sealed class WatchReader(HttpResponseMessage response, Stream stream) :
         return ((string)json["type"]!, json["object"]!);
     }
 
-    /// <summary>The next events as <c>TYPE name</c>.</summary>
+    /// <summary>Reads the next events and returns each as <c>TYPE name</c>.</summary>
     public async Task<string[]> Take(int count)
     {
         List<string> taken = [];
@@ -120,7 +120,7 @@ internal sealed class WatchReader(HttpResponseMessage response, Stream stream) :
         return [.. taken];
     }
 
-    /// <summary>Demands that the server ends the watch without another event.</summary>
+    /// <summary>Returns true if the server ends the watch without another event.</summary>
     public async Task<bool> Ends() => await _lines.ReadLineAsync().WaitAsync(Patience) is null;
 
     public void Dispose()

@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>An authority of the test's own and what it signs.</summary>
+/// <summary>A test CA that issues serving and client certificates.</summary>
 internal sealed class Certificates : IDisposable
 {
     private static readonly DateTimeOffset From = DateTimeOffset.UtcNow.AddDays(-1);
@@ -33,7 +33,7 @@ internal sealed class Certificates : IDisposable
         return (certificate.ExportCertificatePem(), key.ExportECPrivateKeyPem());
     }
 
-    /// <summary>A client certificate: user and groups as common name and organizations.</summary>
+    /// <summary>Issues a client certificate with the user as common name and the groups as organizations.</summary>
     public X509Certificate2 Client(string user, params string[] groups)
     {
         X500DistinguishedNameBuilder name = new();
@@ -46,7 +46,7 @@ internal sealed class Certificates : IDisposable
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         using X509Certificate2 certificate = Sign(name.Build().Name, key, "1.3.6.1.5.5.7.3.2", null);
         using X509Certificate2 whole = certificate.CopyWithPrivateKey(key);
-        // The TLS stack wants a key that it can load on its own.
+        // Round trip through PKCS #12: the TLS stack needs a private key that it can load by itself.
         return X509CertificateLoader.LoadPkcs12(whole.Export(X509ContentType.Pkcs12), null);
     }
 

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>A store and our API server over it, as processes of their own, and clients for several users.</summary>
+/// <summary>Runs a store and Kapell's API server as separate processes, and has clients for several users.</summary>
 public abstract class ClusterFixture : IAsyncLifetime
 {
     private const int StartAttempts = 3;
@@ -21,16 +21,16 @@ public abstract class ClusterFixture : IAsyncLifetime
     private int _storePort;
     private int _names;
 
-    /// <summary>A member of system:masters.</summary>
+    /// <summary>The client of a member of system:masters.</summary>
     internal ApiClient Admin { get; private set; } = null!;
 
-    /// <summary>Nobody in particular: authenticated, without any binding.</summary>
+    /// <summary>The client of an authenticated user without role bindings.</summary>
     internal ApiClient Alice { get; private set; } = null!;
 
-    /// <summary>Without a certificate.</summary>
+    /// <summary>A client without a certificate.</summary>
     internal ApiClient Anonymous { get; private set; } = null!;
 
-    /// <summary>A namespace of the caller's own.</summary>
+    /// <summary>Creates a new namespace and returns its name.</summary>
     public async Task<string> NewNamespace()
     {
         string name = $"t{Interlocked.Increment(ref _names)}";
@@ -40,7 +40,7 @@ public abstract class ClusterFixture : IAsyncLifetime
         return name;
     }
 
-    /// <summary>Makes the store forget everything before its current revision, which is returned.</summary>
+    /// <summary>Compacts the store at its current revision and returns that revision.</summary>
     internal async Task<long> CompactStore()
     {
         await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [$"http://127.0.0.1:{_storePort}"] }, TimeProvider.System);
@@ -62,7 +62,7 @@ public abstract class ClusterFixture : IAsyncLifetime
             }
             catch (InvalidOperationException) when (attempt < StartAttempts)
             {
-                // Somebody took the port between choosing and using it.
+                // The port was taken by another process after it was chosen: retry with new ports.
                 await StopAsync();
             }
         }
@@ -100,7 +100,7 @@ public abstract class ClusterFixture : IAsyncLifetime
         await UntilReady(Admin);
     }
 
-    /// <summary>One more API server over the same store, started now; a client of a member of system:masters.</summary>
+    /// <summary>Starts another API server on the same store and returns a system:masters client for it.</summary>
     internal async Task<ApiClient> SecondServer()
     {
         ApiClient client = new(StartServer(), _certificates.Client("admin", "system:masters"), _authority!);
@@ -175,7 +175,7 @@ public abstract class ClusterFixture : IAsyncLifetime
     }
 }
 
-/// <summary>Over our own store.</summary>
+/// <summary>The fixture with Kapell's store.</summary>
 public sealed class KapellStore : ClusterFixture
 {
     private protected override ServerProcess StartStore(string directory, int port, int peerPort) => ServerProcess.Start(
@@ -184,7 +184,7 @@ public sealed class KapellStore : ClusterFixture
         $"--initial-advertise-peer-urls=http://127.0.0.1:{peerPort}", $"--initial-cluster=s1=http://127.0.0.1:{peerPort}");
 }
 
-/// <summary>Over upstream's store.</summary>
+/// <summary>The fixture with upstream etcd as the store.</summary>
 public sealed class UpstreamStore : ClusterFixture
 {
     private protected override ServerProcess StartStore(string directory, int port, int peerPort) => ServerProcess.Start(
@@ -194,10 +194,10 @@ public sealed class UpstreamStore : ClusterFixture
         $"--initial-advertise-peer-urls=http://127.0.0.1:{peerPort}", $"--initial-cluster=s1=http://127.0.0.1:{peerPort}", "--logger=zap");
 }
 
-/// <summary>All bodies over one store share its processes.</summary>
+/// <summary>The tests on Kapell's store, which share one fixture.</summary>
 [CollectionDefinition("kube on kapell")]
 public sealed class KapellStoreCollection : ICollectionFixture<KapellStore>;
 
-/// <summary>The same bodies over upstream's.</summary>
+/// <summary>The same tests on upstream etcd.</summary>
 [CollectionDefinition("kube on etcd")]
 public sealed class UpstreamStoreCollection : ICollectionFixture<UpstreamStore>;

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Delete in all its forms.</summary>
+/// <summary>Tests deletion: preconditions, finalizers, propagation, collections and grace periods.</summary>
 public abstract class DeletionTests(ClusterFixture cluster)
 {
     private readonly ApiClient _api = cluster.Admin;
@@ -37,7 +37,7 @@ public abstract class DeletionTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task Finalizers_hold_an_object()
+    public async Task Finalizers_block_the_deletion_of_an_object()
     {
         string maps = await Maps();
         (await _api.Post(maps, """{"metadata":{"name":"a","finalizers":["x.io/hold"]}}""")).Is(201);
@@ -119,7 +119,7 @@ public abstract class DeletionTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_namespace_is_deleted_in_two_steps_and_takes_nothing_new_in_between()
+    public async Task A_namespace_is_deleted_in_two_steps_and_refuses_new_objects_in_between()
     {
         string ns = await cluster.NewNamespace();
         Answer marked = (await _api.Delete("/api/v1/namespaces/" + ns)).Is(200);

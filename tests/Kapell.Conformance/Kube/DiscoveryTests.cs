@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>What the server says of itself.</summary>
+/// <summary>Tests discovery, OpenAPI, health, version and metrics endpoints.</summary>
 public abstract class DiscoveryTests(ClusterFixture cluster)
 {
     private readonly ApiClient _api = cluster.Admin;
@@ -47,7 +47,7 @@ public abstract class DiscoveryTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task Aggregated_discovery_says_all_at_once()
+    public async Task Aggregated_discovery_returns_everything_in_one_document()
     {
         const string Accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
         Answer groups = (await _api.Get("/apis", Accept)).Is(200);

@@ -3,14 +3,14 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Every kind beside those with tests of their own: made, shown, changed, and taken away.</summary>
+/// <summary>Creates, prints as a table, updates and deletes every kind that has no tests of its own.</summary>
 public abstract class KindsTests(ClusterFixture cluster)
 {
     private const string Table = "application/json;as=Table;v=v1;g=meta.k8s.io";
     private const string Template = """{"metadata":{"labels":{"a":"b"}},"spec":{"containers":[{"name":"c","image":"i"}]}}""";
     private readonly ApiClient _api = cluster.Admin;
 
-    /// <summary>Path (NS stands for a namespace), body without metadata, columns always shown.</summary>
+    /// <summary>Each row has the path (NS is replaced by a namespace), the body without metadata, and the default table columns.</summary>
     public static TheoryData<string, string, string> Kinds { get; } = new()
     {
         { "api/v1/namespaces/NS/secrets", """{"stringData":{"a":"b"}}""", "Name,Type,Data,Age" },
@@ -95,7 +95,7 @@ public abstract class KindsTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task What_may_not_change_is_refused()
+    public async Task Changes_of_immutable_fields_are_refused()
     {
         string ns = await cluster.NewNamespace();
         string deployments = $"/apis/apps/v1/namespaces/{ns}/deployments";
@@ -125,7 +125,7 @@ public abstract class KindsTests(ClusterFixture cluster)
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Each_kind_is_made_shown_changed_and_taken_away(string path, string body, string columns)
+    public async Task Each_kind_is_created_printed_updated_and_deleted(string path, string body, string columns)
     {
         string list = "/" + path.Replace("NS", await cluster.NewNamespace(), StringComparison.Ordinal);
         JsonObject obj = JsonNode.Parse(body)!.AsObject();
@@ -148,7 +148,7 @@ public abstract class KindsTests(ClusterFixture cluster)
         Answer left = await _api.Get(list + "/conformance");
         if (left.Code == 200)
         {
-            // Some objects wait for a controller, and none runs here: this does its part.
+            // Some objects have a finalizer. No controller runs here, so the test removes it.
             Assert.NotEmpty(left["metadata.deletionTimestamp"]);
             (await _api.Patch(list + "/conformance", ApiClient.MergePatch, """{"metadata":{"finalizers":null}}""")).Is(200);
             left = await _api.Get(list + "/conformance");

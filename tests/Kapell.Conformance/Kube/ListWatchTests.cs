@@ -35,14 +35,14 @@ public abstract class ListWatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_chunked_list_that_is_too_old_says_how_to_go_on()
+    public async Task An_expired_continue_token_is_answered_with_a_token_to_continue_with()
     {
         string maps = await Maps(3);
         Answer first = (await _api.Get(maps + "?limit=1")).Is(200);
         (await _api.Post(maps, """{"metadata":{"name":"m9"}}""")).Is(201);
         for (int i = 0; i < 5; i++)
         {
-            await _api.Get(await Maps(2) + "?limit=1"); // The server remembers only the last few lists that are read in chunks.
+            await _api.Get(await Maps(2) + "?limit=1"); // The server caches only the last few chunked lists.
         }
 
         await cluster.CompactStore();
@@ -159,7 +159,7 @@ public abstract class ListWatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_watch_tells_what_comes_after_a_version()
+    public async Task A_watch_delivers_the_events_after_a_resource_version()
     {
         string maps = await Maps(1);
         string from = (await _api.Get(maps)).Version;
@@ -180,7 +180,7 @@ public abstract class ListWatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_watch_without_a_version_or_from_zero_begins_with_what_is_there()
+    public async Task A_watch_without_a_version_or_from_zero_begins_with_the_existing_objects()
     {
         string maps = await Maps(2);
         foreach (string query in (string[])["watch=1", "watch=1&resourceVersion=0"])
@@ -194,7 +194,7 @@ public abstract class ListWatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task What_leaves_a_selection_is_deleted_for_its_watcher()
+    public async Task An_object_that_stops_matching_the_selector_is_a_DELETED_event()
     {
         string maps = await Maps(0);
         using WatchReader watch = await _api.Watch($"{maps}?watch=1&labelSelector=in%3Dyes");
@@ -208,10 +208,10 @@ public abstract class ListWatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_watch_from_a_forgotten_version_ends_with_an_error_event()
+    public async Task A_watch_from_a_compacted_version_ends_with_an_error_event()
     {
         string maps = await Maps(1);
-        // A server that starts now has never seen what was before.
+        // A newly started server has no earlier events in its watch cache.
         ApiClient fresh = await cluster.SecondServer();
         using WatchReader watch = await fresh.Watch(maps + "?watch=1&resourceVersion=1");
         (string type, JsonNode status) = await watch.Next();

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-// Every body runs once over each store.
+// Each test class runs once on Kapell's store and once on upstream etcd.
 
 /// <inheritdoc/>
 [Collection("kube on kapell")]

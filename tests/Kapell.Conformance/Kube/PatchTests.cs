@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>The four kinds of patch, and who owns which field after an apply.</summary>
+/// <summary>Tests the four patch types, and field ownership under server-side apply.</summary>
 public abstract class PatchTests(ClusterFixture cluster)
 {
     private readonly ApiClient _api = cluster.Admin;
@@ -29,7 +29,7 @@ public abstract class PatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_patch_that_says_a_field_twice_is_warned_of()
+    public async Task A_duplicate_field_in_a_patch_gives_a_warning()
     {
         string maps = $"/api/v1/namespaces/{await cluster.NewNamespace()}/configmaps";
         (await _api.Post(maps, """{"metadata":{"name":"a"}}""")).Is(201);
@@ -107,7 +107,7 @@ public abstract class PatchTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task Apply_says_what_it_needs()
+    public async Task Invalid_apply_requests_are_refused()
     {
         string maps = $"/api/v1/namespaces/{await cluster.NewNamespace()}/configmaps";
         (await _api.Patch(maps + "/a", ApiClient.ApplyPatch, Map("a: '1'"))).Fails(422, "Invalid",

@@ -1,6 +1,6 @@
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Bodies of pods that several tests need.</summary>
+/// <summary>Pod manifests shared by several tests.</summary>
 internal static class Pods
 {
     public static string Body(string name, string node = "", string labels = "{}", string metadata = "") => $$$"""

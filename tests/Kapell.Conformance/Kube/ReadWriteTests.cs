@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Create, read, update and what is said when that cannot be.</summary>
+/// <summary>Tests create, get and update, and their error responses.</summary>
 public abstract class ReadWriteTests(ClusterFixture cluster)
 {
     private const string Modified = "the object has been modified; please apply your changes to the latest version and try again";
@@ -30,7 +30,7 @@ public abstract class ReadWriteTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_name_is_taken_once()
+    public async Task Existing_names_conflict_and_missing_names_are_not_found()
     {
         string maps = await Maps();
         (await _api.Post(maps, Map("a"))).Is(201);
@@ -55,7 +55,7 @@ public abstract class ReadWriteTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task An_update_of_another_state_is_a_conflict_and_one_without_a_version_is_not()
+    public async Task An_update_with_a_stale_version_conflicts_and_one_without_a_version_does_not()
     {
         string maps = await Maps();
         Answer first = (await _api.Post(maps, Map("a", "1"))).Is(201);

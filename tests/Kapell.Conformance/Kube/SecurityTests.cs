@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Who may do what, and what is said to those who may not.</summary>
+/// <summary>Tests authentication, authorization and their error responses.</summary>
 public abstract class SecurityTests(ClusterFixture cluster)
 {
     [Fact]
@@ -39,7 +39,7 @@ public abstract class SecurityTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task A_role_and_its_binding_open_exactly_what_they_say()
+    public async Task A_role_and_its_binding_grant_exactly_their_rules()
     {
         string ns = await cluster.NewNamespace();
         string rbac = $"/apis/rbac.authorization.k8s.io/v1/namespaces/{ns}";
@@ -68,7 +68,7 @@ public abstract class SecurityTests(ClusterFixture cluster)
     }
 
     [Fact]
-    public async Task Nobody_gives_away_more_than_he_has()
+    public async Task Rbac_prevents_privilege_escalation()
     {
         string ns = await cluster.NewNamespace();
         string rbac = $"/apis/rbac.authorization.k8s.io/v1/namespaces/{ns}";

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>One program of the cluster under test: started here, ended here, its words kept for when something goes wrong.</summary>
+/// <summary>A child process of the cluster under test. Its output is kept for failure messages.</summary>
 internal sealed class ServerProcess : IAsyncDisposable
 {
     private readonly Process _process;
@@ -13,7 +13,7 @@ internal sealed class ServerProcess : IAsyncDisposable
 
     public bool HasExited => _process.HasExited;
 
-    /// <summary>The last 8,000 characters of what it wrote.</summary>
+    /// <summary>The last 8,000 characters of the process's output.</summary>
     public string Said
     {
         get
@@ -41,7 +41,7 @@ internal sealed class ServerProcess : IAsyncDisposable
         return server;
     }
 
-    /// <summary>A port that is free now. Whoever takes it must cope with losing a race for it.</summary>
+    /// <summary>Kills the process if it is still running.</summary>
     public async ValueTask DisposeAsync()
     {
         if (!_process.HasExited)

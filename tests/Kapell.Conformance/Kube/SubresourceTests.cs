@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Kube;
 
-/// <summary>status, scale, binding, eviction, token.</summary>
+/// <summary>Tests the subresources status, scale, binding, eviction and token.</summary>
 public abstract class SubresourceTests(ClusterFixture cluster)
 {
     private readonly ApiClient _api = cluster.Admin;
@@ -91,7 +91,7 @@ public abstract class SubresourceTests(ClusterFixture cluster)
             .Because("DisruptionBudget||The disruption budget b needs 1 healthy pods and has 1 currently");
         (await _api.Patch($"/apis/policy/v1/namespaces/{ns}/poddisruptionbudgets/b/status", ApiClient.MergePatch,
             """{"status":{"disruptionsAllowed":1,"currentHealthy":2,"expectedPods":2}}""")).Is(200);
-        // A pod that is not ready may go while the budget is healthy.
+        // A pod that is not ready may be evicted while the budget is met.
         (await _api.Post(pods, Pods.Body("sick", node: "n1", labels: """{"app":"x"}"""))).Is(201);
         (await _api.Patch(pods + "/sick/status", ApiClient.MergePatch, """{"status":{"phase":"Running"}}""")).Is(200);
         (await _api.Post(pods + "/sick/eviction", Eviction.Replace("\"a\"", "\"sick\"", StringComparison.Ordinal))).Is(201);

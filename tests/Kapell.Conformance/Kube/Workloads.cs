@@ -1,6 +1,6 @@
 namespace Kapell.Conformance.Kube;
 
-/// <summary>Bodies of workloads that several tests need.</summary>
+/// <summary>Workload manifests shared by several tests.</summary>
 internal static class Workloads
 {
     public static string Deployment(string name, string image, int replicas = 1) => $$$$$"""
