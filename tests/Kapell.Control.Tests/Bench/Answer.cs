@@ -3,21 +3,21 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>What the API server answered.</summary>
+/// <summary>A response of the API server.</summary>
 internal sealed record Answer(string Request, int Code, byte[] Body)
 {
-    /// <summary>What kubectl prints as <c>Warning:</c>.</summary>
+    /// <summary>The warnings of the response, which kubectl prints as <c>Warning:</c>.</summary>
     public IReadOnlyList<string?> Warnings { get; init; } = [];
 
     public string Text => Encoding.UTF8.GetString(Body);
 
-    /// <summary>The object in the answer; a refusal fails the test.</summary>
+    /// <summary>Asserts a 2xx status code and returns the object in the response.</summary>
     public KubeObject Taken()
     {
         Assert.True(Code is >= 200 and < 300, $"{Request}: {Code}: {Text}");
         return new KubeObject(Body);
     }
 
-    /// <summary>The words of a refusal.</summary>
+    /// <summary>The message of a failure Status.</summary>
     public string Message => new KubeObject(Body).Root.Text("message");
 }

@@ -1,9 +1,6 @@
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>
-/// The body of an answer between a server and a client of one process: what one writes the other
-/// reads, unless a test holds it back or breaks it.
-/// </summary>
+/// <summary>An in-process response body: the client reads what the server writes, unless a test delays or breaks the stream.</summary>
 internal sealed class AnswerStream(Func<bool> isHeld, Action closed) : Stream
 {
     private readonly MemoryStream _bytes = new();
@@ -22,7 +19,7 @@ internal sealed class AnswerStream(Func<bool> isHeld, Action closed) : Stream
 
     public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
 
-    /// <summary>Ends the stream: with a failure the reader loses what it has not read yet.</summary>
+    /// <summary>Ends the stream. With a failure, the reader loses all unread bytes.</summary>
     public void End(Exception? failure = null)
     {
         _failure = failure;
@@ -30,7 +27,7 @@ internal sealed class AnswerStream(Func<bool> isHeld, Action closed) : Stream
         Wake();
     }
 
-    /// <summary>The reader looks again, as after the end of a hold.</summary>
+    /// <summary>Wakes a waiting reader, for example when a hold is released.</summary>
     public void Wake()
     {
         TaskCompletionSource? reader = _reader;
@@ -86,7 +83,7 @@ internal sealed class AnswerStream(Func<bool> isHeld, Action closed) : Stream
 
     public override void Flush()
     {
-        // Written bytes can be read at once.
+        // Nothing to flush: written bytes are readable at once.
     }
 
     public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;

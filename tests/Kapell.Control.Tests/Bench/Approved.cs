@@ -3,9 +3,8 @@ using System.Runtime.CompilerServices;
 namespace Kapell.Control.Tests.Bench;
 
 /// <summary>
-/// Texts that somebody has read and found right, in the folder <c>Approved</c>. With
-/// <c>KAPELL_APPROVE=1</c> a test writes its text there instead of
-/// comparing: read the difference before you commit it.
+/// Compares output with the reviewed golden files in the folder <c>Approved</c>. With <c>KAPELL_APPROVE=1</c> a test overwrites its file
+/// instead: read the diff before you commit it.
 /// </summary>
 internal static class Approved
 {
@@ -13,7 +12,7 @@ internal static class Approved
 
     public static string Read(string name) => File.Exists(PathOf(name)) ? File.ReadAllText(PathOf(name)) : "";
 
-    /// <summary>The names of all texts below a folder.</summary>
+    /// <summary>Returns the names of all approved files below a folder.</summary>
     public static IEnumerable<string> Names(string folder)
     {
         string path = Path.ChangeExtension(PathOf(folder), null);
@@ -33,7 +32,7 @@ internal static class Approved
         Same(Read(name), text, name);
     }
 
-    /// <summary>Fails with the first lines that differ, and what stands around them.</summary>
+    /// <summary>Asserts that a text equals the approved one. The failure shows the first differing lines with context.</summary>
     public static void Same(string approved, string text, string name)
     {
         string[] expected = approved.Split('\n'), actual = text.Split('\n');
@@ -51,7 +50,7 @@ internal static class Approved
         }
     }
 
-    /// <summary>The line from where it differs, and the beginning of the next two.</summary>
+    /// <summary>Returns a line from its first difference on, and the beginning of the next two lines.</summary>
     private static string Around(string[] lines, string[] others, int at)
     {
         if (at >= lines.Length)

@@ -24,7 +24,7 @@ namespace Kapell.Control.Tests.Bench;
 /// using FakeCluster cluster = new(ReplicaSetController.Create);
 /// cluster.Link.Faults.Add(new Fault(r => r.StartsWith("POST")) { Answer = (500, "InternalError") });
 /// cluster.Create("{apiVersion: apps/v1, kind: ReplicaSet, ...}");
-/// cluster.Settle();                          // everybody has done what there was to do; no time has passed
+/// cluster.Settle();                          // all controllers are idle; the clock has not moved
 /// cluster.Pass(TimeSpan.FromSeconds(1));     // retries happen
 /// Assert.Equal(3, cluster.List("pods").Count);
 /// </code>
@@ -73,21 +73,21 @@ internal sealed class FakeCluster : IDisposable
         Link.Requests.Clear();
     }
 
-    /// <summary>Stands at 03:04:05 of some day when a test begins.</summary>
+    /// <summary>The fake clock. Each test starts at 03:04:05 of some day.</summary>
     public FakeTimeProvider Time => _server.Time;
 
-    /// <summary>The time as objects write it.</summary>
+    /// <summary>The current fake time in RFC 3339, as API objects have it.</summary>
     public string Now => Time.GetUtcNow().ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", System.Globalization.CultureInfo.InvariantCulture);
 
-    /// <summary>What lies between the controllers and the server: their requests, and the faults.</summary>
+    /// <summary>The link between the controllers and the server, which records requests and injects faults.</summary>
     public ServerLink Link { get; }
 
-    /// <summary>A client through the same link.</summary>
+    /// <summary>A client whose requests go through <see cref="Link"/>.</summary>
     public KubeClient Client { get; }
 
     public IEnumerable<string> Log => _server.Log.Lines;
 
-    /// <summary>The changes that controllers asked for since the start or the last look, without events.</summary>
+    /// <summary>Returns the controllers' write requests since the last call, except those for events.</summary>
     public string[] Writes()
     {
         string[] writes = [.. Link.Requests.Where(
@@ -96,10 +96,10 @@ internal sealed class FakeCluster : IDisposable
         return writes;
     }
 
-    /// <summary>Runs until nobody has anything to do without time passing.</summary>
+    /// <summary>Runs all tasks until they are idle, without advancing the clock.</summary>
     public void Settle() => _server.Loop.Settle();
 
-    /// <summary>Lets time pass in steps, so that timers that set each other all fire.</summary>
+    /// <summary>Advances the clock in steps, so that timers started by other timers fire too.</summary>
     public void Pass(TimeSpan time, TimeSpan? step = null)
     {
         Settle();
@@ -111,26 +111,27 @@ internal sealed class FakeCluster : IDisposable
         }
     }
 
-    /// <summary>The clock jumps, as after a machine slept.</summary>
+    /// <summary>Advances the clock in one step, as after a machine was suspended.</summary>
     public void Jump(TimeSpan time) => Pass(time, time);
 
     /// <summary>Creates an object from YAML; its namespace is <c>default</c> unless it says otherwise.</summary>
     public KubeObject Create(string yaml) => TryCreate(yaml).Taken();
 
-    /// <summary>As <see cref="Create"/>, when the server may refuse it.</summary>
+    /// <summary>Like <see cref="Create"/>, but returns a refusal instead of failing the test.</summary>
     public Answer TryCreate(string yaml)
     {
         JsonObject o = (JsonObject)YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!;
         return Ask("POST", PathFor(o), o.ToJsonString());
     }
 
-    /// <summary>Where objects like this one are created. Reviews are answered and not stored, so the registry has none of them.</summary>
+    /// <summary>Returns the collection path for an object. Review kinds are not stored, so the registry does not list them.</summary>
     public static string PathFor(JsonObject o) =>
         Array.Find(Kinds, k => k.Kind == (string?)o["kind"]
             && (k.Group.Length > 0 ? k.Group + "/" : "") + k.Version == (string?)o["apiVersion"]) is { } kind
             ? PathOf(kind, (string?)o["metadata"]?["namespace"] ?? "default", "")
             : $"/apis/{o["apiVersion"]}/{$"{o["kind"]}".ToLowerInvariant()}s";
 
+    /// <summary>Gets an object, which must exist.</summary>
     /// <param name="what"><c>plural/name</c>, in the namespace <c>default</c>, or <c>plural/namespace/name</c>.</param>
     public KubeObject Get(string what) => Ask("GET", PathOf(what)).Taken();
 
@@ -138,7 +139,7 @@ internal sealed class FakeCluster : IDisposable
 
     public IReadOnlyList<KubeObject> List(string plural, string ns = "default") => Items(plural, PathOf(KindOf(plural), ns, ""));
 
-    /// <summary>The objects of all namespaces.</summary>
+    /// <summary>Lists the objects of a resource in all namespaces.</summary>
     public IReadOnlyList<KubeObject> ListAll(string plural) => Items(plural, PathOf(KindOf(plural) with { Namespaced = false }, "", ""));
 
     /// <summary>Merges YAML into an object.</summary>
@@ -150,7 +151,7 @@ internal sealed class FakeCluster : IDisposable
 
     public void Delete(string what, string options = "{}") => Ask("DELETE", PathOf(what), Json(options)).Taken();
 
-    /// <summary>A node that is ready. New nodes have a taint until somebody has seen them ready.</summary>
+    /// <summary>Adds a ready node without the not-ready taint that admission gives to new nodes.</summary>
     public void AddNode(string name, string labels = "{}")
     {
         Create($"{{apiVersion: v1, kind: Node, metadata: {{name: {name}, labels: {labels}}}}}");
@@ -160,7 +161,7 @@ internal sealed class FakeCluster : IDisposable
                 + $"{{cpu: 4, memory: 8Gi, pods: 110}}}}");
     }
 
-    /// <summary>What the scheduler and the kubelets do: new pods get a node, run and are ready, deleted ones end.</summary>
+    /// <summary>Simulates the scheduler and the kubelets: new pods are bound and become ready, and terminating pods are removed.</summary>
     public void RunPods(string ns = "default")
     {
         foreach (KubeObject pod in List("pods", ns))
@@ -184,18 +185,18 @@ internal sealed class FakeCluster : IDisposable
         SetStatus("pods/" + pod, $"{{phase: Running, conditions: [{{type: Ready, status: 'True', lastTransitionTime: '{Now}'}}]}}");
     }
 
-    /// <summary>The node that the pod of a daemon set is for; any other pod gets n1.</summary>
+    /// <summary>Returns the target node of a DaemonSet pod, or n1 for any other pod.</summary>
     public static string NodeOf(KubeObject pod) =>
         pod.Spec.Get("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution").Items("nodeSelectorTerms")
             .SelectMany(static t => t.Items("matchFields")).SelectMany(static f => f.Items("values")).Select(static v => v.GetString())
             .FirstOrDefault() ?? "n1";
 
-    /// <summary>Asks the server past all faults.</summary>
+    /// <summary>Sends a request directly to the server, bypassing all injected faults.</summary>
     public Answer Ask(string method, string path, string body = "", string type = "application/json",
         params (string Name, string Value)[] headers) =>
         _server.Ask(method, path, Encoding.UTF8.GetBytes(body), type, headers);
 
-    /// <summary>Runs code that asks the server through a client.</summary>
+    /// <summary>Runs asynchronous client code on the test's thread and returns its result.</summary>
     public T Ask<T>(Func<Task<T>> work)
     {
         Task<T>? task = null;

@@ -1,36 +1,34 @@
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>What happens to requests of the code under test, by method and path.</summary>
-/// <param name="Matches">Gets <c>METHOD /path</c> without the query.</param>
+/// <summary>A fault injected into those requests of the code under test that match by method and path.</summary>
+/// <param name="matches">The predicate, which gets <c>METHOD /path</c> without the query.</param>
 internal sealed class Fault(Func<string, bool> matches)
 {
     private int _skip;
     private int _left = 1;
 
-    /// <summary>
-    /// The HTTP code and the reason of the Status that is answered instead of what was asked for; 0: the connection breaks.
-    /// </summary>
+    /// <summary>The HTTP code and Status reason that replace the real response. Code 0 breaks the connection.</summary>
     public (int Code, string Reason) Answer { get; init; }
 
-    /// <summary>An answer of a server that the cluster has none of, such as one for metrics.</summary>
+    /// <summary>A response body that stands in for a server that the cluster lacks, such as metrics-server.</summary>
     public Func<string>? Document { get; init; }
 
-    /// <summary>The server does what it is asked for, and only its answer is lost.</summary>
+    /// <summary>True if the server executes the request and only the response is lost.</summary>
     public bool IsDone { get; init; }
 
-    /// <summary>Runs just before the server gets the request, which then goes on: what another client did in the meantime.</summary>
+    /// <summary>Runs just before the request is passed to the server, to simulate a concurrent write by another client.</summary>
     public Action? Before { get; init; }
 
     public int Met { get; private set; }
 
-    /// <summary>Leaves the first requests alone.</summary>
+    /// <summary>Lets this many matching requests pass before the fault applies.</summary>
     public Fault After(int requests)
     {
         _skip = requests;
         return this;
     }
 
-    /// <summary>Goes on for so many requests.</summary>
+    /// <summary>Applies the fault to this many requests.</summary>
     public Fault Times(int requests)
     {
         _left = requests;

@@ -1,18 +1,16 @@
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>
-/// Runs all tasks that a test starts on the test's own thread, one step after another, and knows when nobody has anything left to do.
-/// </summary>
+/// <summary>Runs all tasks of a test on the test's own thread, one continuation at a time, and detects when they are idle.</summary>
 /// <remarks>
-/// Some awaits take a short way over the thread pool (<c>Task.WaitAsync</c>, <c>ConfigureAwait(false)</c>) before they come back. The tasks
-/// are therefore at rest when there is no step and the pool is idle too. Tests of this project run one after another for that reason.
+/// Some awaits (<c>Task.WaitAsync</c>, <c>ConfigureAwait(false)</c>) briefly continue on the thread pool. The tasks are therefore idle only
+/// when the queue is empty and the pool is idle too. For that reason the tests of this project run serially.
 /// </remarks>
 internal sealed class OneThread : SynchronizationContext
 {
-    private const int StepsMax = 2_000_000; // a loop without end is a failed test, not one that hangs
-    private static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(20); // then a thread is taken for one of the runner
-    private readonly Queue<(SendOrPostCallback Call, object? State)> _steps = new(); // also the lock around it
-    private int _resting = Working(); // threads of the pool that only wait: the runner's
+    private const int StepsMax = 2_000_000; // an endless loop fails the test instead of hanging it
+    private static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(20); // a thread busy for longer counts as the test runner's
+    private readonly Queue<(SendOrPostCallback Call, object? State)> _steps = new(); // also serves as its own lock
+    private int _resting = Working(); // pool threads that the test runner keeps blocked
 
     public override void Post(SendOrPostCallback d, object? state)
     {
@@ -26,7 +24,7 @@ internal sealed class OneThread : SynchronizationContext
 
     public override SynchronizationContext CreateCopy() => this;
 
-    /// <summary>Runs until nobody has anything to do.</summary>
+    /// <summary>Runs continuations until all tasks are idle.</summary>
     public void Settle() => Inside(() =>
     {
         for (int step = 0; Take() is { } next; step++)
@@ -36,7 +34,7 @@ internal sealed class OneThread : SynchronizationContext
         }
     });
 
-    /// <summary>Starts tasks and timers of the test on this thread.</summary>
+    /// <summary>Runs an action in this synchronization context, so that its tasks and timers continue on this thread.</summary>
     public void Inside(Action action)
     {
         SynchronizationContext? before = Current;
@@ -56,7 +54,7 @@ internal sealed class OneThread : SynchronizationContext
         long began = Environment.TickCount64;
         while (true)
         {
-            // In this order: a thread of the pool adds its step before it rests.
+            // Check the pool before the queue: a pool thread posts its continuation before it becomes idle.
             bool isIdle = ThreadPool.PendingWorkItemCount == 0 && Working() <= _resting;
             lock (_steps)
             {

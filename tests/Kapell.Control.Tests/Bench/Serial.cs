@@ -1,2 +1,2 @@
-// OneThread asks the thread pool whether anybody works: other tests must not.
+// OneThread waits for the thread pool to be idle, so tests must not run in parallel.
 [assembly: Xunit.v3.Parallelization(Mode = Xunit.Sdk.ParallelMode.None)]

@@ -5,20 +5,20 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>Carries requests of clients to an API server of the same process, through the faults that a test asks for.</summary>
-/// <param name="handle">The server.</param>
-/// <param name="loop">Where all of it runs.</param>
+/// <summary>Passes client requests to an in-process API server, and injects the test's faults.</summary>
+/// <param name="handle">The server's request handler.</param>
+/// <param name="loop">The thread on which requests run.</param>
 internal sealed class ServerLink(Func<HttpContext, Task> handle, OneThread loop) : HttpMessageHandler
 {
     private readonly HashSet<string> _held = new(StringComparer.Ordinal);
     private readonly List<(string Resource, AnswerStream Stream)> _watches = [];
 
-    /// <summary>All requests but watches, as <c>METHOD /path</c>, in their order.</summary>
+    /// <summary>All requests except watches, in order, as <c>METHOD /path</c>.</summary>
     public List<string> Requests { get; } = [];
 
     public List<Fault> Faults { get; } = [];
 
-    /// <summary>Watches of a resource deliver nothing until it is released: caches are late.</summary>
+    /// <summary>Holds back the watch events of a resource until it is released, so that informer caches become stale.</summary>
     public void Hold(string resource) => _held.Add(resource);
 
     public void Release(string resource)
@@ -30,7 +30,7 @@ internal sealed class ServerLink(Func<HttpContext, Task> handle, OneThread loop)
         }
     }
 
-    /// <summary>Breaks the connection of all watches of a resource, and loses what they have not delivered yet.</summary>
+    /// <summary>Breaks all watch connections of a resource and drops their undelivered events.</summary>
     public void BreakWatches(string resource)
     {
         foreach ((_, AnswerStream stream) in _watches.Where(w => w.Resource == resource).ToArray())
@@ -173,7 +173,9 @@ internal sealed class ServerLink(Func<HttpContext, Task> handle, OneThread loop)
         public void Abort() => aborted.Cancel();
     }
 
-    /// <summary>The head of an answer goes out before the first byte of its body: a watch may have none for long.</summary>
+    /// <summary>
+    /// Reports the response headers before the first byte of the body, because a watch may send no event for a long time.
+    /// </summary>
     private sealed class Feature(Stream body, Action started) : StreamResponseBodyFeature(body)
     {
         public override async Task StartAsync(CancellationToken cancellationToken = default)

@@ -12,8 +12,8 @@ using Microsoft.Extensions.Time.Testing;
 namespace Kapell.Control.Tests.Bench;
 
 /// <summary>
-/// An API server over a store in memory. One serves all tests of the process, because a start
-/// costs more than a test: each test gets it empty.
+/// An API server on an in-memory store. All tests of the process share it, because a start costs more than a test. It is emptied between
+/// tests.
 /// </summary>
 internal sealed class SharedServer
 {
@@ -25,7 +25,8 @@ internal sealed class SharedServer
     private readonly ServerInstance _server;
     private readonly IReadOnlyDictionary<string, EtcdEntry> _empty;
 
-    /// <param name="change">What differs from the usual options.</param>
+    /// <summary>Starts a server.</summary>
+    /// <param name="change">Changes the default server options.</param>
     public SharedServer(Func<ServerOptions, ServerOptions> change)
     {
         string tokens = Path.GetTempFileName();
@@ -34,7 +35,7 @@ internal sealed class SharedServer
         {
             EtcdServers = [], EtcdCompactionInterval = TimeSpan.Zero, AdvertiseAddress = "192.0.2.1", PriorityAndFairness = false,
             TokenAuthFile = tokens,
-            DisableAdmissionPlugins = ["ServiceAccount", "DefaultTolerationSeconds"], // they add a lot to each pod
+            DisableAdmissionPlugins = ["ServiceAccount", "DefaultTolerationSeconds"], // these plugins add many fields to each pod
         });
         _server = ApiServerBuilder.Build(options, _store, Time, 1, new LoggerFactory([Log]), new NoNetwork());
         File.Delete(tokens);
@@ -52,19 +53,19 @@ internal sealed class SharedServer
 
     public FakeTimeProvider Time { get; } = new(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero))
     {
-        AutoAdvanceAmount = TimeSpan.FromMicroseconds(1), // events are named by their time
+        AutoAdvanceAmount = TimeSpan.FromMicroseconds(1), // event names contain the time and must differ
     };
 
     public LogLines Log { get; } = new();
 
-    /// <summary>The server that most tests use; its clock stands at 03:04:05 of a new day.</summary>
+    /// <summary>Returns the server that most tests use, with its clock at 03:04:05 of a new day.</summary>
     public static SharedServer Usual() => (_usual ??= new SharedServer(static o => o)).OnNewDay();
 
     /// <summary>The server that also serves the APIs which are off by default.</summary>
     public static SharedServer WithBeta() =>
         (_beta ??= new SharedServer(static o => o with { RuntimeConfig = new RuntimeConfig(["api/all=true"]) })).OnNewDay();
 
-    /// <summary>Sets the clock to 03:04:05 of the next day, and forgets the log.</summary>
+    /// <summary>Sets the clock to 03:04:05 of the next day and clears the log.</summary>
     public SharedServer OnNewDay()
     {
         Loop.Inside(() => Time.SetUtcNow(new DateTimeOffset(Time.GetUtcNow().UtcDateTime.Date.AddDays(1) + Morning, TimeSpan.Zero)));
@@ -75,7 +76,8 @@ internal sealed class SharedServer
 
     public Task HandleAsync(HttpContext context) => _server.HandleAsync(context, CancellationToken.None);
 
-    /// <param name="headers">Beside the type of the body; the caller is a member of system:masters unless they say otherwise.</param>
+    /// <summary>Sends a request to the server and waits for the response.</summary>
+    /// <param name="headers">Further headers. The caller is a member of system:masters unless they say otherwise.</param>
     public Answer Ask(string method, string path, byte[] body, string type, params (string Name, string Value)[] headers)
     {
         DefaultHttpContext context = new();
@@ -106,7 +108,7 @@ internal sealed class SharedServer
             answer.ToArray()) { Warnings = context.Response.Headers.Warning };
     }
 
-    /// <summary>Takes back all that a test has stored.</summary>
+    /// <summary>Resets the store to its state before the test.</summary>
     public void Clear()
     {
         Loop.Inside(() => _ = _store.RestoreAsync(_empty));

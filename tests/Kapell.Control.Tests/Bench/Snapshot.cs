@@ -9,8 +9,8 @@ using Kapell.Machinery;
 namespace Kapell.Control.Tests.Bench;
 
 /// <summary>
-/// The objects of a cluster, written so that two runs of one story have the same text: without versions and usual defaults, and with kinds
-/// instead of uids and <c>*</c> instead of random endings.
+/// The objects of a cluster as text that is equal in every run: resource versions and common defaults are omitted, UIDs are replaced by
+/// kinds, and random name suffixes by <c>*</c>.
 /// </summary>
 internal sealed partial class Snapshot
 {
@@ -26,8 +26,9 @@ internal sealed partial class Snapshot
 
     private readonly Dictionary<string, (string Title, SortedDictionary<string, string> Fields)> _objects = new(StringComparer.Ordinal);
 
-    /// <param name="start">Times are written as seconds from here.</param>
-    /// <param name="names">The random names of this story; new ones are added, because events name objects that are gone.</param>
+    /// <summary>Takes a snapshot of these objects.</summary>
+    /// <param name="start">Times are written as seconds since this time.</param>
+    /// <param name="names">The random names seen in this story. New ones are added, because events may name deleted objects.</param>
     public Snapshot(DateTimeOffset start, IEnumerable<KubeObject> objects, Dictionary<string, string> names)
     {
         KubeObject[] all = [.. objects];
@@ -44,7 +45,7 @@ internal sealed partial class Snapshot
             fields.Remove("metadata.name");
             fields.Remove("metadata.creationTimestamp");
             fields.Remove("spec.restartPolicy");
-            fields.Remove("spec.request"); // a signature is never the same
+            fields.Remove("spec.request"); // the signature differs in every run
             fields.Remove("data.expiration");
             string ns = o.Namespace is "" or "default" ? "" : o.Namespace + "/";
             string name = o.Kind == "Event" ? o.Root.Get("involvedObject").Text("name") : o.Name;
@@ -52,7 +53,9 @@ internal sealed partial class Snapshot
         }
     }
 
-    /// <summary>The state without what depends on the way to it: events, times, numbers of changes, and the words of conditions.</summary>
+    /// <summary>
+    /// Returns the state without the parts that depend on its history: events, times, generations and condition messages.
+    /// </summary>
     public string[] Essence() =>
     [
         .. _objects.Values.Where(static o => !o.Title.StartsWith("Event ", StringComparison.Ordinal))
@@ -61,7 +64,7 @@ internal sealed partial class Snapshot
             .Order(StringComparer.Ordinal),
     ];
 
-    /// <summary>What is new, gone and changed since an earlier look. Equal lines become one, with their number.</summary>
+    /// <summary>Returns the objects added, removed and changed since an earlier snapshot. Equal lines are merged, with a count.</summary>
     public IEnumerable<string> Since(Snapshot earlier)
     {
         List<string> lines = [.. earlier._objects.Where(o => !_objects.ContainsKey(o.Key)).Select(static o => "- " + o.Value.Title)];
@@ -116,7 +119,7 @@ internal sealed partial class Snapshot
                 break;
             default:
                 string json = node?.ToJsonString(Relaxed) ?? "null";
-                json = json.Length > 600 ? json[..30] + "...\"" : json; // certificates and tokens
+                json = json.Length > 600 ? json[..30] + "...\"" : json; // shortens certificates and tokens
                 fields[path] = text(json.Contains(' ', StringComparison.Ordinal) ? json : json.Trim('"'));
                 break;
         }
@@ -159,7 +162,7 @@ internal sealed partial class Snapshot
         (DateTimeOffset.Parse(match.Value, CultureInfo.InvariantCulture) - start).TotalSeconds.ToString("+0.###s;-0.###s;+0s",
             CultureInfo.InvariantCulture));
 
-    /// <summary>The end of the name that a CronJob gives its jobs.</summary>
+    /// <summary>Matches the suffix (scheduled minute) in the name of a CronJob's Job.</summary>
     [GeneratedRegex(@"-\d{8}\b")]
     private static partial Regex Minute();
 

@@ -5,44 +5,44 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>What goes wrong all through a story.</summary>
+/// <summary>The kind of fault that is injected throughout a story.</summary>
 public enum Trouble
 {
-    /// <summary>Nothing.</summary>
+    /// <summary>No faults.</summary>
     None,
 
-    /// <summary>Each change is refused once, because somebody else was faster.</summary>
+    /// <summary>Each update fails once with 409 Conflict.</summary>
     Conflict,
 
-    /// <summary>Each change fails once: one with an error of the server, the next because the connection breaks.</summary>
+    /// <summary>Each write fails once, alternately with a server error and a broken connection.</summary>
     Error,
 
-    /// <summary>Each change is made, but the first time its answer is lost.</summary>
+    /// <summary>Each write is executed, but its first response is lost.</summary>
     LostAnswer,
 
-    /// <summary>All watches break just after something happened, and again a second later.</summary>
+    /// <summary>All watches break just after each step, and again a second later.</summary>
     BrokenWatch,
 
-    /// <summary>All caches are five seconds behind.</summary>
+    /// <summary>All informer caches lag by five seconds.</summary>
     LateCache,
 }
 
 /// <summary>
-/// Steps of a user, and the cluster after each of them. Without trouble the text of all steps must be the approved one. With trouble the
-/// cluster must come to the same state, only later and with other events.
+/// A scenario test: a user's steps, and the cluster's state after each. Without faults, the output must equal the approved file. With
+/// faults, the cluster must reach the same states, though later and with other events.
 /// </summary>
 internal sealed class Story
 {
-    private static readonly Dictionary<string, string[]> Good = []; // the states of stories that were told without trouble
+    private static readonly Dictionary<string, string[]> Good = []; // the states of stories that ran without faults
     private static readonly TimeSpan Late = TimeSpan.FromSeconds(5);
     private readonly Trouble _trouble;
     private readonly StringBuilder _text = new();
     private readonly DateTimeOffset _start;
     private readonly string[] _kinds;
     private readonly string _chance;
-    private readonly HashSet<string> _failed = []; // since the last step
+    private readonly HashSet<string> _failed = []; // requests failed on purpose since the last step
     private readonly Dictionary<string, string> _names = new(StringComparer.Ordinal);
-    private readonly List<string> _states = []; // after each step, for comparisons with trouble
+    private readonly List<string> _states = []; // the state after each step, to compare with runs with faults
     private Snapshot _last;
 
     private Story(Trouble trouble, string kinds, string chance, FakeCluster cluster)
@@ -69,10 +69,10 @@ internal sealed class Story
 
     public FakeCluster Cluster { get; }
 
-    /// <summary>Runs a story and compares it with the approved one, which has the name of the test.</summary>
-    /// <param name="kinds">What the story shows, in plurals; events are always shown.</param>
-    /// <param name="chance">The reason of events that come or not, as one watch is faster than another: they are left out.</param>
-    /// <param name="server">Another than the usual one.</param>
+    /// <summary>Runs a story and compares its output with the approved file that is named after the test.</summary>
+    /// <param name="kinds">The plural names of the resources to show. Events are always shown.</param>
+    /// <param name="chance">The reason of events to omit, because a race between watches decides whether they occur.</param>
+    /// <param name="server">A server to use instead of the default one.</param>
     public static void Tell(
         Trouble trouble, string kinds, Func<ControllerContext, IController?>[] controllers, Action<Story> steps,
         ControllerOptions? options = null,
@@ -101,7 +101,7 @@ internal sealed class Story
         return [.. story._states];
     }
 
-    /// <summary>Does something, lets half a minute pass, and notes what is different then.</summary>
+    /// <summary>Runs a step, advances the clock by 30 seconds, and records the changes.</summary>
     public Story Then(string title, Action<FakeCluster> action) => Then(title, TimeSpan.FromSeconds(30), action);
 
     public Story Then(string title, TimeSpan time, Action<FakeCluster> action)
@@ -130,7 +130,7 @@ internal sealed class Story
         return this;
     }
 
-    // A server refuses neither a new object nor the deletion of an old one because of a change by somebody else.
+    // Conflicts are injected only into PUT and PATCH: a concurrent change does not make a create or a delete fail.
     private bool IsChange(string request) =>
         request.Split(' ')[0] is "PUT" or "PATCH" || (_trouble != Trouble.Conflict && request.Split(' ')[0] is "POST" or "DELETE");
 

@@ -4,7 +4,7 @@ using Xunit.v3;
 
 namespace Kapell.Control.Tests.Bench;
 
-/// <summary>Runs a story once for each trouble.</summary>
+/// <summary>Runs a story once for each <see cref="Trouble"/>.</summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class TroublesAttribute : DataAttribute
 {

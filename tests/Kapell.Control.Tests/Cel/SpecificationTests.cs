@@ -12,7 +12,9 @@ public sealed class SpecificationTests
 {
     private const long CostMax = 10_000_000;
 
-    /// <summary>What Kubernetes' CEL does not have, or has otherwise: beginnings of FILE/SECTION/TEST, or words in an expression.</summary>
+    /// <summary>
+    /// Tests to skip, because Kubernetes' CEL lacks the feature or differs: prefixes of FILE/SECTION/TEST, or words in an expression.
+    /// </summary>
     private static readonly (string What, string Why)[] NotInKubernetes =
     [
         ("TestAllTypes", "messages of protobuf"), ("cel.expr.conformance.proto2", "messages of protobuf"),

@@ -34,7 +34,7 @@ internal sealed class TextProto
             int start = at;
             if (c == '[')
             {
-                at = text.IndexOf(']', at) + 1; // an Any: the name of its type
+                at = text.IndexOf(']', at) + 1; // skip the type URL of an Any
             }
 
             while (char.IsAsciiLetterOrDigit(text[at]) || text[at] == '_')

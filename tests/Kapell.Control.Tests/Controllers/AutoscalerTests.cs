@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controller of HorizontalPodAutoscalers, with metrics that the test makes up.</summary>
+/// <summary>Tests the HorizontalPodAutoscaler controller with fake metrics.</summary>
 public sealed class AutoscalerTests
 {
     [Theory]

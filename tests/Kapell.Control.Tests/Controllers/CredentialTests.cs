@@ -10,7 +10,7 @@ using Kapell.Controllers.ServiceAccounts;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers of certificates and tokens.</summary>
+/// <summary>Tests the certificate and token controllers.</summary>
 public sealed class CredentialTests
 {
     private static readonly ECDsa Key = ECDsa.Create(ECCurve.NamedCurves.nistP256);

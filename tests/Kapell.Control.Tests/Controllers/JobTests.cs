@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers of jobs.</summary>
+/// <summary>Tests the Job and CronJob controllers.</summary>
 public sealed class JobTests
 {
     private const string Template = "{spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}";

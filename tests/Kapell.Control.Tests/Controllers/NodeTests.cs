@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers of nodes and of what is left on them.</summary>
+/// <summary>Tests the controllers for node life cycle, pod garbage collection and pod CIDRs.</summary>
 public sealed class NodeTests
 {
     [Theory]

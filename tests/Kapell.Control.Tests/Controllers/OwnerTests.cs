@@ -7,7 +7,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers that make what every namespace has, and clear what nobody owns.</summary>
+/// <summary>Tests the controllers that populate and delete namespaces, and the garbage collector.</summary>
 public sealed class OwnerTests
 {
     [Theory]

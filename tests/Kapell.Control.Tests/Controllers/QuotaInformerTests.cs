@@ -9,7 +9,7 @@ public sealed class QuotaInformerTests
     private const string Quota = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {count/configmaps: '5'}}}";
 
     [Fact]
-    public void A_resource_is_followed_only_while_a_quota_names_it()
+    public void A_resource_is_watched_only_while_a_quota_names_it()
     {
         using FakeCluster cluster = new(ResourceQuotaController.Create);
         cluster.Create(Quota);
@@ -19,7 +19,7 @@ public sealed class QuotaInformerTests
         cluster.Create("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}");
         cluster.Link.Requests.Clear();
 
-        // A new informer begins with a list; one that had stayed would not.
+        // A LIST request proves that the informer was stopped and is now started again.
         cluster.Create(Quota);
         cluster.Pass(TimeSpan.FromSeconds(2));
         Assert.Contains(cluster.Link.Requests, static r => r.StartsWith("GET /api/v1/configmaps", StringComparison.Ordinal));

@@ -5,7 +5,7 @@ using Kapell.Controllers.Quotas;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers of services, budgets and quotas.</summary>
+/// <summary>Tests the controllers for Services, PodDisruptionBudgets and ResourceQuotas.</summary>
 public sealed class ServiceTests
 {
     [Theory]

@@ -7,7 +7,7 @@ using Kapell.Kubelet.LocalPath;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers of volumes and devices.</summary>
+/// <summary>Tests the volume and device controllers.</summary>
 public sealed class StorageTests
 {
     private const string Claim = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";

@@ -6,7 +6,7 @@ using Kapell.Controllers.StatefulSets;
 
 namespace Kapell.Control.Tests.Controllers;
 
-/// <summary>The controllers of workloads.</summary>
+/// <summary>Tests the workload controllers.</summary>
 public sealed class WorkloadTests
 {
     private const string Template = "{metadata: {labels: {app: web}}, spec: {containers: [{name: a, image: a}]}}";

@@ -5,7 +5,7 @@ using Kapell.Kubelet.Cri.V1;
 
 namespace Kapell.Control.Tests.Kubelet;
 
-/// <summary>Passes calls on to a container runtime and keeps those that change something.</summary>
+/// <summary>Forwards CRI calls to a container runtime and records the mutating ones.</summary>
 internal sealed class CallRecorder(CallInvoker runtime) : UnaryInvoker
 {
     public List<IMessage> Calls { get; } = [];

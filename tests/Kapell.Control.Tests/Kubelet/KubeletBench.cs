@@ -22,8 +22,7 @@ using Microsoft.Extensions.Time.Testing;
 namespace Kapell.Control.Tests.Kubelet;
 
 /// <summary>
-/// A kubelet on the test's own thread, over a simulated runtime: it notes what the kubelet asks the
-/// runtime for, the files of volumes, and the statuses.
+/// Runs a kubelet on the test's thread with a simulated runtime, and records its CRI calls, volume files and pod statuses.
 /// </summary>
 internal sealed partial class KubeletBench : IDisposable
 {
@@ -69,7 +68,7 @@ internal sealed partial class KubeletBench : IDisposable
 
     public void AddObject(GroupVersionResource resource, string name, string yaml) => Objects.Set(resource, name, Json(yaml));
 
-    /// <summary>Gives the kubelet a pod, or a changed one, and lets time pass.</summary>
+    /// <summary>Gives the kubelet a new or updated pod and advances the clock.</summary>
     public KubeletBench Then(string title, string yaml, double seconds = 3)
     {
         JsonObject json = JsonNode.Parse(Json(yaml))!.AsObject();
@@ -111,7 +110,7 @@ internal sealed partial class KubeletBench : IDisposable
         return this;
     }
 
-    /// <summary>Notes the files of a pod's volumes, with their modes and contents.</summary>
+    /// <summary>Records the files of a pod's volumes, with their modes and contents.</summary>
     public KubeletBench Files(string pod)
     {
         foreach (string file in ((string[])["pods", "memory"]).Select(f => Path.Combine(_folder.FullName, f, "uid-" + pod))

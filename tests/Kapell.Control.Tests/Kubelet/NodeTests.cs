@@ -16,7 +16,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Control.Tests.Kubelet;
 
-/// <summary>What a kubelet tells the API server of its node and its pods.</summary>
+/// <summary>Tests what a kubelet reports to the API server about its node and pods.</summary>
 public sealed class NodeTests
 {
     private const string Static = "apiVersion: v1\nkind: Pod\nmetadata: {name: own}\nspec: {containers: [{name: a, image: a}]}\n";
@@ -53,7 +53,7 @@ public sealed class NodeTests
         }
     }
 
-    /// <summary>All parts of a kubelet but its port, over a simulated runtime.</summary>
+    /// <summary>A complete kubelet without its HTTPS server, on a simulated runtime.</summary>
     private sealed class Kubelet(ControllerContext context, string folder) : IController
     {
         public async Task RunAsync(CancellationToken cancellation)

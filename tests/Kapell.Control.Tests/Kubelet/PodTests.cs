@@ -3,7 +3,7 @@ using Kapell.Kubelet.Simulation;
 
 namespace Kapell.Control.Tests.Kubelet;
 
-/// <summary>What the kubelet asks the container runtime for, and what it says of its pods.</summary>
+/// <summary>Tests the kubelet's CRI calls and the pod statuses that it reports.</summary>
 public sealed class PodTests
 {
     private const string Head = "metadata: {name: web, labels: {app: web}, annotations: {note: hello}}\n";

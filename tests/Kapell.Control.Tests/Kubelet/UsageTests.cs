@@ -5,11 +5,11 @@ using Kapell.Kubelet.Usage;
 
 namespace Kapell.Control.Tests.Kubelet;
 
-/// <summary>The metrics of a node's containers, by all their names.</summary>
+/// <summary>Tests the names and values of the container metrics of a node.</summary>
 public sealed class UsageTests
 {
     [Fact]
-    public void Containers_tell_what_they_use()
+    public void Containers_report_their_resource_usage()
     {
         DateTimeOffset now = new(2026, 1, 2, 3, 4, 5, TimeSpan.Zero);
         CgroupUsage used = new()

@@ -9,7 +9,7 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Control.Tests.Scheduler;
 
-/// <summary>What the scheduler's plugins say of nodes, and what the scheduler does with its pods.</summary>
+/// <summary>Tests how scheduler plugins filter and score nodes, and how the scheduler handles pods.</summary>
 public sealed class PlacementTests
 {
     private const string Plain = "containers: [{name: a, image: a}]";
@@ -140,7 +140,7 @@ public sealed class PlacementTests
         cluster.SetStatus($"pods/{app}-{node}", "{phase: Running}");
     }
 
-    /// <summary>The whole scheduler among the controllers of a cluster.</summary>
+    /// <summary>Runs the complete scheduler as one of the test cluster's controllers.</summary>
     private sealed class Scheduler(ControllerContext context) : IController
     {
         private static readonly SchedulerSettings Settings = SchedulerFile.Parse(

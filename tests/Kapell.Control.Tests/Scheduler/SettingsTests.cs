@@ -7,7 +7,7 @@ using Kapell.Scheduler.Configuration;
 
 namespace Kapell.Control.Tests.Scheduler;
 
-/// <summary>The scheduler's configuration file with the typical mistakes, and what it says of them.</summary>
+/// <summary>Tests the error messages for typical mistakes in the scheduler's configuration file.</summary>
 public sealed class SettingsTests
 {
     private const string File = """

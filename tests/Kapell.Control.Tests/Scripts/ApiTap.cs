@@ -7,15 +7,15 @@ using Kapell.Machinery;
 namespace Kapell.Control.Tests.Scripts;
 
 /// <summary>
-/// Stands between the components and the API server: notes their writes, and numbers the objects that have only a generateName. Requests
-/// that the server itself refuses are not noted, because stale caches cause them by chance.
+/// A handler between the components and the API server that records their writes and gives sequential names to objects with only a
+/// generateName. Requests that the server itself refuses are not recorded, because stale caches cause them at random.
 /// </summary>
 internal sealed partial class ApiTap(ServerLink link, OneThread loop, Journal journal, Action<string> written) : HttpMessageHandler
 {
     private readonly HttpMessageInvoker _server = new(link, disposeHandler: false);
-    private readonly Dictionary<string, int> _numbers = []; // by generateName
+    private readonly Dictionary<string, int> _numbers = []; // the last number used, by generateName
 
-    /// <summary>Shortens <c>METHOD /path</c> to what a script writes, such as <c>PUT jobs/sum/status</c>.</summary>
+    /// <summary>Shortens <c>METHOD /path</c> to the form used in scripts, such as <c>PUT jobs/sum/status</c>.</summary>
     public static string Short(string request) => Prefix().Replace(request, " ${metrics}");
 
     protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
@@ -82,7 +82,9 @@ internal sealed partial class ApiTap(ServerLink link, OneThread loop, Journal jo
         .. (delete.Object("preconditions") ?? []).Select(static p => "if-" + p.Key),
     ]).Where(static o => o.Length > 0));
 
-    /// <summary>Group, version and default namespace. The groups of metrics stay, because they have pods too.</summary>
+    /// <summary>
+    /// Matches a path's group, version and default namespace. Metrics groups are kept, because they also have a resource <c>pods</c>.
+    /// </summary>
     [GeneratedRegex(" /(api/v1|apis/((?<metrics>[^/]*metrics[^/]*/)|[^/]+/)[^/]+)/(namespaces/default/)?")]
     private static partial Regex Prefix();
 }

@@ -11,7 +11,7 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>The commands for controllers and the scheduler.</summary>
+/// <summary>The script commands for controllers and the scheduler.</summary>
 internal sealed class ControlPlaneCommands(Stage stage, ObjectCommands objects)
 {
     private const string Configuration =
@@ -53,7 +53,8 @@ internal sealed class ControlPlaneCommands(Stage stage, ObjectCommands objects)
         ]);
     }
 
-    /// <param name="configuration">Merged into a KubeSchedulerConfiguration.</param>
+    /// <summary>Runs a scheduler.</summary>
+    /// <param name="configuration">YAML that is merged into a KubeSchedulerConfiguration.</param>
     private async Task SchedulerAsync(string configuration, CancellationToken stopping)
     {
         SchedulerSettings settings = SchedulerFile.Parse(JsonBytes.Of(Flow.Merge(Flow.Read(Configuration), Flow.Read(configuration))));
@@ -61,7 +62,7 @@ internal sealed class ControlPlaneCommands(Stage stage, ObjectCommands objects)
         await SchedulerCommand.RunAsync(client, settings, null, new Prng(1), stage.Time, stage.Journal, TextWriter.Null, stopping);
     }
 
-    /// <summary><c>judge POD</c> prints what the plugins of the default profile say of each node.</summary>
+    /// <summary><c>judge POD</c> prints the result of the default profile's plugins for each node.</summary>
     private void Judge(string text)
     {
         JsonObject pod = objects.Describe("pods/new", stage.Notation.Read(text));

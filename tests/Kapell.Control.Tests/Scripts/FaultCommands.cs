@@ -4,7 +4,7 @@ using Kapell.Control.Tests.Bench;
 namespace Kapell.Control.Tests.Scripts;
 
 /// <summary>
-/// The commands for what goes wrong between a component and the API server. Requests are patterns: <c>PUT jobs/*/status</c>.
+/// The script commands that inject faults between a component and the API server. Requests are patterns: <c>PUT jobs/*/status</c>.
 /// </summary>
 internal sealed class FaultCommands(Stage stage)
 {
@@ -18,19 +18,19 @@ internal sealed class FaultCommands(Stage stage)
 
     public void Register()
     {
-        // fail METHOD PATH ANSWER [TIMES [AFTER]]; without TIMES until heal.
+        // fail METHOD PATH ANSWER [TIMES [AFTER]]: without TIMES, requests fail until the command `heal`.
         Add("fail", static (matches, tail) => tail.Split(' ') is var words && words.Length > 1
             ? new Fault(matches) { Answer = Answers[words[0]] }.Times(Number(words[1])).After(Number(words.ElementAtOrDefault(2) ?? "0"))
             : new Fault(matches) { Answer = Answers[tail] }.Always());
 
-        // lose METHOD PATH: the server does it once, and its answer is lost.
+        // lose METHOD PATH: the server executes the request, and the response is lost once.
         Add("lose", static (matches, _) => new Fault(matches) { IsDone = true });
 
         // answer METHOD PATH DOCUMENT: stands in for a server that the cluster lacks.
         Add("answer", (matches, tail) =>
             new Fault(matches) { Document = () => Flow.Read(stage.Notation.Read(tail)).ToJsonString() }.Always());
 
-        // before METHOD PATH COMMAND: another client is faster, once.
+        // before METHOD PATH COMMAND: runs COMMAND once just before the request, as a concurrent client.
         Add("before", (matches, tail) => new Fault(matches) { Before = () => stage.Do(tail) });
         stage.Commands["heal"] = _ => Link.Faults.Clear();
         stage.Commands["hold"] = resources => Array.ForEach(resources.Split(' '), Link.Hold);

@@ -7,15 +7,15 @@ using System.Text.RegularExpressions;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>The commands for files in the script's folder, and for keys.</summary>
+/// <summary>The script commands for keys and for files in the script's folder.</summary>
 internal sealed partial class FileCommands(Stage stage)
 {
     private static readonly ECDsa Key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-    private static readonly Lazy<RSA> RsaKey = new(static () => RSA.Create(1024)); // the smallest is made the fastest
+    private static readonly Lazy<RSA> RsaKey = new(static () => RSA.Create(1024)); // a small key is generated faster
 
     public void Register()
     {
-        // write PATH TEXT, in which \n ends a line and TEXT{N} stands N times.
+        // write PATH TEXT: in TEXT, \n is a line break and TEXT{N} is repeated N times.
         Add("write", static (path, text) => File.WriteAllText(path, Repeated().Replace(text.Replace("\\n", "\n", StringComparison.Ordinal),
             static m => string.Concat(Enumerable.Repeat(m.Groups[1].Value, Convert.ToInt32(m.Groups[2].Value, 10))))));
         Add("mkdir", static (path, _) => Directory.CreateDirectory(path));
@@ -24,7 +24,7 @@ internal sealed partial class FileCommands(Stage stage)
         Add("files", Files);
         Add("authority", Authority);
 
-        // request MACRO SUBJECT [NAME...]: a certificate signing request, as its field has it.
+        // request MACRO SUBJECT [NAME...]: defines MACRO as a certificate signing request, encoded as in spec.request.
         stage.Commands["request"] = line =>
         {
             string[] words = line.Split(' ');
@@ -109,7 +109,7 @@ internal sealed partial class FileCommands(Stage stage)
     [GeneratedRegex(@"(\w)\{(\d+)\}")]
     private static partial Regex Repeated();
 
-    /// <summary>The dates in the names of rotated logs and of a volume's versions.</summary>
+    /// <summary>Matches the dates in the names of rotated logs and of a volume's timestamped folders.</summary>
     [GeneratedRegex(@"2026(_\d\d){5}\.\d{7}|2026\d{4}")]
     private static partial Regex Stamp();
 }

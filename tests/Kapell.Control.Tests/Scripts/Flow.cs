@@ -9,7 +9,7 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>Documents as scripts have them: YAML in one line, and merge patches between two of them.</summary>
+/// <summary>Reads and writes the documents of scripts: one-line YAML, and merge patches between two documents.</summary>
 internal static partial class Flow
 {
     private static readonly JsonSerializerOptions Relaxed = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -80,7 +80,7 @@ internal static partial class Flow
                 (JsonNode?)Merge(Keyed(i)!.AsObject(), new() { [key] = null }))));
     }
 
-    /// <summary>A copy in which a function has replaced all names and texts.</summary>
+    /// <summary>Returns a copy in which a function has replaced all property names and strings.</summary>
     public static JsonNode? Replace(JsonNode? node, Func<string, string> text) => node switch
     {
         JsonObject o => new JsonObject(o.Select(p => KeyValuePair.Create(text(p.Key), Replace(p.Value, text)))),
@@ -88,11 +88,11 @@ internal static partial class Flow
         _ => node.AsText() is { } value ? JsonValue.Create(text(value)) : node?.DeepClone(),
     };
 
-    /// <summary>True if a text fits a pattern in which <c>*</c> is any text.</summary>
+    /// <summary>Returns true if a text matches a pattern in which <c>*</c> matches any text.</summary>
     public static bool Fits(string pattern, string text) =>
         System.IO.Enumeration.FileSystemName.MatchesSimpleExpression(pattern, text, ignoreCase: false);
 
-    /// <summary>Takes the first word off a line.</summary>
+    /// <summary>Splits a line into its first word and the rest.</summary>
     public static (string Word, string Tail) Split(string line) => line.Split(' ', 2) is [var word, var tail] ? (word, tail) : (line, "");
 
     [GeneratedRegex(@"^[^\s,{}\[\]""]+\z")]

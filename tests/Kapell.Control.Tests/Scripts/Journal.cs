@@ -5,19 +5,19 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Control.Tests.Scripts;
 
 /// <summary>
-/// Collects what the components do during a step. Repetitions and the order of concurrent work depend on which watch is faster, so each
-/// thing is told once, and sorted.
+/// Collects the components' actions during a step. Repetitions and the order of concurrent work depend on races between watches, so the
+/// output is deduplicated and sorted.
 /// </summary>
 internal sealed partial class Journal(Notation notation) : ILoggerFactory
 {
     private const int SecondsMax = 6;
-    private readonly Lock _gate = new(); // around the fields below
+    private readonly Lock _gate = new(); // guards the fields below
     private readonly List<(string Who, string What, int Second)> _calls = [];
     private readonly List<(string Title, JsonObject Body)> _documents = [];
     private readonly List<string> _log = [];
     private readonly List<(string Title, JsonObject Body)> _shown = []; // the first document of each title
 
-    /// <summary>Patterns of calls and lines that the script leaves out.</summary>
+    /// <summary>Patterns of calls and log lines to omit from the output.</summary>
     public List<string> Hidden { get; } = [];
 
     public void Call(string who, string what)
@@ -45,8 +45,8 @@ internal sealed partial class Journal(Notation notation) : ILoggerFactory
         }
     }
 
-    /// <summary>Tells the step, and begins the next.</summary>
-    /// <param name="events">Log lines that only repeat one of their messages are left out.</param>
+    /// <summary>Returns the output of the current step and starts the next.</summary>
+    /// <param name="events">The step's events. Log lines that only repeat an event's message are omitted.</param>
     public List<string> Take(IReadOnlyList<(string Head, string Message)> events)
     {
         lock (_gate)
@@ -69,7 +69,7 @@ internal sealed partial class Journal(Notation notation) : ILoggerFactory
 
     public void Dispose()
     {
-        // The script goes on after a component's end.
+        // The script continues after a component has stopped.
     }
 
     private bool IsShown(string text) => !Hidden.Exists(h => Flow.Fits(h, text));
@@ -83,7 +83,7 @@ internal sealed partial class Journal(Notation notation) : ILoggerFactory
             .OrderBy(static g => g.Min()).ThenBy(static g => g.Key, StringComparer.Ordinal)
             .Select(static g => g.Max() == 0 ? g.Key : $"{g.Key} @{string.Join(',', g.Distinct().Order().Take(SecondsMax))}")));
 
-    /// <summary>Equal documents share a line, and one that is much like an earlier one is told as their difference.</summary>
+    /// <summary>Formats the documents: equal ones share a line, and one that resembles an earlier one is shown as a diff.</summary>
     private IEnumerable<string> Documents()
     {
         foreach (IGrouping<string, (string Title, JsonObject Body)> same in _documents
@@ -116,7 +116,7 @@ internal sealed partial class Journal(Notation notation) : ILoggerFactory
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => null;
 
-        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information && !category.StartsWith('M'); // not Microsoft's
+        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information && !category.StartsWith('M'); // skips Microsoft.*
 
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
             Func<TState, Exception?, string> formatter)

@@ -25,7 +25,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>The commands for the kubelet of the node n1, its machine, and nodes without machines.</summary>
+/// <summary>The script commands for the kubelet of node n1, its simulated machine, and simulated nodes.</summary>
 internal sealed class NodeCommands(Stage stage)
 {
     public ScriptedNode Node { get; } = new(stage);
@@ -59,7 +59,9 @@ internal sealed class NodeCommands(Stage stage)
         Add("provider", (method, request) => stage.Print(stage.Await(() => ProviderAsync(method, request))));
     }
 
-    /// <summary>Rounds what depends on how often the clock was read, or on the day.</summary>
+    /// <summary>
+    /// Makes timestamps relative to the step and rounds CPU times: both depend on the date or on how often the clock was read.
+    /// </summary>
     public string Clocks(string text) => System.Text.RegularExpressions.Regex.Replace(text,
         @"\b1[78]\d{8}(\d{9})?\b|(?<=NanoSeconds\W+(value: )?)\d+",
         m => m.Value is ['1', '7' or '8', _, _, _, _, _, _, _, _, ..] && m.Length is 10 or 19
@@ -98,7 +100,7 @@ internal sealed class NodeCommands(Stage stage)
         await using KubeletServer? server = options.Port == 0 ? new(options, shared, cri, agent, time, stage.Journal) : null;
         Port = server is null ? 0 : await server.StartAsync(stopping);
         RuntimeMonitor monitor = new(cri, shared.RuntimeAbilities, agent.Relist, time, log);
-        // The agent comes first, as in the program: it must listen before the pods are listed.
+        // Start the node agent first, as the real kubelet does: it must subscribe before the pods are listed.
         List<Func<CancellationToken, Task>> parts =
             [agent.RunAsync, shared.Statuses.RunAsync, pods.RunAsync, services.RunAsync, recorder.RunAsync];
         if (options.RegisterNode)
@@ -107,7 +109,7 @@ internal sealed class NodeCommands(Stage stage)
                 new NodeReporter(monitor, shared, client, options).RunAsync);
         }
 
-        // Only on request: it adds calls to the runtime.
+        // Log rotation runs only if a flag asks for it, because it adds CRI calls to the output.
         if (flags.Contains("--container-log", StringComparison.Ordinal))
         {
             parts.Add(new Housekeeping(cri, options, time, log).RunAsync);
@@ -129,7 +131,8 @@ internal sealed class NodeCommands(Stage stage)
         await Task.WhenAll(informers.RunAsync(stopping), events.RunAsync(stopping), provisioner.RunAsync(stopping));
     }
 
-    /// <param name="text">A document with <c>nodes</c>, and perhaps <c>limit</c> for a provider or <c>alone</c>.</param>
+    /// <summary>Runs a fleet of simulated nodes.</summary>
+    /// <param name="text">A document with <c>nodes</c>, and optionally <c>limit</c> (for a provider) or <c>alone</c>.</param>
     private async Task FleetAsync(string text, CancellationToken stopping)
     {
         System.Text.Json.Nodes.JsonObject wanted = Flow.Read(text);

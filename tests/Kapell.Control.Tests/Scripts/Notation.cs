@@ -5,17 +5,17 @@ using Kapell.Machinery;
 namespace Kapell.Control.Tests.Scripts;
 
 /// <summary>
-/// Translates between a script and what differs from run to run: <c>&lt;pods/web&gt;</c> is the id of a thing, <c>@-30</c> a time in
-/// seconds from the start of the step, <c>ROOT</c> the script's folder, and <c>$NAME</c> a text that the script has named.
+/// Translates between a script's placeholders and values that differ between runs: <c>&lt;pods/web&gt;</c> is an object's id, <c>@-30</c> a
+/// time in seconds from the start of the step, <c>ROOT</c> the script's folder, and <c>$NAME</c> a macro.
 /// </summary>
 internal sealed partial class Notation(string folder, TimeProvider time)
 {
-    private readonly Dictionary<string, string> _names = []; // by id
-    private readonly Dictionary<string, string> _ids = []; // by name; the newest
+    private readonly Dictionary<string, string> _names = []; // names by id
+    private readonly Dictionary<string, string> _ids = []; // the newest id of each name
 
     public Dictionary<string, string> Macros { get; } = [];
 
-    /// <summary>In whole seconds, as objects have their times.</summary>
+    /// <summary>The start of the current step, in whole seconds like the timestamps of API objects.</summary>
     public DateTimeOffset StepStart { get; private set; }
 
     public int Second => (int)(time.GetUtcNow() - StepStart).TotalSeconds;
@@ -33,7 +33,7 @@ internal sealed partial class Notation(string folder, TimeProvider time)
         }
     }
 
-    /// <summary>Replaces macros, innermost last.</summary>
+    /// <summary>Expands macros recursively.</summary>
     public string Expand(string line) =>
         Macro().Replace(line, m => Macros.TryGetValue(m.Groups[1].Value, out string? text) ? Expand(text) : m.Value);
 
@@ -62,7 +62,7 @@ internal sealed partial class Notation(string folder, TimeProvider time)
     [GeneratedRegex(@"\$([A-Z]+)")]
     private static partial Regex Macro();
 
-    /// <summary>The server's random ending of the name of an indexed job's pod.</summary>
+    /// <summary>Matches the random suffix in the name of an indexed Job's pod.</summary>
     [GeneratedRegex(@"\b([a-z]+-\d+)-[b-df-hj-np-tv-xz24-9]{5}\b")]
     private static partial Regex IndexedPod();
 
@@ -79,7 +79,7 @@ internal sealed partial class Notation(string folder, TimeProvider time)
     [GeneratedRegex(@"20\d\d-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|(?<zone>\+\d\d:\d\d))|\w{3}, \d\d \w{3} 20\d\d [\d:]{8} GMT")]
     private static partial Regex Time();
 
-    /// <summary>The end of the name that a CronJob gives its jobs. It is shown as minutes after 03:00.</summary>
+    /// <summary>Matches the suffix in the name of a CronJob's Job, which is shown as minutes after 03:00.</summary>
     [GeneratedRegex(@"-(\d{8})\b")]
     private static partial Regex Minute();
 

@@ -7,8 +7,8 @@ using Kapell.Machinery;
 namespace Kapell.Control.Tests.Scripts;
 
 /// <summary>
-/// The commands with which a script plays users and absent components. Objects are <c>plural[/namespace]/name</c>; names may be a list
-/// (<c>a,b</c>), a range (<c>p1..5</c>) or a pattern (<c>web-*</c>), and <c>$NAME</c> is each of them in turn.
+/// The script commands that act as users and as components that do not run. Objects are <c>plural[/namespace]/name</c>; names may be a list
+/// (<c>a,b</c>), a range (<c>p1..5</c>) or a pattern (<c>web-*</c>), and <c>$NAME</c> is each name in turn.
 /// </summary>
 internal sealed class ObjectCommands(Stage stage)
 {
@@ -18,7 +18,7 @@ internal sealed class ObjectCommands(Stage stage)
         + Container + "}}";
     private const string Job = "{template: {spec: {restartPolicy: Never, " + Container + "}}}";
 
-    /// <summary>What an object has unless the script says otherwise.</summary>
+    /// <summary>The default fields of new objects, by resource.</summary>
     private static readonly Dictionary<string, string> Usual = new()
     {
         ["pods"] = "{spec: {" + Container + "}}",
@@ -53,7 +53,7 @@ internal sealed class ObjectCommands(Stage stage)
         stage.Commands["ask"] = Ask;
     }
 
-    /// <summary>The object with what its kind usually has, and with its name.</summary>
+    /// <summary>Builds an object from the script's text, its name, and the defaults of its resource.</summary>
     public JsonObject Describe(string what, string text)
     {
         string[] parts = what.Split('/');
@@ -90,7 +90,7 @@ internal sealed class ObjectCommands(Stage stage)
             .Select(static i => i.Get("metadata").Text("name")).Where(n => Flow.Fits(name, n));
     }
 
-    /// <summary>Reads a document in which fields of the metadata may stand on top, and <c>owner</c> names the controller.</summary>
+    /// <summary>Parses a document in which metadata fields may be at the top level, and <c>owner</c> names the controller owner.</summary>
     private JsonObject Document(string text)
     {
         JsonObject o = Flow.Read(text);
@@ -153,7 +153,7 @@ internal sealed class ObjectCommands(Stage stage)
         Patch("nodes/" + name, "", new JsonObject { ["spec"] = new JsonObject { ["taints"] = node["spec"]?["taints"]?.DeepClone() } });
     }
 
-    /// <summary>Plays scheduler and kubelet: a pending pod gets a node, runs and is ready; one that is being deleted ends.</summary>
+    /// <summary>Simulates scheduler and kubelet: a pending pod is bound and becomes ready, and a terminating pod is removed.</summary>
     private void Run(string what, string node)
     {
         KubeObject? pod = Find(what);
@@ -171,7 +171,7 @@ internal sealed class ObjectCommands(Stage stage)
         }
     }
 
-    /// <summary>Plays the kubelet: the container of a pod that has not ended yet exits with a code.</summary>
+    /// <summary>Simulates the kubelet: the container of a pending or running pod exits with this code.</summary>
     private void Exit(string what, string code)
     {
         if (Find(what)?.Status.Text("phase") is "Pending" or "Running")

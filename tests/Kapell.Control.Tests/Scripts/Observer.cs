@@ -9,10 +9,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>Finds out what the components have done to objects: <c>+</c> created, <c>~</c> changed, <c>-</c> deleted.</summary>
+/// <summary>Reports the components' changes to objects: <c>+</c> created, <c>~</c> changed, <c>-</c> deleted.</summary>
 internal sealed partial class Observer(FakeCluster cluster, Notation notation, Journal journal)
 {
-    /// <summary>Fields that the API server fills in, and that say nothing of a component.</summary>
+    /// <summary>Fields that the API server defaults. They are omitted, because no component sets them.</summary>
     private static readonly string[] Defaults =
     [
         "terminationMessagePath", "terminationMessagePolicy", "imagePullPolicy", "dnsPolicy", "schedulerName", "enableServiceLinks",
@@ -21,11 +21,11 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
 
     private readonly DateTimeOffset _start = cluster.Time.GetUtcNow().AddSeconds(-1);
     private readonly SortedSet<string> _collections = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (string Name, JsonObject Fields)> _known = []; // by uid
-    private readonly Dictionary<string, long> _events = []; // counts by uid
+    private readonly Dictionary<string, (string Name, JsonObject Fields)> _known = []; // objects by UID
+    private readonly Dictionary<string, long> _events = []; // event counts by UID
 
-    /// <summary>Looks at all objects of a path's resource from now on.</summary>
-    /// <returns>The plural.</returns>
+    /// <summary>Starts to observe all objects of the resource in a path.</summary>
+    /// <returns>The resource's plural name.</returns>
     public string Follow(string path)
     {
         Match match = Collection().Match(path);
@@ -33,7 +33,7 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
         return match.Groups["plural"].Value;
     }
 
-    /// <summary>Takes a write of the script itself as known.</summary>
+    /// <summary>Records a write by the script itself, so that it is not reported as a component's.</summary>
     public void Expect(string path, KubeObject? before, KubeObject after)
     {
         string name = NameOf(Follow(path), after);
@@ -73,7 +73,7 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
         }
     }
 
-    /// <summary>The events that are new or have happened again.</summary>
+    /// <summary>Returns the events that are new or whose count has grown.</summary>
     public List<(string Head, string Message)> Events()
     {
         List<(string, string)> events = [];
@@ -129,7 +129,7 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
         }
     }
 
-    /// <summary>The content of a certificate or token, without its random parts.</summary>
+    /// <summary>Decodes a certificate or token, without its random parts.</summary>
     private static string Opened(string text)
     {
         if (!text.StartsWith("-----BEGIN", StringComparison.Ordinal))
@@ -158,7 +158,7 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
     [GeneratedRegex("^(?<version>/api/v1/|/apis/[^/]+/[^/]+/)(namespaces/[^/]+/(?!status|finalize))?(?<plural>[^/?]+)")]
     private static partial Regex Collection();
 
-    /// <summary>The end of the name of a pod of an indexed job.</summary>
+    /// <summary>Matches the random suffix in the name of an indexed Job's pod.</summary>
     [GeneratedRegex(@"(?<=-\d+)-[bcdfghjklmnpqrstvwxz2456789]{5}$")]
     private static partial Regex RandomEnd();
 }

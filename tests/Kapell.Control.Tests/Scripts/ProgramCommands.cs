@@ -10,20 +10,20 @@ using Kapell.Scheduler;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>The commands that run a component as its command line does, with a kubeconfig and sockets.</summary>
+/// <summary>The script commands that run a component from its command line, with a kubeconfig and real sockets.</summary>
 internal sealed class ProgramCommands(Stage stage, NodeCommands node)
 {
-    private readonly Dictionary<string, JsonObject> _first = []; // options, by program
+    private readonly Dictionary<string, JsonObject> _first = []; // the first options printed for each program
 
     public void Register()
     {
-        // program NAME FLAG...: one that ends by itself.
+        // program NAME FLAG...: runs a program that exits by itself.
         stage.Commands["program"] = line => stage.Print(stage.Await(() => RunAsync(stage.Notation.Read(line), CancellationToken.None)));
 
-        // start program NAME FLAG...: one that runs until stop.
+        // start program NAME FLAG...: runs a program until the command `stop`.
         stage.Components["program"] = async (line, stopping) => stage.Print(await RunAsync(line, stopping));
 
-        // until log PATTERN, or until PATH PATTERN for the answer of the API server.
+        // until log PATTERN waits for a log line; until PATH PATTERN waits for a matching response of the API server.
         stage.Commands["until"] = line =>
         {
             (string path, string pattern) = Flow.Split(line);
@@ -49,7 +49,7 @@ internal sealed class ProgramCommands(Stage stage, NodeCommands node)
     }
 
     /// <summary>
-    /// <c>options NAME FLAG...</c> prints what the flags mean: everything the first time, and then what differs from that.
+    /// <c>options NAME FLAG...</c> prints the parsed options: all of them the first time, and later only the differences.
     /// </summary>
     private void Options(string line)
     {

@@ -21,8 +21,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Control.Tests.Scripts;
 
 /// <summary>
-/// A simulated machine with four CPUs and 8 GiB that notes what a kubelet does to its runtime, drivers, cgroups and mounts. It outlives the
-/// kubelet, as a real one does.
+/// A simulated machine with four CPUs and 8 GiB that records a kubelet's calls to the runtime, drivers, cgroups and mounts. It outlives the
+/// kubelet, as a real machine does.
 /// </summary>
 internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
 {
@@ -53,14 +53,15 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
     public Dictionary<string, NodeSignal> Left => _machine.Left;
 
     /// <summary>
-    /// Merge patches for answers, by method, or by <c>SOCKET:METHOD</c> for a driver. One with <c>code</c> and <c>error</c> is a failure.
+    /// Merge patches for responses, by method, or by <c>SOCKET:METHOD</c> for a driver. A patch with <c>code</c> and <c>error</c> makes the
+    /// call fail.
     /// </summary>
     public ConcurrentDictionary<string, JsonObject> Answers { get; } = [];
 
-    /// <summary>Patterns of the calls that are noted with all their fields.</summary>
+    /// <summary>Patterns of the calls that are recorded with all their fields.</summary>
     public List<string> Detailed { get; } = [];
 
-    /// <summary>Calls the runtime behind the kubelet's back.</summary>
+    /// <summary>Calls the runtime directly, bypassing the kubelet.</summary>
     public async Task<string> CallAsync(string method, JsonObject request)
     {
         Marshaller<IMessage> unused = Marshallers.Create<IMessage>(static _ => [], static _ => new VersionRequest());
@@ -151,7 +152,7 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
         }
     }
 
-    /// <summary>Shows the values of variables as text; the protocol has them as bytes.</summary>
+    /// <summary>Decodes the values of environment variables, which CRI sends as bytes.</summary>
     private static JsonObject Decoded(JsonObject request)
     {
         foreach (JsonObject variable in request.Object("config").Items("envs"))

@@ -14,13 +14,13 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>The commands that use ports on loopback: a client of the kubelet, and a server that components can call.</summary>
+/// <summary>The script commands that use loopback ports: a client of the kubelet, and a server that components can call.</summary>
 internal sealed class SocketCommands(Stage stage, NodeCommands node) : IDisposable
 {
     private readonly Dictionary<string, JsonObject> _pages = [];
     private readonly Lazy<HttpClient> _client = new(static () => new HttpClient(new SocketsHttpHandler
     {
-#pragma warning disable CA5359 // The kubelet of a script signs its certificate itself.
+#pragma warning disable CA5359 // The kubelet's certificate is self-signed.
         SslOptions = { RemoteCertificateValidationCallback = static (_, _, _, _) => true }, UseProxy = false,
 #pragma warning restore CA5359
     }));
@@ -36,7 +36,7 @@ internal sealed class SocketCommands(Stage stage, NodeCommands node) : IDisposab
         };
         stage.Commands["serve"] = _ => _server = stage.Await(ServeAsync);
 
-        // page PATH {code, body, headers}: what the server answers. After the code 101 it repeats what it gets.
+        // page PATH {code, body, headers}: sets the server's response. After a 101 the server echoes its input.
         stage.Commands["page"] = line => _pages[Flow.Split(line).Word] = Flow.Read(Flow.Split(line).Tail);
         stage.Commands["probe"] = text => stage.Print(stage.Await(() => ProbeAsync(Flow.Read(text))));
     }
@@ -123,7 +123,7 @@ internal sealed class SocketCommands(Stage stage, NodeCommands node) : IDisposab
         }
     }
 
-    /// <summary>Shows the objects in a document by their names.</summary>
+    /// <summary>Replaces the API objects in a document by their names.</summary>
     private static JsonNode? Brief(JsonNode? node) => node switch
     {
         JsonObject o when o.Object("metadata").Has("name") => "object " + o.Object("metadata").Text("name"),
@@ -132,6 +132,7 @@ internal sealed class SocketCommands(Stage stage, NodeCommands node) : IDisposab
         _ => node?.DeepClone(),
     };
 
+    /// <summary>Sends a request to the kubelet's port.</summary>
     /// <param name="words">METHOD PATH, headers as NAME:VALUE, and <c>|</c> with patterns for the lines to show.</param>
     private async Task<string> AskKubeletAsync(string[] words)
     {
@@ -177,7 +178,7 @@ internal sealed class SocketCommands(Stage stage, NodeCommands node) : IDisposab
             + $"'{end.CloseStatusDescription}'";
     }
 
-    /// <summary>Runs a real probe against loopback. The document is the container too, for named ports.</summary>
+    /// <summary>Runs a real probe against loopback. The document also serves as the container, to resolve named ports.</summary>
     private async Task<string> ProbeAsync(JsonObject probe)
     {
         using CriClient cri = node.Node.Connect(null!, stage.Time);

@@ -5,11 +5,11 @@ using Kapell.Controllers.Running;
 
 namespace Kapell.Control.Tests.Scripts;
 
-/// <summary>What all commands of a script share: the cluster, a folder, the components that run, and the output.</summary>
+/// <summary>The state shared by all commands of a script: the cluster, a folder, the running components, and the output.</summary>
 internal sealed class Stage : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1); // for sockets, in real time
-    private static readonly double[] Ticks = [0.05, 0.15, 0.8]; // of a second; the short ones let retries after conflicts happen
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1); // the real-time timeout for sockets
+    private static readonly double[] Ticks = [0.05, 0.15, 0.8]; // parts of a second; the short ones trigger retries after conflicts
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-");
     private readonly List<Task> _running = [];
     private CancellationTokenSource _stopping = new();
@@ -47,7 +47,7 @@ internal sealed class Stage : IDisposable
     /// <summary>The script's commands, by their first word.</summary>
     public Dictionary<string, Action<string>> Commands { get; } = [];
 
-    /// <summary>The components that <c>start</c> knows beside the controllers. They get the rest of the line.</summary>
+    /// <summary>The components other than controllers that <c>start</c> can run. Each gets the rest of the line.</summary>
     public Dictionary<string, Func<string, CancellationToken, Task>> Components { get; } = [];
 
     public KubeClient ClientFor(string name) => new(Config.WithUserAgent(name), Tap, Time, Journal);
@@ -69,7 +69,7 @@ internal sealed class Stage : IDisposable
         Cluster.Settle();
     }
 
-    /// <summary>Stops all components, and fails if one of them has.</summary>
+    /// <summary>Stops all components, and fails the test if one of them has failed.</summary>
     public void Stop()
     {
         Server.Loop.Inside(_stopping.Cancel);
@@ -81,7 +81,7 @@ internal sealed class Stage : IDisposable
         Task.WaitAll(failed);
     }
 
-    /// <summary>Lets time pass: second by second, and in sixty leaps if it is more than two minutes.</summary>
+    /// <summary>Advances the clock second by second, or in sixty steps for more than two minutes.</summary>
     public void Pass(TimeSpan time)
     {
         int seconds = (int)time.TotalSeconds, leap = seconds <= 120 ? 1 : seconds / 60;
@@ -96,7 +96,7 @@ internal sealed class Stage : IDisposable
         Cluster.Settle();
     }
 
-    /// <summary>Runs work that uses real sockets, which the test's thread cannot see at work.</summary>
+    /// <summary>Runs work that uses real sockets and waits in real time, because <c>OneThread</c> cannot detect pending I/O.</summary>
     public T Await<T>(Func<Task<T>> work)
     {
         Task<T>? task = null;

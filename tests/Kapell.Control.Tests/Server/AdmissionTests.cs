@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Server;
 
-/// <summary>The admission plugins of the API server: what they let in, change and refuse, as the approved text says.</summary>
+/// <summary>Tests what the admission plugins admit, mutate and reject, against an approved file.</summary>
 public sealed class AdmissionTests
 {
     private static readonly Lazy<SharedServer> Whole = new(static () => new SharedServer(static o => o with
@@ -14,7 +14,7 @@ public sealed class AdmissionTests
     }));
 
     [Fact]
-    public void Plugins_fill_in_and_refuse()
+    public void Plugins_mutate_and_reject_as_approved()
     {
         using FakeCluster cluster = new(Whole.Value, new Kapell.Controllers.Running.ControllerOptions());
         StringBuilder text = new();

@@ -9,8 +9,8 @@ using Kapell.Machinery;
 namespace Kapell.Control.Tests.Server;
 
 /// <summary>
-/// What the API server makes of each field of each kind, with the typical mistakes of people. <c>tests/upstream/fields</c> compares the
-/// same objects with an upstream server; here the answers must be those that were compared.
+/// Tests defaulting and validation of each field of each kind with typical mistakes. <c>tests/upstream/fields</c> compares the same objects
+/// with an upstream server; the approved files hold the responses that were compared.
 /// </summary>
 public sealed partial class FieldTests
 {
@@ -18,7 +18,7 @@ public sealed partial class FieldTests
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public void Fields_are_taken_filled_in_and_refused(string kind)
+    public void Fields_are_accepted_defaulted_and_rejected_as_approved(string kind)
     {
         StringBuilder text = new();
         foreach (JsonObject valid in Samples.Read().Where(o => (string?)o["kind"] == kind))
@@ -46,7 +46,7 @@ public sealed partial class FieldTests
         Approved.Check("Fields/" + kind, text.ToString());
     }
 
-    /// <summary>What an update with the same mistake is answered, where that is something else.</summary>
+    /// <summary>Returns the response to an update with each mistake, where it differs from the response to a create.</summary>
     private static string[] Updates(FakeCluster cluster, string path, JsonObject valid, Mistake[] all, string[] created, out string row)
     {
         Answer first = cluster.Ask("POST", path, valid.ToJsonString());
@@ -64,7 +64,7 @@ public sealed partial class FieldTests
         {
             if (created[i].StartsWith('4'))
             {
-                return ""; // refused in any case
+                return ""; // the create was already rejected
             }
 
             JsonObject changed = JsonNode.Parse(m.Json)!.AsObject();
@@ -129,7 +129,7 @@ public sealed partial class FieldTests
         }
     }
 
-    /// <summary>Uids, times, ages in days, signatures, and addresses and ports that the server draws.</summary>
+    /// <summary>Matches UIDs, times, ages in days, signatures, and addresses and ports that the server allocates.</summary>
     [GeneratedRegex(@"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f-]{22}|20\d\d-\d\d-\d\dT[0-9:.]+Z|\b10\.0\.0\.\d+\b|\b3[0-2]\d\d\d\b|"
         + @"\ba{300}\b|LS0tLS1CRUdJTi[A-Za-z0-9+/=]+|(?<="")\d+d(?="")")]
     private static partial Regex Random();

@@ -7,7 +7,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Control.Tests.Server;
 
-/// <summary>The flags of each component, with their defaults. Scripts rely on them: none may go, or mean something else.</summary>
+/// <summary>
+/// Pins the flags and defaults of each component. Users' scripts rely on them, so no flag may be removed or change its meaning.
+/// </summary>
 public sealed class FlagTests
 {
     [Theory]
@@ -15,7 +17,7 @@ public sealed class FlagTests
     [InlineData("controller-manager")]
     [InlineData("scheduler")]
     [InlineData("kubelet")]
-    public async Task Flags_and_defaults_stay(string component)
+    public async Task Flags_and_defaults_do_not_change(string component)
     {
         using StringWriter output = new() { NewLine = "\n" };
         string[] args = ["--help"];

@@ -15,8 +15,8 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Control.Tests.Server;
 
 /// <summary>
-/// What each built-in kind promises beside its validation. The objects come from the schema and have every field: a text is the name of
-/// its field, and no two numbers are equal, so that a cell or a selector shows which field it has read.
+/// Tests the behavior of each built-in kind other than validation. The objects are generated from the schema with every field set: a string
+/// holds its field's name and all numbers differ, so a table cell or a selector reveals which field it read.
 /// </summary>
 public sealed partial class KindTests
 {
@@ -50,7 +50,7 @@ public sealed partial class KindTests
     }
 
     [Fact]
-    public void Writes_keep_what_is_not_theirs() => Check("writes", static kind =>
+    public void Writes_preserve_the_fields_that_they_may_not_change() => Check("writes", static kind =>
     [
         "create: " + Undone(kind, o => kind.PrepareForCreate?.Invoke(o, Facts)),
         "update: " + Undone(kind, o => kind.PrepareForUpdate?.Invoke(o, Full(kind, 1), Facts)),
@@ -88,7 +88,9 @@ public sealed partial class KindTests
         Approved.Check("Kinds/" + name, text.ToString().ReplaceLineEndings("\n"));
     }
 
-    /// <summary>What a step makes of a client's object in which everything differs from the stored one.</summary>
+    /// <summary>
+    /// Describes which fields a prepare step resets in a client's object that differs from the stored one in every field.
+    /// </summary>
     private static string Undone(ResourceDefinition kind, Action<JsonObject> prepare)
     {
         JsonObject sent = Full(kind, -1), stored = Full(kind, 1), result = Full(kind, -1);
@@ -102,7 +104,8 @@ public sealed partial class KindTests
             .SelectMany(f => Of(f, result[f], sent[f], stored[f])));
     }
 
-    /// <param name="sign">1, or -1 for an object whose numbers are negative and whose texts and flags are others.</param>
+    /// <summary>Builds an object with every field set.</summary>
+    /// <param name="sign">1, or -1 for negative numbers and different strings and booleans.</param>
     private static JsonObject Full(ResourceDefinition kind, int sign)
     {
         JsonObject Of(TypeSchema type, int depth) => new(type.Fields.Where(f => depth < 7 && f.Name is not ("managedFields" or "schema"))
@@ -127,7 +130,7 @@ public sealed partial class KindTests
         return full;
     }
 
-    /// <summary>The long rules for names, which the texts about fields have in full.</summary>
+    /// <summary>Matches the long explanation of a name format, which the approved files of <c>FieldTests</c> have in full.</summary>
     [GeneratedRegex("(?<=must consist of).*")]
     private static partial Regex Explanation();
 }

@@ -4,13 +4,13 @@ using Kapell.Control.Tests.Bench;
 
 namespace Kapell.Control.Tests.Server;
 
-/// <summary>Namespaces that want safe pods (pod-security.kubernetes.io), and what they say of others.</summary>
+/// <summary>Tests Pod Security admission (pod-security.kubernetes.io) and its messages.</summary>
 public sealed class PodSecurityTests
 {
     private const string Safe = "securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}";
     private const string SafeContainer = "securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}";
 
-    /// <summary>Fields of the pod, and of its container.</summary>
+    /// <summary>The test cases: fields of the pod spec and of its container.</summary>
     private static readonly (string Pod, string Container)[] Pods =
     [
         (Safe, SafeContainer),
@@ -41,7 +41,7 @@ public sealed class PodSecurityTests
     ];
 
     [Fact]
-    public void Pods_are_as_safe_as_their_namespace_wants()
+    public void Pods_must_meet_the_security_level_of_their_namespace()
     {
         using FakeCluster cluster = new();
         StringBuilder text = new();

@@ -8,7 +8,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Server;
 
-/// <summary>Requests of clients, one after another, and the approved answers.</summary>
+/// <summary>Sends sequences of client requests and compares the responses with approved files.</summary>
 public sealed partial class RequestTests
 {
     private const string Table = "application/json;as=Table;v=v1;g=meta.k8s.io";
@@ -86,7 +86,7 @@ public sealed partial class RequestTests
         """);
 
     [Fact]
-    public void Pods_have_ways_of_their_own() => Check("Requests/pods", SharedServer.Usual(), """
+    public void Pod_subresources_answer_as_approved() => Check("Requests/pods", SharedServer.Usual(), """
         POST /api/v1/namespaces/default/pods {"metadata":{"name":"p","labels":{"app":"p"}},"spec":{"containers":[{"name":"a","image":"a","ports":[{"containerPort":80}],"resources":{"requests":{"cpu":"2"}}}]}}
         POST /api/v1/namespaces/default/pods/p/binding {"target":{"name":"n1"}}
         POST /api/v1/namespaces/default/pods/p/binding {"target":{"name":"n2"}}
@@ -109,7 +109,7 @@ public sealed partial class RequestTests
         """);
 
     [Fact]
-    public void Specifications_may_contradict_themselves() => Check("Requests/contradictions", SharedServer.Usual(), """
+    public void Inconsistent_specs_are_answered_as_approved() => Check("Requests/contradictions", SharedServer.Usual(), """
         POST /api/v1/namespaces/default/pods {"metadata":{"name":"p"},"spec":{"containers":[{"name":"a","image":"a"}]}}
         PATCH application/strategic-merge-patch+json /api/v1/namespaces/default/pods/p/ephemeralcontainers {"spec":{"ephemeralContainers":[{"name":"d","image":"sh","ports":[{"containerPort":1}],"livenessProbe":{"exec":{"command":["a"]}},"lifecycle":{"preStop":{"exec":{"command":["a"]}}},"resources":{"limits":{"cpu":"1"}}}]}}
         PATCH application/strategic-merge-patch+json /api/v1/namespaces/default/pods/p/ephemeralcontainers {"spec":{"ephemeralContainers":[{"name":"d","image":"sh","targetContainerName":"none"}]}}
@@ -140,7 +140,7 @@ public sealed partial class RequestTests
         """);
 
     [Fact]
-    public void Tables_say_how_pods_are()
+    public void Tables_show_the_status_of_pods()
     {
         using FakeCluster cluster = new();
         string[] statuses =
@@ -195,7 +195,7 @@ public sealed partial class RequestTests
     private static partial Regex DaysAgo();
 
     [Fact]
-    public void Workloads_and_services_have_more() => Check("Requests/workloads", SharedServer.Usual(), """
+    public void Workloads_and_services_answer_as_approved() => Check("Requests/workloads", SharedServer.Usual(), """
         POST /apis/apps/v1/namespaces/default/deployments {"metadata":{"name":"d"},"spec":{"replicas":2,"selector":{"matchLabels":{"a":"b"}},"template":{"metadata":{"labels":{"a":"b"}},"spec":{"containers":[{"name":"a","image":"a"}]}}}}
         GET /apis/apps/v1/namespaces/default/deployments/d/scale
         PUT /apis/apps/v1/namespaces/default/deployments/d/scale {"metadata":{"name":"d"},"spec":{"replicas":5}}
@@ -229,7 +229,7 @@ public sealed partial class RequestTests
         """);
 
     [Fact]
-    public void Rights_are_asked_for() => Check("Requests/rights", Rbac.Value, """
+    public void Requests_are_authorized() => Check("Requests/rights", Rbac.Value, """
         ALICE GET /api/v1/namespaces/default/configmaps
         ALICE GET /version
         ALICE GET /healthz
@@ -256,7 +256,9 @@ public sealed partial class RequestTests
         ALICE DELETE /api/v1/nodes
         """);
 
-    /// <summary>Each verb on each kind, as the kubelet of n1 asks for it: on its own objects, on those of others, and on all.</summary>
+    /// <summary>
+    /// Tries each verb on each kind as the kubelet of n1: on its own objects, on other nodes' objects, and on collections.
+    /// </summary>
     [Fact]
     public void Kubelets_have_the_rights_of_their_node()
     {
@@ -338,8 +340,9 @@ public sealed partial class RequestTests
         GET /apis/admissionregistration.k8s.io/v1beta1
         """);
 
-    /// <param name="requests">METHOD [type] PATH [body], a line each. TABLE reads as kubectl does, HASH notes only the size and the hash of
-    /// a large document, and ALICE asks as a user of few rights.</param>
+    /// <summary>Sends requests and compares the responses with an approved file.</summary>
+    /// <param name="requests">One <c>METHOD [type] PATH [body]</c> per line. TABLE reads as kubectl does, HASH records only the size and
+    /// the hash of a large document, and ALICE sends the request as an unprivileged user.</param>
     private static void Check(string name, SharedServer server, string requests)
     {
         StringBuilder text = new();
@@ -364,7 +367,7 @@ public sealed partial class RequestTests
         Approved.Check(name, text.ToString());
     }
 
-    /// <summary>Uids, times, versions, random names, and addresses that the server draws.</summary>
+    /// <summary>Matches UIDs, times, resource versions, random names, and addresses that the server allocates.</summary>
     [GeneratedRegex(@"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f-]{22}|20\d\d-\d\d-\d\dT[0-9:.]+Z|(?<=""resourceVersion"":"")\d+|(?<=b-)[a-z0-9]{5}\b|\b10\.0\.0\.(?![89]\b)\d+\b|(?<=""continue"":"")[^""]+|(?<=current: )\d+|""(git|build|compiler|go|platform)[A-Za-z]*"":\s*""[^""]*""")]
     private static partial Regex Changing();
 }

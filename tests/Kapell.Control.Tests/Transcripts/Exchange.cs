@@ -11,7 +11,7 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.Control.Tests.Transcripts;
 
-/// <summary>One request and its answer, which may come in pieces or after the clock has moved.</summary>
+/// <summary>One request and its response, which may be streamed or arrive after the clock has advanced.</summary>
 internal sealed class Exchange : IHttpUpgradeFeature, IHttpRequestLifetimeFeature
 {
     private const int TextMax = 6000;
@@ -23,7 +23,7 @@ internal sealed class Exchange : IHttpUpgradeFeature, IHttpRequestLifetimeFeatur
     private readonly JsonNode? _before;
     private Task _served = Task.CompletedTask;
     private Stream? _upgraded;
-    private int _told = -1; // bytes of the answer that News has returned; -1 until it has returned the status
+    private int _told = -1; // response bytes that News has returned; -1 until it has returned the status
 
     public Exchange(ScriptedServer server, ScriptedRequest request)
     {
@@ -80,7 +80,7 @@ internal sealed class Exchange : IHttpUpgradeFeature, IHttpRequestLifetimeFeatur
         return Task.FromResult<Stream>(here);
     }
 
-    /// <summary>What has arrived since the last call.</summary>
+    /// <summary>Returns the part of the response that has arrived since the last call.</summary>
     public IEnumerable<string> News()
     {
         if (IsDone)
@@ -177,7 +177,9 @@ internal sealed class Exchange : IHttpUpgradeFeature, IHttpRequestLifetimeFeatur
         return plain.ToArray();
     }
 
-    /// <summary>The body: a refusal in its words, a written object as what the server has changed, else the fields asked for.</summary>
+    /// <summary>
+    /// Formats the body: the message of a failure, the server's changes to a written object, or else the requested fields.
+    /// </summary>
     private string Shown()
     {
         string fields = _request.Fields;
@@ -212,7 +214,7 @@ internal sealed class Exchange : IHttpUpgradeFeature, IHttpRequestLifetimeFeatur
             .Where(c => !Array.Exists(usual, u => c.StartsWith(u, StringComparison.Ordinal))));
     }
 
-    /// <summary>The reason and the message; the details only if they say something that the message does not.</summary>
+    /// <summary>Formats a failure Status: its reason and message, and its details only if they add to the message.</summary>
     private static string Refusal(JsonObject status)
     {
         string message = $"{status["message"]}";
@@ -228,7 +230,7 @@ internal sealed class Exchange : IHttpUpgradeFeature, IHttpRequestLifetimeFeatur
 
     private string Fields(JsonNode json) => _request.Fields.Length > 0 ? Flow.Picked(json, _request.Fields) : Flow.Of(Flow.Tidy(json));
 
-    /// <summary>Headers and audit annotations. Those that every answer has are shown only with the whole body.</summary>
+    /// <summary>Formats headers and audit annotations. Those common to all responses are shown only with the whole body.</summary>
     private IEnumerable<string> Beside()
     {
         long? length = _context.Response.ContentLength;

@@ -36,7 +36,7 @@ internal static partial class Flow
         _ => node.GetValueKind() == JsonValueKind.String && Word().IsMatch(node.ToString()) ? node.ToString() : node.ToJsonString(Plain),
     };
 
-    /// <summary>A value of the store: its fields, or the name of the key that seals it.</summary>
+    /// <summary>Formats a stored value: its fields, or the name of the key that encrypts it.</summary>
     public static string OfStored(ReadOnlyMemory<byte> value, string fields)
     {
         string text = Encoding.UTF8.GetString(value.Span);
@@ -66,7 +66,7 @@ internal static partial class Flow
         return node;
     }
 
-    /// <summary>What has changed: <c>path=value</c>, and <c>-path</c> for a field that is gone.</summary>
+    /// <summary>Returns the changes between two documents: <c>path=value</c>, and <c>-path</c> for a removed field.</summary>
     public static IEnumerable<string> Changes(JsonNode? before, JsonNode? after, string path) => (before, after) switch
     {
         (JsonObject a, JsonObject b) => b.Select(static p => p.Key).Union(a.Select(static p => p.Key)).SelectMany(k =>

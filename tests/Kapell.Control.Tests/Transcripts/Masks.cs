@@ -4,7 +4,7 @@ using System.Text.RegularExpressions;
 
 namespace Kapell.Control.Tests.Transcripts;
 
-/// <summary>Replaces what differs from run to run. Equal uids get equal numbers, and a token shows its claims.</summary>
+/// <summary>Masks values that differ between runs. Equal UIDs get equal numbers, and a token is shown as its claims.</summary>
 internal sealed partial class Masks
 {
     private readonly Dictionary<string, int> _uids = new(StringComparer.Ordinal);
@@ -27,13 +27,13 @@ internal sealed partial class Masks
     [GeneratedRegex(@"(\w)\1{39,}")]
     private static partial Regex Run();
 
-    /// <summary>Words of the runtime and of the system, and the long rules for names, which the texts about fields have in full.</summary>
+    /// <summary>Matches messages of .NET and the OS, and the long explanations of name formats, which <c>FieldTests</c> covers.</summary>
     [GeneratedRegex(@"(?<=: )([^:]*LineNumber: \d+ \| BytePositionInLine: \d+\.|The (input|response|remote) .*|"
         + @"Name or service not known|The operation was canceled\.|Invalid pattern '.*? at offset \d+\. [^.]*\.)|"
         + @"(?<=must consist of|must be an empty string or consist of).*?regex used for validation is '[^']*'\)")]
     private static partial Regex Borrowed();
 
-    /// <summary>Revisions, ETags, continue tokens, key material, certificates and drawn names.</summary>
+    /// <summary>Matches revisions, ETags, continue tokens, key material, certificates and random names.</summary>
     [GeneratedRegex("""(?<=resourceVersion\\?"?[:=] ?\\?")\d+|(?<=(revision|version: \d+, current|Version in object meta): )\d+|"""
         + """(?<=in record \(|too old resource version: \d+ \()\d+|\b[0-9A-F]{128}\b|"""
         + """(?<=continue[:=] ?"?)[\w-]+|(?<=\b(kid|n|x|y): )"?[\w-]{43,}"?|LS0tLS1CRUdJTi[\w+/=]+|-----BEGIN[^"]*|"""

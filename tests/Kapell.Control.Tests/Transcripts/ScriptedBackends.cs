@@ -22,7 +22,7 @@ internal sealed class ScriptedBackends(OneThread loop) : IBackendNetwork
     {
         ServerCertificateContext = SslStreamCertificateContext.Create(TestKeys.Server, null, offline: true),
         ClientCertificateRequired = true,
-#pragma warning disable CA5359 // the transcript shows the certificate of the client
+#pragma warning disable CA5359 // The transcript itself checks the client's certificate.
         RemoteCertificateValidationCallback = static (_, _, _, _) => true,
 #pragma warning restore CA5359
     };
@@ -31,18 +31,18 @@ internal sealed class ScriptedBackends(OneThread loop) : IBackendNetwork
     private readonly ConcurrentStack<(string Part, string Answer)> _answers = new();
 
     /// <summary>
-    /// What the transcript shows of each request beside its first line: <c>*</c> for headers and body, or fields of the body. With
+    /// The parts of a request that the transcript shows after its first line: <c>*</c> for headers and body, or fields of the body. With
     /// <c>-</c> it shows no requests.
     /// </summary>
     public string Shown { get; set; } = "*";
 
     /// <summary>
-    /// Sets the answer to requests whose <c>address:port/path</c> contains a text: a code and a body, <c>=</c> and all bytes,
-    /// <c>silent</c>, <c>close</c> or <c>refuse</c>. <c>$uid</c> is the uid of a review. After a 101 the back end echoes in capitals.
+    /// Sets the response to requests whose <c>address:port/path</c> contains a text: a code and a body, <c>=</c> and raw bytes,
+    /// <c>silent</c>, <c>close</c> or <c>refuse</c>. <c>$uid</c> is the UID of a review. After a 101 the back end echoes in upper case.
     /// </summary>
     public void Answer(string part, string answer) => _answers.Push((part, answer));
 
-    /// <summary>In the order of their targets: some requests are sent side by side.</summary>
+    /// <summary>Returns the requests received since the last call, sorted by target because some are sent concurrently.</summary>
     public IEnumerable<string> News()
     {
         string[] news = [.. _asked.OrderBy(static a => a.Target, StringComparer.Ordinal).Select(static a => "> " + a.Text)];
@@ -88,7 +88,7 @@ internal sealed class ScriptedBackends(OneThread loop) : IBackendNetwork
         }
         catch (Exception e) when (e is IOException or AuthenticationException)
         {
-            // The API server has hung up, or does not trust the certificate; its answer says so.
+            // The API server closed the connection or rejected the certificate. Its own response shows that.
         }
     }
 

@@ -46,7 +46,7 @@ internal sealed class ScriptedServer : IDisposable
 
     public ScriptedBackends Backends { get; }
 
-    /// <summary>The options that differ from those without these flags, or why the flags are refused.</summary>
+    /// <summary>Returns the options that these flags change from their defaults, or the error if the flags are refused.</summary>
     public static IEnumerable<string> OptionsOf(string[] flags)
     {
         try
@@ -64,7 +64,7 @@ internal sealed class ScriptedServer : IDisposable
         }
     }
 
-    /// <summary>Starts a server in place of the present one, which stays if the flags are refused. A start takes one second.</summary>
+    /// <summary>Replaces the server by one with these flags; the old one stays if they are refused. A start takes one second.</summary>
     public IEnumerable<string> Start(string[] flags)
     {
         ServerInstance next;
@@ -109,7 +109,7 @@ internal sealed class ScriptedServer : IDisposable
         }
     }
 
-    /// <summary>Runs a request of the test's own, which the faults of the store leave alone.</summary>
+    /// <summary>Runs a request of the test itself, with the store's injected faults switched off.</summary>
     public T Quietly<T>(Func<T> ask)
     {
         Action<string>? faults = Store.Before;
@@ -119,7 +119,7 @@ internal sealed class ScriptedServer : IDisposable
         return result;
     }
 
-    /// <summary>Writes a key past the server; null deletes it.</summary>
+    /// <summary>Writes a key directly to the store, bypassing the API server. Null deletes the key.</summary>
     public void Put(string key, byte[]? value)
     {
         byte[] name = Encoding.UTF8.GetBytes(key);
@@ -127,7 +127,7 @@ internal sealed class ScriptedServer : IDisposable
         Loop.Inside(() => _ = Store.TxnAsync(write, CancellationToken.None));
     }
 
-    /// <summary>The next calls of the store whose <c>read:KEY</c> or <c>write:KEY</c> contains a text fail.</summary>
+    /// <summary>Fails the next store calls whose <c>read:KEY</c> or <c>write:KEY</c> contains a text.</summary>
     public void Fail(string call, int times, EtcdErrorKind kind) => Store.Before = now =>
     {
         if (now.Contains(call, StringComparison.Ordinal) && Interlocked.Decrement(ref times) >= 0)
@@ -136,7 +136,9 @@ internal sealed class ScriptedServer : IDisposable
         }
     };
 
-    /// <summary>Another writer changes a key just before the next write to it; without a patch it deletes the key.</summary>
+    /// <summary>
+    /// Simulates a concurrent writer that patches a key just before the next write to it. Without a patch it deletes the key.
+    /// </summary>
     public void Race(string key, string patch) => Store.Before = now =>
     {
         if (now == "write:" + key)
@@ -149,7 +151,7 @@ internal sealed class ScriptedServer : IDisposable
 
     public void Compact() => _ = Store.CompactAsync(Store.Content().Values.Max(static e => e.ModRevision), CancellationToken.None);
 
-    /// <summary>What the back ends were asked and what was logged since the last call.</summary>
+    /// <summary>Returns the back ends' requests and the log lines since the last call.</summary>
     public IEnumerable<string> News()
     {
         string[] news = [.. Backends.News(), .. _log.Lines.Select(static l => "log: " + Words.Escape(l))];

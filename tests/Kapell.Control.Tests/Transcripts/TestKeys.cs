@@ -13,7 +13,7 @@ internal static class TestKeys
 {
     private static readonly ConcurrentDictionary<string, AsymmetricAlgorithm> Keys = new(StringComparer.Ordinal);
 
-    /// <summary>The certificate of all back ends. It is valid by the machine's clock, which the TLS stack asks.</summary>
+    /// <summary>The certificate of all back ends. It is valid by the real clock, which the TLS stack uses.</summary>
     public static X509Certificate2 Server { get; } =
         Request("CN=backend/hook.example/hook.default.svc/192.0.2.7").CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1),
             DateTimeOffset.UtcNow.AddDays(1));
@@ -22,10 +22,12 @@ internal static class TestKeys
     public static X509Certificate2 Client(string subject) => Request(subject).CreateSelfSigned(
         new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero), new DateTimeOffset(2026, 1, 4, 0, 0, 0, TimeSpan.Zero));
 
-    /// <param name="subject">Followed by alternative names, each after a slash.</param>
+    /// <summary>Returns a PEM certificate signing request.</summary>
+    /// <param name="subject">The subject, followed by alternative names, each after a slash.</param>
     public static string SigningRequest(string subject) => Request(subject).CreateSigningRequestPem();
 
-    /// <param name="name">A key, alone or with <c>,public</c> or <c>,own</c> (the format of its algorithm); or <c>certificate</c>.</param>
+    /// <summary>Returns a key or certificate as PEM.</summary>
+    /// <param name="name">A key, alone or with <c>,public</c> or <c>,own</c> (its algorithm's own format); or <c>certificate</c>.</param>
     public static string Pem(string name) => name.Split(',') switch
     {
         ["certificate"] => Server.ExportCertificatePem(),
@@ -46,7 +48,7 @@ internal static class TestKeys
         return new JsonObject { ["kty"] = "EC", ["kid"] = name, ["crv"] = "P-" + name, ["x"] = Url(point.X!), ["y"] = Url(point.Y!) };
     }
 
-    /// <summary>A token of these claims. <c>alg</c> (ES256 by default) and <c>kid</c> go into its header.</summary>
+    /// <summary>Signs a JWT with these claims. <c>alg</c> (ES256 by default) and <c>kid</c> go into its header.</summary>
     public static string Sign(JsonObject claims)
     {
         string algorithm = (string?)claims["alg"] ?? "ES256";

@@ -30,6 +30,7 @@ internal sealed partial class Transcript : IDisposable
         _variables["ca"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(TestKeys.Server.ExportCertificatePem()));
     }
 
+    /// <summary>Runs the steps of an approved transcript.</summary>
     /// <returns>The transcript with the replies of this run.</returns>
     public string Replay(string approved)
     {
@@ -84,7 +85,7 @@ internal sealed partial class Transcript : IDisposable
     {
         List<string> replies = [];
         IEnumerable<string> parts = line.StartsWith("set ", StringComparison.Ordinal) ? [Expand(line)]
-            : line.Split(Then).SelectMany(part => Expand(part).Split(Then)); // lazily: a part may use what the one before has saved
+            : line.Split(Then).SelectMany(part => Expand(part).Split(Then)); // lazy: a part may use values that earlier parts save
         foreach ((string verb, string rest) in parts.Select(Words.First))
         {
             replies.AddRange(verb.All(char.IsAsciiLetterUpper) ? Request(verb, rest) : Command(verb, rest));

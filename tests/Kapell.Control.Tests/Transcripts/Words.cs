@@ -11,12 +11,12 @@ internal static partial class Words
 
     public static string[] All(string text) => text.Split(' ', StringSplitOptions.RemoveEmptyEntries);
 
-    /// <summary>YAML as JSON; after a leading <c>=</c>, the bytes as they stand.</summary>
+    /// <summary>Converts YAML to a JSON body. After a leading <c>=</c>, the text is sent as raw bytes.</summary>
     public static byte[] Body(string text) => text.Length == 0 ? []
         : text[0] == '=' ? Encoding.Latin1.GetBytes(Unescape(text[1..]))
         : Encoding.UTF8.GetBytes(Flow.Parse(text)?.ToJsonString() ?? "null");
 
-    /// <summary>Reads <c>\n</c>, <c>\r</c> and <c>\x00</c>; <c>\\n</c> stays an escape for the next reader.</summary>
+    /// <summary>Decodes <c>\n</c>, <c>\r</c> and <c>\x00</c>; <c>\\n</c> stays an escape for the next parser.</summary>
     public static string Unescape(string text) => Escaped().Replace(text, static m => m.Value[1] switch
     {
         'n' => "\n",
