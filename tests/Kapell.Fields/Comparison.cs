@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Fields;
 
-/// <summary>What both servers make of the same objects.</summary>
+/// <summary>Sends the same objects to Kapell's API server and upstream's, and compares the responses.</summary>
 internal sealed class Comparison(Server ours, Server upstream, Known known, bool messages)
 {
     private const int AtOnce = 6;
@@ -14,7 +14,7 @@ internal sealed class Comparison(Server ours, Server upstream, Known known, bool
 
     public int Differences { get; private set; }
 
-    /// <summary>The known reasons that were met, with the number of differences of each.</summary>
+    /// <summary>The number of known differences found, by reason.</summary>
     public IReadOnlyDictionary<string, int> Reasons => _reasons;
 
     public async Task KindAsync(JsonObject valid)
@@ -46,7 +46,8 @@ internal sealed class Comparison(Server ours, Server upstream, Known known, bool
         _found.Clear();
     }
 
-    /// <returns>The difference in words; null when there is none.</returns>
+    /// <summary>Sends one invalid object to both servers.</summary>
+    /// <returns>A description of the difference, or null if the responses agree.</returns>
     private async Task<string?> TryAsync(string path, Mistake mistake)
     {
         Task<(int, JsonObject)> first = ours.TryCreateAsync(path, mistake.Json);
@@ -82,8 +83,7 @@ internal sealed class Comparison(Server ours, Server upstream, Known known, bool
         }
 
         Differences++;
-        // The same fault shows with many values of one field, and a field that is filled in
-        // otherwise with every object: one line is enough.
+        // Report each difference once: one fault shows up with many values of a field, and a different default with every object.
         string key = found.StartsWith("FILLED", StringComparison.Ordinal) ? found.Split(" is ")[0]
             : $"{found.Split(' ')[0]} {what.Split(' ')[1]}";
         (string text, int count) = _found.GetValueOrDefault(key, ($"{what}\n    {found}", 0));
@@ -110,7 +110,8 @@ internal sealed class Comparison(Server ours, Server upstream, Known known, bool
         return o;
     }
 
-    /// <param name="exact">False: a zero value is as good as none, since upstream leaves most of them out.</param>
+    /// <summary>Describes a difference between two documents, or returns null.</summary>
+    /// <param name="exact">False if a zero value equals an absent field, because upstream omits most zero values.</param>
     private static string? Difference(JsonNode? our, JsonNode? theirs, string path, bool exact)
     {
         if (our is JsonObject a && theirs is JsonObject b)

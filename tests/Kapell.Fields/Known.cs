@@ -1,8 +1,8 @@
 namespace Kapell.Fields;
 
 /// <summary>
-/// The differences that stay, each with its reason: lines <c>KIND PATH VALUE: DIFFERENCE # REASON</c> of <c>Data/known.txt</c>, where
-/// <c>*</c> stands for any characters.
+/// The accepted differences from upstream: lines <c>KIND PATH VALUE: DIFFERENCE # REASON</c> of <c>Data/known.txt</c>, where <c>*</c>
+/// matches any characters.
 /// </summary>
 internal sealed class Known
 {

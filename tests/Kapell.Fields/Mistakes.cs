@@ -3,10 +3,10 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Fields;
 
-/// <summary>One change of a valid object: <paramref name="Path"/> gets <paramref name="Value"/>, or goes.</summary>
+/// <summary>One change of a valid object: the field at <paramref name="Path"/> is set to <paramref name="Value"/> or removed.</summary>
 internal sealed record Mistake(string Path, string Value, string Json);
 
-/// <summary>Makes the typical mistakes of people and programs: one field at a time, with the wrong value, none, or one too many.</summary>
+/// <summary>Generates typical mistakes, one field at a time: a wrong value, a missing field, or an extra field.</summary>
 internal sealed class Mistakes(Schemas schemas)
 {
     private static readonly string[] Texts = ["", "A_b", "-a", "a b", "x", "a/b/c", "1", new('a', 300)];
@@ -34,7 +34,9 @@ internal sealed class Mistakes(Schemas schemas)
         return [.. _found];
     }
 
-    /// <summary>All kinds share the rules for metadata but those for the name: only the object that has more of it shows them.</summary>
+    /// <summary>
+    /// Varies the metadata. All kinds share its rules except for the name, so only a sample with extra metadata tests all of them.
+    /// </summary>
     private void Metadata(JsonObject valid, JsonObject metadata, JsonObject? schema)
     {
         if (metadata.Count > 2)
@@ -73,7 +75,7 @@ internal sealed class Mistakes(Schemas schemas)
 
     private void Inside(JsonObject o, JsonObject? schema, string path)
     {
-        // The pods of a workload have the same rules as a pod: enough to look at what the workload asks of them.
+        // A pod template is validated like a pod, so vary only the fields that the workload restricts further.
         bool isTemplate = path.EndsWith("template.spec", StringComparison.Ordinal);
         foreach (string name in o.Select(static p => p.Key).ToArray())
         {
@@ -114,7 +116,7 @@ internal sealed class Mistakes(Schemas schemas)
         }
     }
 
-    /// <summary>Adds what the schema has beside: fields that exclude each other, or need another.</summary>
+    /// <summary>Adds the schema's other fields, to find those that exclude or require each other.</summary>
     private void Others(JsonObject o, JsonObject? schema, string path)
     {
         if (schema?["additionalProperties"] is not null)
@@ -165,7 +167,7 @@ internal sealed class Mistakes(Schemas schemas)
         _ => Texts.Select(static t => (JsonNode)t),
     };
 
-    /// <summary>Notes the whole object with this one change, and takes the change back.</summary>
+    /// <summary>Records the whole object with this one change, then undoes the change.</summary>
     private void Try(JsonObject parent, string name, JsonNode? value, string path)
     {
         KeyValuePair<string, JsonNode?>[] before = [.. parent];

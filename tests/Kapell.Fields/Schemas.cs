@@ -2,12 +2,12 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Fields;
 
-/// <summary>The OpenAPI schemas of a server: which fields an object can have beside those that it has.</summary>
+/// <summary>The OpenAPI schemas of a server, used to find the fields that a sample object does not set.</summary>
 internal sealed class Schemas(JsonObject all)
 {
     private const string Prefix = "#/components/schemas/";
 
-    /// <summary>Where a server has the document for a version; its <c>components.schemas</c> are what this class reads.</summary>
+    /// <summary>Returns the path of an API version's OpenAPI v3 document, whose <c>components.schemas</c> this class reads.</summary>
     public static string PathOf(string apiVersion) =>
         $"/openapi/v3/{(apiVersion.Contains('/', StringComparison.Ordinal) ? "apis" : "api")}/{apiVersion}";
 
@@ -15,7 +15,7 @@ internal sealed class Schemas(JsonObject all)
         s["x-kubernetes-group-version-kind"] is JsonArray { Count: 1 } kinds && kinds[0]!["kind"]!.GetValue<string>() == kind
         && $"{kinds[0]!["group"]}/{kinds[0]!["version"]}".TrimStart('/') == apiVersion);
 
-    /// <summary>Follows references.</summary>
+    /// <summary>Resolves a schema's <c>$ref</c>.</summary>
     public JsonObject? Resolve(JsonNode? schema)
     {
         string? reference = schema?["$ref"]?.GetValue<string>() ?? (schema?["allOf"] as JsonArray)?[0]?["$ref"]?.GetValue<string>();

@@ -26,8 +26,8 @@ internal sealed class Server : IDisposable
             : throw new InvalidOperationException($"GET {path}: {(int)response.StatusCode}: {text}");
     }
 
-    /// <summary>Creates the object without storing it.</summary>
-    /// <returns>Code 0 when the connection ended without an answer: upstream does that where its validation panics.</returns>
+    /// <summary>Creates the object as a dry run.</summary>
+    /// <returns>Code 0 if the connection closed without a response, as it does when upstream's validation panics.</returns>
     public async Task<(int Code, JsonObject Body)> TryCreateAsync(string path, string json)
     {
         while (true)
