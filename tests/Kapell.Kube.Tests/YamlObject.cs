@@ -4,7 +4,7 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.Kube.Tests;
 
-/// <summary>Objects as a manifest writes them, so that a test shows only what matters.</summary>
+/// <summary>Builds objects from short YAML manifests, so that a test shows only the fields that matter.</summary>
 internal static class YamlObject
 {
     public static KubeObject Of(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!);

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Admission;
 
-/// <summary>Plugins that are off until somebody asks for them, and their settings.</summary>
+/// <summary>Tests the admission plugins that are off by default, and their configuration.</summary>
 public sealed class AdmissionPluginTests : IDisposable
 {
     private const string Pods = "/api/v1/namespaces/default/pods", Services = "/api/v1/namespaces/default/services",
@@ -17,7 +17,7 @@ public sealed class AdmissionPluginTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task Every_start_of_a_container_asks_the_registry_for_its_image()
+    public async Task AlwaysPullImages_sets_the_pull_policy_of_every_container()
     {
         await using TestServer server = await TestServer.StartAsync(o => o with { EnableAdmissionPlugins = ["AlwaysPullImages"] });
         JsonNode pod = (await server.Post(Pods, """
@@ -34,9 +34,9 @@ public sealed class AdmissionPluginTests : IDisposable
         Assert.Equal("Always", with["ephemeralContainers"]![0]!["imagePullPolicy"]!.GetValue<string>());
     }
 
-    /// <summary>A webhook comes after the plugin and may set the policy back.</summary>
+    /// <summary>A mutating webhook runs after the plugin and could change the pull policy back.</summary>
     [Fact]
-    public async Task Nobody_sets_the_policy_back()
+    public async Task AlwaysPullImages_rejects_a_pull_policy_that_was_changed_back()
     {
         await using TestServer server = await TestServer.StartAsync(o => o with { EnableAdmissionPlugins = ["AlwaysPullImages"] });
         server.Backends.Webhook = review => new JsonObject
@@ -62,7 +62,7 @@ public sealed class AdmissionPluginTests : IDisposable
     }
 
     [Fact]
-    public async Task Nobody_takes_an_address_with_a_service()
+    public async Task DenyServiceExternalIPs_rejects_new_external_IPs()
     {
         await using TestServer server = await TestServer.StartAsync(o => o with { EnableAdmissionPlugins = ["DenyServiceExternalIPs"] });
         const string Taken = """{"metadata":{"name":"s"},"spec":{"ports":[{"port":80}],"externalIPs":["192.0.2.9"]}}""";
@@ -71,7 +71,7 @@ public sealed class AdmissionPluginTests : IDisposable
         (await server.Post(Services, """{"metadata":{"name":"s"},"spec":{"ports":[{"port":80}]}}""")).Is(201);
         (await server.Patch(Services + "/s", Patch, """{"spec":{"externalIPs":["192.0.2.9"]}}""")).Is(403);
 
-        // What is there from before the plugin was on may stay and go, but not grow.
+        // External IPs from before the plugin was enabled may be kept or removed, but none may be added.
         await using TestServer before = await TestServer.StartAsync();
         (await before.Post(Services, Taken)).Is(201);
         await using TestServer after = await TestServer.StartAsync(o => o with { EnableAdmissionPlugins = ["DenyServiceExternalIPs"] },
@@ -82,7 +82,7 @@ public sealed class AdmissionPluginTests : IDisposable
     }
 
     [Fact]
-    public async Task A_source_of_too_many_events_has_to_wait()
+    public async Task EventRateLimit_throttles_a_source_of_too_many_events()
     {
         string settings = Write("""
             apiVersion: apiserver.config.k8s.io/v1
@@ -112,7 +112,7 @@ public sealed class AdmissionPluginTests : IDisposable
     }
 
     [Fact]
-    public void Of_too_many_sources_the_one_that_was_silent_the_longest_is_forgotten()
+    public void EventRateLimit_evicts_the_least_recently_used_source()
     {
         RateByKey rate = new(perSecond: 1, burst: 1, keysMax: 2, new FakeTimeProvider());
         Assert.True(rate.TryTake("a"));
@@ -123,7 +123,7 @@ public sealed class AdmissionPluginTests : IDisposable
     }
 
     [Fact]
-    public async Task A_cluster_has_a_level_for_namespaces_without_labels()
+    public async Task The_default_pod_security_level_applies_to_namespaces_without_labels()
     {
         string settings = Write("""
             apiVersion: apiserver.config.k8s.io/v1
@@ -152,11 +152,11 @@ public sealed class AdmissionPluginTests : IDisposable
     [InlineData("kind: Nonsense", "must be an AdmissionConfiguration of apiserver.config.k8s.io/v1")]
     [InlineData("apiVersion: apiserver.config.k8s.io/v1\nkind: AdmissionConfiguration\nplugins: [{name: Priority}]",
         "\"Priority\" has no settings in this server")]
-    public void Settings_that_nobody_reads_are_refused(string text, string why) =>
+    public void Unused_admission_settings_are_refused(string text, string why) =>
         Assert.Contains(why, Assert.Throws<FormatException>(() => AdmissionSettings.Read(Write(text))).Message, StringComparison.Ordinal);
 
     [Fact]
-    public void Limits_are_given_and_make_sense()
+    public void Event_rate_limits_are_required_and_validated()
     {
         Assert.Contains("limits: Invalid value: \"\": must not be empty",
             Assert.Throws<FormatException>(() => new EventRateLimit(null, TimeProvider.System)).Message, StringComparison.Ordinal);
@@ -173,7 +173,7 @@ public sealed class AdmissionPluginTests : IDisposable
     [InlineData("Nodes", "", "enable-admission-plugins plugin \"Nodes\" is unknown")]
     [InlineData("", "Nodes", "disable-admission-plugins plugin \"Nodes\" is unknown")]
     [InlineData("Priority", "Priority", "[Priority] in enable-admission-plugins and disable-admission-plugins overlapped")]
-    public void Nobody_counts_on_a_plugin_that_is_not_there(string enable, string disable, string why)
+    public void Unknown_or_conflicting_admission_plugins_are_refused(string enable, string disable, string why)
     {
         static string[] Names(string list) => list.Split(',', StringSplitOptions.RemoveEmptyEntries);
         if (why.Length == 0)

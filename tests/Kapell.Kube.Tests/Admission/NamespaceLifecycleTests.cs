@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Admission;
 
-/// <summary>Memory lags behind the store: it still has the namespace as it was before somebody deleted it.</summary>
+/// <summary>Tests NamespaceLifecycle with a stale cache, which still has the namespace as it was before its deletion.</summary>
 public sealed class NamespaceLifecycleTests
 {
     private static readonly KubeObject Active = new("""{"metadata":{"name":"a"},"status":{"phase":"Active"}}"""u8.ToArray());
@@ -21,7 +21,7 @@ public sealed class NamespaceLifecycleTests
     public NamespaceLifecycleTests() => _plugin = new NamespaceLifecycle(new Memory(), ReadAsync, _time);
 
     [Fact]
-    public async Task Nothing_is_made_in_a_namespace_that_was_just_deleted_here()
+    public async Task Nothing_is_created_in_a_namespace_that_this_server_just_deleted()
     {
         await _plugin.MutateAsync(Request(AdmissionOperation.Create, "configmaps"), CancellationToken.None);
         Assert.Equal(0, _reads);
@@ -34,7 +34,7 @@ public sealed class NamespaceLifecycleTests
     }
 
     [Fact]
-    public async Task After_a_while_memory_is_believed_again()
+    public async Task The_cache_is_trusted_again_after_a_while()
     {
         await _plugin.MutateAsync(Request(AdmissionOperation.Delete, "namespaces"), CancellationToken.None);
         _time.Advance(TimeSpan.FromSeconds(31));

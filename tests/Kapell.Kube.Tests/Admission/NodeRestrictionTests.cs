@@ -3,13 +3,13 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Admission;
 
-/// <summary>What the credentials of the node <c>n</c> may write.</summary>
+/// <summary>Tests which writes NodeRestriction allows to the node <c>n</c>.</summary>
 public class NodeRestrictionTests
 {
     private static readonly (string, string)[] AsNode = [("Impersonate-User", "system:node:n"), ("Impersonate-Group", "system:nodes")];
 
     [Fact]
-    public async Task A_node_makes_only_images_of_static_pods_and_these_refer_to_nothing()
+    public async Task A_node_creates_only_mirror_pods_that_reference_no_other_objects()
     {
         await using TestServer server = await Start();
         string uid = (await server.Get("/api/v1/nodes/n")).Json["metadata"]!["uid"]!.GetValue<string>();
@@ -30,7 +30,7 @@ public class NodeRestrictionTests
     }
 
     [Fact]
-    public async Task A_node_touches_no_pods_of_others_and_gets_tokens_only_for_its_own()
+    public async Task A_node_changes_only_its_own_pods_and_gets_tokens_only_for_them()
     {
         await using TestServer server = await Start();
         await server.AddPodOnNode("mine");
@@ -63,7 +63,7 @@ public class NodeRestrictionTests
         await server.AddPodOnNode("mine");
         string uid = (await server.Get("/api/v1/namespaces/default/pods/mine")).Json["metadata"]!["uid"]!.GetValue<string>();
         string body = $$$"""{"spec":{{{spec.Replace("UID", uid, StringComparison.Ordinal)}}}}""";
-        // Until the server's own list of pods has it, the node has no relationship to the account.
+        // Retry until the server's pod cache has the pod: before that, the node has no relationship to the service account.
         TestAnswer answer = await server.Until(
             () => server.Post("/api/v1/namespaces/default/serviceaccounts/default/token", body, AsNode),
             a => Task.FromResult(!a.Message.Contains("no relationship", StringComparison.Ordinal)));

@@ -66,7 +66,7 @@ public class PodSecurityTests
     }
 
     [Fact]
-    public async Task A_namespace_holds_its_pods_to_its_level()
+    public async Task A_namespace_enforces_its_level()
     {
         await using TestServer server = await TestServer.StartAsync();
         await AddNamespace(server, "strict", """{"pod-security.kubernetes.io/enforce":"restricted"}""");
@@ -84,7 +84,7 @@ public class PodSecurityTests
     }
 
     [Fact]
-    public async Task Who_sets_a_stricter_level_hears_of_pods_that_break_it()
+    public async Task A_stricter_level_warns_of_existing_pods_that_violate_it()
     {
         await using TestServer server = await TestServer.StartAsync();
         await AddNamespace(server, "loose", "{}");

@@ -8,13 +8,15 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Autoscaler;
 
-/// <summary>The autoscaler as a user starts it, on simulated nodes that it gets through upstream's protocol.</summary>
+/// <summary>
+/// Runs the autoscaler from its command line, with simulated nodes that it requests through upstream's provider protocol.
+/// </summary>
 public sealed class AutoscalerRunTests
 {
     private const string Replicas = "/apis/apps/v1/namespaces/default/replicasets";
 
     [Fact]
-    public async Task Nodes_come_for_pods_that_wait_and_go_when_nobody_needs_them()
+    public async Task Nodes_are_added_for_pending_pods_and_removed_when_unneeded()
     {
         await using SchedulerRun run = await SchedulerRun.StartAsync("");
         run.StartControllers("replicaset", "nodelifecycle");
@@ -27,7 +29,7 @@ public sealed class AutoscalerRunTests
              "spec":{"tolerations":[{"key":"kapell.io/simulated","operator":"Exists"}],"containers":[{"name":"a","image":"x","resources":{"requests":{"cpu":"900m"}}}]}}}}
             """);
 
-        // All of them wait when it first looks, so that it can know how many nodes they need.
+        // All pods must be unschedulable before the first scan, so that the autoscaler computes the full number of nodes.
         await run.UntilAsync("/api/v1/namespaces/default/pods", static p => p["items"]!.AsArray().Count(static i =>
             (i!["status"].Array("conditions") ?? []).Any(static c => c.Text("reason") == "Unschedulable")) == 3);
         run.Start(
@@ -51,7 +53,7 @@ public sealed class AutoscalerRunTests
     [InlineData("0.0.0.0:8086")]
     [InlineData("[::]:8086")]
     [InlineData("machines:8086")]
-    public async Task Only_this_machine_is_offered_simulated_nodes(string address)
+    public async Task The_provider_of_simulated_nodes_listens_only_on_loopback(string address)
     {
         string kubeconfig = Path.GetTempFileName();
         await File.WriteAllTextAsync(

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kube.Tests.Autoscaler;
 
-/// <summary>A group that only remembers what it was asked for.</summary>
+/// <summary>A node group that only records the requests that it gets.</summary>
 internal sealed class FakeGroup(string id, int min, int max) : INodeGroup
 {
     public static readonly ScaleDownSettings Usual = new(0.5, TimeSpan.FromMinutes(10), TimeSpan.FromMinutes(20), TimeSpan.FromMinutes(15));
@@ -14,7 +14,7 @@ internal sealed class FakeGroup(string id, int min, int max) : INodeGroup
 
     public int MaxSize => max;
 
-    /// <summary>The group with these nodes, and machines of this size.</summary>
+    /// <summary>Returns the group's state with these nodes and a template node with these allocatable resources.</summary>
     public GroupState With(string allocatable, int target, params KubeObject[] nodes) =>
         new(this, target, nodes, YamlObject.Of($"{{metadata: {{name: template}}, status: {{allocatable: {{{allocatable}}}}}}}"), Usual,
             IsBackedOff: false);

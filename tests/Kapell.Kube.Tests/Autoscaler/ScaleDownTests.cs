@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Autoscaler;
 
-/// <summary>Which nodes may go, and which stay.</summary>
+/// <summary>Tests which nodes the autoscaler may remove.</summary>
 public sealed class ScaleDownTests
 {
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
@@ -29,7 +29,7 @@ public sealed class ScaleDownTests
         + "Job, controller: true}]", "volumes: [{name: v, emptyDir: {}}]")]
     [InlineData("Blocks", "namespace: kube-system, ownerReferences: [{kind: ReplicaSet, controller: true}]", "")]
     [InlineData("Blocks", "labels: {app: guarded}, ownerReferences: [{kind: ReplicaSet, controller: true}]", "")]
-    public void Each_pod_stays_moves_or_keeps_its_node(string verdict, string metadata, string spec)
+    public void Each_pod_stays_moves_or_blocks_the_drain(string verdict, string metadata, string spec)
     {
         KubeObject pod = YamlObject.Of($"{{metadata: {{name: p, uid: p, {metadata}}}, spec: {{{spec}}}}}");
         BudgetsLeft budgets = new(
@@ -38,7 +38,7 @@ public sealed class ScaleDownTests
     }
 
     [Fact]
-    public void Pods_that_are_over_keep_no_node()
+    public void Finished_pods_do_not_block_a_drain()
     {
         KubeObject failed = YamlObject.Of("{metadata: {name: p, uid: p}, status: {phase: Failed}}");
         Assert.Equal(DrainVerdict.Moves, new DrainRules().Judge(failed, new BudgetsLeft([]), Now).Verdict);
@@ -49,7 +49,7 @@ public sealed class ScaleDownTests
     }
 
     [Fact]
-    public void Rules_can_be_left_out()
+    public void Drain_rules_can_be_disabled()
     {
         KubeObject pod = YamlObject.Of(
             "{metadata: {name: p, uid: p, namespace: kube-system, ownerReferences: [{kind: Own, controller: true}]}, spec: {volumes: "
@@ -60,7 +60,7 @@ public sealed class ScaleDownTests
     }
 
     [Fact]
-    public void Nodes_go_whose_pods_fit_elsewhere()
+    public void Nodes_whose_pods_fit_elsewhere_are_unneeded()
     {
         KubeObject a = _cluster.Node("a"), b = _cluster.Node("b"), c = _cluster.Node("c");
         _cluster.Pod("p1", "a", "'1'");
@@ -71,7 +71,7 @@ public sealed class ScaleDownTests
     }
 
     [Fact]
-    public void A_node_that_a_waiting_pod_will_get_stays()
+    public void A_node_that_a_pending_pod_will_use_is_kept()
     {
         KubeObject a = _cluster.Node("a"), b = _cluster.Node("b");
         _waiting.Add(TrialCluster.Waiting("p", "'1'"));
@@ -88,7 +88,7 @@ public sealed class ScaleDownTests
     }
 
     [Fact]
-    public void A_group_keeps_its_smallest_size_and_a_node_that_says_so_stays()
+    public void A_group_keeps_its_minimum_size_and_a_node_can_opt_out_of_scale_down()
     {
         KubeObject a = _cluster.Node("a"), b = _cluster.Node("b"),
             c = _cluster.Node("c", ", annotations: {cluster-autoscaler.kubernetes.io/scale-down-disabled: 'true'}");
@@ -124,7 +124,7 @@ public sealed class ScaleDownTests
     }
 
     [Fact]
-    public void A_group_whose_nodes_do_not_come_is_left_alone_for_longer_each_time()
+    public void A_group_whose_nodes_do_not_register_is_backed_off_longer_each_time()
     {
         GroupWatch watch = new(TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(8), TimeSpan.FromHours(3));
         Assert.Equal(0, watch.Look("g", 2, TimeSpan.FromMinutes(15), Now));

@@ -14,7 +14,7 @@ public sealed class ScaleUpPlannerTests
     private readonly TrialCluster _cluster = new();
 
     [Fact]
-    public void Pods_are_packed_on_as_few_new_nodes_as_take_them()
+    public void Pods_are_packed_on_as_few_new_nodes_as_possible()
     {
         ScaleUpPlan plan = Plan([.. Enumerable.Range(0, 5).Select(static i => TrialCluster.Waiting("p" + i, "'1'"))],
             new FakeGroup("g", 0, 10).With(Small, 0));
@@ -23,7 +23,7 @@ public sealed class ScaleUpPlannerTests
     }
 
     [Fact]
-    public void Nodes_that_are_there_or_on_their_way_are_used_first()
+    public void Existing_and_upcoming_nodes_are_used_first()
     {
         _cluster.Node("a");
         _cluster.Pod("there", "a", "'3'");
@@ -58,7 +58,7 @@ public sealed class ScaleUpPlannerTests
     }
 
     [Fact]
-    public void A_group_never_grows_over_its_largest_size()
+    public void A_group_never_grows_over_its_maximum_size()
     {
         PodInfo[] pods = [.. Enumerable.Range(0, 5).Select(static i => TrialCluster.Waiting("p" + i, "'2'"))];
         Assert.Equal("{g 0->2 (max: 2)}", Plan(pods, new FakeGroup("g", 0, 2).With(Small, 0)).Chosen!.ToString());
@@ -86,7 +86,7 @@ public sealed class ScaleUpPlannerTests
     }
 
     [Fact]
-    public void Daemon_sets_take_their_room_on_new_nodes()
+    public void Daemon_set_pods_count_against_the_capacity_of_new_nodes()
     {
         KubeObject daemon = YamlObject.Of(
             "{metadata: {name: d, namespace: default, uid: d}, spec: {template: {spec: {containers: [{name: a, resources: {requests: {cpu: "
@@ -98,7 +98,7 @@ public sealed class ScaleUpPlannerTests
     }
 
     [Fact]
-    public void What_was_tried_leaves_nothing_behind()
+    public void A_simulation_leaves_no_state_behind()
     {
         PodInfo[] pods = [TrialCluster.Waiting("p", "'1'")];
         GroupState group = new FakeGroup("g", 0, 10).With(Small, 0);

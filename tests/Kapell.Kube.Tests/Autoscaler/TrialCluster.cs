@@ -8,7 +8,7 @@ using Kapell.Scheduler.Plugins.TaintToleration;
 
 namespace Kapell.Kube.Tests.Autoscaler;
 
-/// <summary>Nodes and pods as they are in one round.</summary>
+/// <summary>The nodes and pods that the autoscaler sees in one scan.</summary>
 internal sealed class TrialCluster
 {
     private readonly List<KubeObject> _nodes = [];
@@ -17,7 +17,8 @@ internal sealed class TrialCluster
     public PlacementTrial Trial { get; } = new(new SchedulerCache(),
         [new TaintTolerationPlugin(), new NodeAffinityPlugin(), new NodeResourcesFitPlugin()]);
 
-    /// <param name="more">More of its metadata.</param>
+    /// <summary>Adds a node.</summary>
+    /// <param name="more">Further metadata fields.</param>
     public KubeObject Node(string name, string more = "", string spec = "")
     {
         _nodes.Add(YamlObject.Of(
@@ -26,7 +27,7 @@ internal sealed class TrialCluster
         return _nodes[^1];
     }
 
-    /// <summary>A pod of a replica set that runs on the node.</summary>
+    /// <summary>Adds a ReplicaSet's pod that runs on this node.</summary>
     public KubeObject Pod(string name, string node, string cpu, string labels = "")
     {
         _pods.Add(PodOf(name, cpu, $"nodeName: {node}, ", labels));

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Cel;
 
-/// <summary>Expressions and their values, as the language's specification and cel-go have them.</summary>
+/// <summary>Tests CEL expressions against the values that the specification and cel-go give.</summary>
 public sealed class CelTests
 {
     private const string Object = """
@@ -83,7 +83,7 @@ public sealed class CelTests
     [InlineData("self.spec.absent == 'x'", "no such key: absent")]
     [InlineData("[1, 2, 3].map(a, [1, 2, 3].map(b, [1, 2, 3].map(c, [1, 2, 3].map(d, a + b + c + d)))).size() > 0",
         "operation cancelled: actual cost limit exceeded")]
-    public void Fails_in_words(string expression, string wanted) =>
+    public void Evaluation_errors_have_the_expected_message(string expression, string wanted) =>
     Assert.Equal(wanted, Assert.Throws<CelException>(() => Run(expression, 300)).Message);
 
     [Theory]
@@ -94,7 +94,7 @@ public sealed class CelTests
     [InlineData("self.spec.name > 1", "found no matching overload for '_>_' applied to '(string, int)'")]
     [InlineData("'abc", "unterminated string")]
     [InlineData("a b", "Syntax error")]
-    public void Is_refused_before_it_runs(string expression, string wanted) =>
+    public void Invalid_expressions_are_refused_at_compile_time(string expression, string wanted) =>
         Assert.Contains(wanted, Assert.Throws<CelException>(() => Run(expression)).Message, StringComparison.Ordinal);
 
     [Fact]
@@ -108,7 +108,7 @@ public sealed class CelTests
     }
 
     [Fact]
-    public void Deep_or_long_texts_are_refused_and_not_followed()
+    public void Too_deep_or_too_long_expressions_are_refused()
     {
         Assert.Throws<CelException>(() => Run(new string('(', 5000) + "1" + new string(')', 5000)));
         Assert.Throws<CelException>(() => Run(new string('!', 50_000) + "true"));

@@ -4,9 +4,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Cel;
 
-/// <summary>
-/// Estimated costs, as kube-apiserver 1.34 reports them: a definition that it takes must be taken here, and the other way round.
-/// </summary>
+/// <summary>Tests that CEL cost estimates equal those of kube-apiserver 1.34, so that both accept and reject the same CRDs.</summary>
 public sealed class CostTests
 {
     private static readonly StructuralSchema Schema = StructuralSchema.Read(YamlObject.Of("""
@@ -24,7 +22,7 @@ public sealed class CostTests
     [InlineData("self.l.map(x, x + x).map(y, y + y).all(z, z.matches('a'))", 4125)]
     [InlineData("sets.contains(self.l, ['a','b'])", 213)]
     [InlineData("quantity(self.s).isGreaterThan(quantity('1'))", 24)]
-    public void Are_upstreams(string rule, ulong cost) =>
+    public void Estimated_costs_equal_upstreams(string rule, ulong cost) =>
         Assert.Equal(cost, CelProgram.Compile(rule, new Dictionary<string, CelDeclaration> { ["self"] = new(Schema) })
             .EstimateCost(CostScope.Of(Schema)!));
 }

@@ -4,7 +4,7 @@ using Kapell.Client;
 
 namespace Kapell.Kube.Tests.Client;
 
-/// <summary>Answers requests from a function; keeps what was asked.</summary>
+/// <summary>A fake API server that answers with a function and records the requests.</summary>
 internal sealed class FakeServer(Func<HttpRequestMessage, string, HttpResponseMessage> answer) : HttpMessageHandler
 {
     public List<string> Asked { get; } = [];

@@ -10,7 +10,7 @@ public sealed class WaitsTests
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     [Theory]
-    [InlineData(60)] // .NET's timers end at 49.7
+    [InlineData(60)] // the limit of .NET timers is 49.7 days
     [InlineData(200 * 365)]
     public async Task A_wait_may_take_years(int days)
     {
@@ -22,7 +22,7 @@ public sealed class WaitsTests
         time.Advance(TimeSpan.FromDays(1));
         while (!waiting.IsCompleted)
         {
-            time.Advance(TimeSpan.FromMilliseconds(1)); // the wait may have begun its last timer only now
+            time.Advance(TimeSpan.FromMilliseconds(1)); // the delay may have only just started its last timer
             await Task.Yield();
         }
 
@@ -48,7 +48,7 @@ public sealed class WaitsTests
     }
 
     [Fact]
-    public void A_key_that_never_comes_does_not_hold_up_the_others()
+    public void A_key_with_an_endless_delay_does_not_block_the_others()
     {
         FakeTimeProvider time = new();
         using WorkQueue<string> queue = new(time);

@@ -31,7 +31,7 @@ public sealed class WorkQueueTests
     }
 
     [Fact]
-    public void The_earliest_of_several_delays_counts()
+    public void The_earliest_of_several_delays_wins()
     {
         FakeTimeProvider time = new();
         using WorkQueue<string> queue = new(time);
@@ -49,12 +49,12 @@ public sealed class WorkQueueTests
     {
         FakeTimeProvider time = new();
         using WorkQueue<string> queue = new(time);
-        queue.AddRateLimited("a"); // 5 ms
+        queue.AddRateLimited("a"); // the first back-off is 5 ms
         time.Advance(TimeSpan.FromMilliseconds(7));
         Assert.Equal(1, queue.Count);
         Assert.Equal(1, queue.Failures("a"));
         queue.AddRateLimited("b");
-        queue.AddRateLimited("b"); // the first, 5 ms, counts
+        queue.AddRateLimited("b"); // the earlier delay of 5 ms wins
         Assert.Equal(2, queue.Failures("b"));
         queue.Forget("b");
         Assert.Equal(0, queue.Failures("b"));

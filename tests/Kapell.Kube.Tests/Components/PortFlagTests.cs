@@ -15,7 +15,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Components;
 
-/// <summary>The flags of a component's port: certificates by name, front proxies, and authorities that are looked up.</summary>
+/// <summary>Tests the flags of a component's secure port: SNI certificates, front proxies, and the lookup of client CAs.</summary>
 public sealed class PortFlagTests : IDisposable
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -27,7 +27,7 @@ public sealed class PortFlagTests : IDisposable
 
     public PortFlagTests()
     {
-        // The API server publishes the users' authority, and allows nothing: a refusal then names the user.
+        // The fake API server publishes the client CA and denies every request, so the refusal names the authenticated user.
         _server = new FakeServer((request, _) => FakeServer.Json(request.Method == HttpMethod.Get
             ? new JsonObject { ["metadata"] = new JsonObject(), ["data"] = new JsonObject { ["client-ca-file"] = _users.Pem } }
                 .ToJsonString()
@@ -48,12 +48,12 @@ public sealed class PortFlagTests : IDisposable
     }
 
     [Theory]
-    [InlineData("own.example", "CN=second")] // a listed name goes before that of an earlier certificate
+    [InlineData("own.example", "CN=second")] // an explicit name wins over a name in an earlier certificate
     [InlineData("A.Wild.Example", "CN=first")]
     [InlineData("a.b.wild.example", "CN=usual")]
     [InlineData("first", "CN=first")]
     [InlineData("127.0.0.1", "CN=second")]
-    public async Task The_name_that_a_client_asks_for_chooses_the_certificate(string name, string subject)
+    public async Task The_SNI_name_chooses_the_certificate(string name, string subject)
     {
         (string cert, string key) = Pair("usual");
         ((string, string) first, (string, string) second) = (Pair("first", "own.example", "*.wild.example"), Pair("second"));
@@ -87,7 +87,7 @@ public sealed class PortFlagTests : IDisposable
     }
 
     [Fact]
-    public async Task The_authority_of_clients_is_looked_up_when_no_flag_names_it()
+    public async Task The_client_CA_is_looked_up_when_no_flag_names_it()
     {
         await using SecurePort port = await StartAsync(new DelegationOptions { LooksUp = true });
         using X509Certificate2 admin = _users.Sign("CN=admin, O=system:masters", TestAuthority.ForClients);

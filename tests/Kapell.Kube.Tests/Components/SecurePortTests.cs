@@ -14,13 +14,13 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Components;
 
-/// <summary>The port on which a component shows its health and its numbers.</summary>
+/// <summary>Tests the port on which a component serves health checks and metrics.</summary>
 public sealed class SecurePortTests : IDisposable
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
     private readonly KubeClient _api = new(new RestConfig { Server = new Uri("http://127.0.0.1:1") }, new FakeServer(Answer),
         TimeProvider.System);
-#pragma warning disable CA5359 // The port makes a certificate of its own.
+#pragma warning disable CA5359 // The port's certificate is self-signed.
     private readonly HttpClient _http = new(
         new SocketsHttpHandler { SslOptions = { RemoteCertificateValidationCallback = static (_, _, _, _) => true } });
 #pragma warning restore CA5359
@@ -33,7 +33,7 @@ public sealed class SecurePortTests : IDisposable
     }
 
     [Fact]
-    public async Task Health_is_for_everybody_and_numbers_for_whom_the_api_server_allows_them()
+    public async Task Health_is_public_and_metrics_need_authorization()
     {
         int port = FreePort();
         await using SecurePort? served = await StartAsync(port, isDemanded: true);
@@ -47,7 +47,7 @@ public sealed class SecurePortTests : IDisposable
     }
 
     [Fact]
-    public async Task A_port_that_is_taken_stops_only_those_who_demand_it()
+    public async Task A_port_in_use_is_an_error_only_if_it_was_set_explicitly()
     {
         using TcpListener taken = new(IPAddress.Loopback, 0);
         taken.Start();
@@ -84,7 +84,7 @@ public sealed class SecurePortTests : IDisposable
         return ((IPEndPoint)listener.LocalEndpoint).Port;
     }
 
-    /// <summary>The API server knows the token <c>good</c>, whose user may read metrics.</summary>
+    /// <summary>Fakes an API server that accepts the token <c>good</c>, whose user may read metrics.</summary>
     private static HttpResponseMessage Answer(HttpRequestMessage request, string body)
     {
         JsonElement spec = JsonDocument.Parse(body).RootElement.Get("spec");

@@ -51,7 +51,7 @@ public sealed class SettingsFileTests : IDisposable
         "nftables.masqueradeAll: invalid argument \"maybe\" for \"--masquerade-all\" flag")]
     [InlineData("a: [", "error converting YAML to JSON")]
     [InlineData("- a", "holds no Settings")]
-    public void What_is_wrong_is_named(string text, string message)
+    public void Invalid_settings_are_refused_with_the_reason(string text, string message)
     {
         FlagException e = Assert.Throws<FlagException>(() => Read(text));
         Assert.StartsWith($"--config {_file}: {message}", e.Message, StringComparison.Ordinal);

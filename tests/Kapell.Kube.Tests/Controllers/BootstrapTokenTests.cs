@@ -8,13 +8,13 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Controllers;
 
-/// <summary>Tokens that new nodes join with.</summary>
+/// <summary>Tests bootstrap tokens, with which new nodes join.</summary>
 public sealed class BootstrapTokenTests
 {
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
     [Fact]
-    public void The_cluster_is_described_with_a_signature_of_each_token_that_may_sign()
+    public void Cluster_info_is_signed_with_each_token_that_may_sign()
     {
         KubeObject info = Doc.Of(
             """{"metadata":{"name":"cluster-info","namespace":"kube-public"},"data":{"kubeconfig":"clusters: []","jws-kubeconfig-gone00":"old"}}""");
@@ -25,10 +25,10 @@ public sealed class BootstrapTokenTests
         ];
         JsonObject signed = ClusterInfoSigner.Signed(info, tokens, Now)!;
         Assert.Equal(["jws-kubeconfig-abcdef", "kubeconfig"], signed["data"]!.AsObject().Select(static d => d.Key).Order());
-        // As upstream's kubeadm computes it.
+        // The signature that kubeadm computes for the same input.
         Assert.Equal("eyJhbGciOiJIUzI1NiIsImtpZCI6ImFiY2RlZiJ9..MeH_iDsiCRz6cFM8PtB6XwPm0y7iSVJIq2s7jQviAHY",
             signed["data"]!["jws-kubeconfig-abcdef"]!.GetValue<string>());
-        Assert.Null(ClusterInfoSigner.Signed(KubeObject.From(signed), tokens, Now)); // nothing is left to do
+        Assert.Null(ClusterInfoSigner.Signed(KubeObject.From(signed), tokens, Now)); // a second pass changes nothing
     }
 
     [Fact]
@@ -40,7 +40,7 @@ public sealed class BootstrapTokenTests
     [InlineData(true, "*", "tokencleaner")]
     [InlineData(true, "token-cleaner-controller")]
     [InlineData(false, "*", "tokencleaner", "-tokencleaner")]
-    public void Its_controllers_run_only_when_they_are_named(bool runs, params string[] wanted) =>
+    public void The_bootstrap_token_controllers_are_off_by_default(bool runs, params string[] wanted) =>
         Assert.Equal(runs, ControllerRegistry.IsEnabled(wanted, "token-cleaner-controller", "tokencleaner"));
 
     private static BootstrapToken? Token(string id, string more) => BootstrapToken.Of(Doc.Of(

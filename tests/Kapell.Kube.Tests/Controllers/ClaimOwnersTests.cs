@@ -4,12 +4,12 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Controllers;
 
-/// <summary>With whom the claims of a stateful set's pods go away.</summary>
+/// <summary>Tests the owner references of a StatefulSet's claims, which decide when the claims are deleted.</summary>
 public sealed class ClaimOwnersTests
 {
     private const string Set = """{"kind":"StatefulSet","name":"s","uid":"s","controller":true}""";
 
-    /// <summary>The set has the pods 0 to 2.</summary>
+    /// <summary>The StatefulSet in these cases has the ordinals 0 to 2.</summary>
     [Theory]
     [InlineData("Retain", "Retain", 0, "", null)]
     [InlineData("Retain", "Retain", 0, Set, "")]
@@ -23,7 +23,8 @@ public sealed class ClaimOwnersTests
     [InlineData("Delete", "Delete", 2, """{"kind":"Pod","name":"s-2","uid":"earlier","controller":true}""", null)]
     [InlineData("Delete", "Delete", 2, """{"kind":"Backup","name":"b","uid":"b","controller":true}""", null)]
     [InlineData("Delete", "Delete", 2, """{"kind":"Backup","name":"b","uid":"b"}""", "b s")]
-    public void A_claim_belongs_to_what_it_is_to_go_with(string whenDeleted, string whenScaled, int ordinal, string owner, string? expected)
+    public void The_owners_of_a_claim_follow_the_retention_policy(
+        string whenDeleted, string whenScaled, int ordinal, string owner, string? expected)
     {
         KubeObject set = Doc.Of($$$$"""
             {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"s","namespace":"default","uid":"s"},

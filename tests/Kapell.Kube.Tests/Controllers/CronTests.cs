@@ -21,7 +21,7 @@ public sealed class CronTests
         Assert.Null(CronJobPlan.Due(Cron(), CronSchedule.Parse("0 5 * * *"), Zone.Utc, DateTimeOffset.Parse("2026-01-01T04:59:59Z")).At);
 
     [Fact]
-    public void A_deadline_forgets_what_is_older()
+    public void Times_before_the_starting_deadline_are_skipped()
     {
         DateTimeOffset now = DateTimeOffset.Parse("2026-01-01T05:02:00Z");
         Assert.Null(CronJobPlan.Due(Cron("\"startingDeadlineSeconds\":60"), CronSchedule.Parse("0 5 * * *"), Zone.Utc, now).At);
@@ -33,7 +33,7 @@ public sealed class CronTests
         Assert.Equal("c-29454300", CronJobPlan.JobName(Cron(), DateTimeOffset.Parse("2026-01-01T09:00:00Z")));
 
     [Fact]
-    public void The_oldest_finished_jobs_beyond_the_limits_go()
+    public void The_oldest_finished_jobs_beyond_the_history_limits_are_deleted()
     {
         KubeObject[] jobs = [Job("a", 1, "Complete"), Job("b", 2, "Complete"), Job("c", 3, "Failed"), Job("d", 4, "Failed"),
             Job("e", 5, "")];

@@ -13,7 +13,7 @@ public sealed class DaemonAndBudgetTests
     private static readonly KubeObject[] Nodes = [Node("n1"), Node("n2"), Node("n3")];
 
     [Fact]
-    public void A_node_without_a_pod_gets_one_and_a_second_pod_goes()
+    public void A_node_without_a_pod_gets_one_and_a_second_pod_is_deleted()
     {
         DaemonChanges changes = Changes(Set(), [Pod("a", "n1"), Pod("b", "n1"), Pod("c", "n2")]);
         Assert.Equal(["n3"], changes.CreateOn);
@@ -29,7 +29,7 @@ public sealed class DaemonAndBudgetTests
     }
 
     [Fact]
-    public void A_rolling_update_takes_broken_pods_at_once_and_others_by_the_limit()
+    public void A_rolling_update_deletes_broken_pods_at_once_and_others_within_maxUnavailable()
     {
         KubeObject[] pods = [Pod("a", "n1", "old"), Pod("b", "n2", "old"), Pod("c", "n3", "old")];
         Assert.Equal(["a"], Roll(Set(), pods).Delete.Select(p => p.Name));
@@ -68,11 +68,11 @@ public sealed class DaemonAndBudgetTests
     [InlineData("\"maxUnavailable\":1", 5, 3, 5, 4)]
     [InlineData("\"maxUnavailable\":\"30%\"", 5, 3, 5, 3)]
     [InlineData("\"maxUnavailable\":9", 5, 3, 5, 0)]
-    public void A_budget_wants_so_many_healthy(string spec, long wanted, int pods, long expected, long healthy) =>
+    public void A_budget_computes_expected_and_desired_healthy_pods(string spec, long wanted, int pods, long expected, long healthy) =>
         Assert.Equal(new BudgetNeed(expected, healthy), BudgetPlan.Need(Budget(spec), wanted, pods));
 
     [Fact]
-    public void A_granted_eviction_counts_as_unhealthy_until_it_runs_out()
+    public void A_granted_eviction_counts_as_unhealthy_until_it_expires()
     {
         KubeObject budget = Budget("\"maxUnavailable\":1",
             "\"disruptedPods\":{\"a\":\"2026-01-01T00:59:00Z\",\"b\":\"2026-01-01T00:57:00Z\",\"gone\":\"2026-01-01T00:59:00Z\"}");

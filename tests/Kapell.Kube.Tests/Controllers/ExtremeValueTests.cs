@@ -12,8 +12,8 @@ using Xunit;
 namespace Kapell.Kube.Tests.Controllers;
 
 /// <summary>
-/// Every number and time that a plan reads, at the ends of its type (INT has 32 bits, which the API server
-/// sees to). An answer is due in every case, and soon.
+/// Sets every number and time that a controller's plan reads to the limits of its type (the API server limits INT to 32 bits). Each plan
+/// must still return, and quickly.
 /// </summary>
 public sealed class ExtremeValueTests
 {
@@ -62,7 +62,7 @@ public sealed class ExtremeValueTests
     [MemberData(nameof(Extremes))]
     public void StatefulSets(long n, string time)
     {
-        int size = (int)Math.Clamp(n, 0, int.MaxValue); // what the API accepts
+        int size = (int)Math.Clamp(n, 0, int.MaxValue); // the range that the API server accepts
         KubeObject set = With(n, time, """
             {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"s","namespace":"default","uid":"s"},
              "spec":{"replicas":SIZE,"podManagementPolicy":"Parallel","minReadySeconds":INT,"ordinals":{"start":SIZE},

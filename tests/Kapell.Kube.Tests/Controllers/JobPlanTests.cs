@@ -35,22 +35,22 @@ public sealed class JobPlanTests
         FreedPods freed = new();
         Assert.Equal(2, JobCount.Of(job, [pod], freed.Snapshot()).Succeeded);
         freed.Add(pod.Uid);
-        freed.Seen(pod, isGone: false); // the cache is still behind
+        freed.Seen(pod, isGone: false); // the cache is still stale
         IReadOnlySet<string> beforeList = freed.Snapshot();
-        freed.Seen(Doc.Pod("a", "Succeeded"), isGone: false); // and catches up after the pods were listed
+        freed.Seen(Doc.Pod("a", "Succeeded"), isGone: false); // the cache catches up after the pods were listed
         Assert.Equal(1, JobCount.Of(job, [pod], beforeList).Succeeded);
         Assert.Empty(freed.Snapshot());
     }
 
     [Fact]
-    public void An_older_version_of_a_job_than_was_written_is_not_worked_on()
+    public void A_cached_job_older_than_the_last_write_is_not_synced()
     {
         KubeObject Version(string name, int version) =>
             Doc.Of($$$"""{"metadata":{"name":"{{{name}}}","namespace":"default","resourceVersion":"{{{version}}}"}}""");
         FakeTimeProvider time = new();
         WrittenJobs written = new(time);
         Assert.False(written.IsBehind(Version("a", 5)));
-        written.Add(Version("a", 9)); // with three more pods counted, say
+        written.Add(Version("a", 9)); // for example, after counting three more pods
         Assert.True(written.IsBehind(Version("a", 8)));
         Assert.False(written.IsBehind(Version("b", 8)));
         Assert.False(written.IsBehind(Version("a", 9)));

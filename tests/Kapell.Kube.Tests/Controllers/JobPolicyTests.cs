@@ -16,7 +16,7 @@ public sealed class JobPolicyTests
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 1, 0, 0, TimeSpan.Zero);
 
     [Fact]
-    public void A_failure_that_the_policy_ignores_is_let_go_and_not_counted()
+    public void A_failure_that_the_policy_ignores_is_not_counted()
     {
         KubeObject job = Job("\"completions\":1," + Policy);
         JobCount count = JobCount.Of(job, [Failed("a", 1, condition: "DisruptionTarget")]);
@@ -35,7 +35,7 @@ public sealed class JobPolicyTests
     }
 
     [Fact]
-    public void With_a_policy_a_pod_that_is_going_has_not_failed_yet_and_is_not_replaced()
+    public void With_a_policy_a_terminating_pod_has_not_failed_yet_and_is_not_replaced()
     {
         KubeObject going = Going("a");
         KubeObject strict = Job("\"completions\":1,\"parallelism\":1," + Policy);
@@ -75,7 +75,7 @@ public sealed class JobPolicyTests
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
-    public void Fail_index_gives_up_the_index_at_once(int index)
+    public void FailIndex_fails_the_index_at_once(int index)
     {
         KubeObject job = Job("\"completions\":2,\"completionMode\":\"Indexed\",\"backoffLimitPerIndex\":5,\"maxFailedIndexes\":0,"
             + Policy);

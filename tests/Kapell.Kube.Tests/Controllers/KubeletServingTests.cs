@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Controllers;
 
-/// <summary>Which serving certificates a kubelet gets without anybody's look at its request.</summary>
+/// <summary>Tests which kubelet serving certificate requests are approved automatically.</summary>
 public sealed class KubeletServingTests
 {
     private static readonly KubeObject[] Nodes =
@@ -53,11 +53,11 @@ public sealed class KubeletServingTests
     public void A_node_gets_its_own_names(string node, string names, string? fault) => Assert.Equal(fault, FaultOf(Request(node, names)));
 
     [Fact]
-    public void Nobody_asks_for_another() =>
+    public void A_node_cannot_request_the_certificate_of_another_node() =>
     Assert.Equal("system:node:b asks for the certificate of system:node:a", FaultOf(Request("a", "a", "system:node:b")));
 
     [Fact]
-    public void It_runs_only_when_it_is_named_and_knows_the_range_of_the_services()
+    public void The_approver_is_off_by_default_and_needs_the_service_range()
     {
         Assert.False(ControllerRegistry.IsEnabled(["*"], KubeletServingApprover.ControllerName, KubeletServingApprover.ControllerName));
         ControllerManagerFlags flags = new();
@@ -68,7 +68,7 @@ public sealed class KubeletServingTests
         Assert.Equal([IPNetwork.Parse("10.96.0.0/12"), IPNetwork.Parse("fd00::/108")], flags.Options().ServiceCidrs);
     }
 
-    private static string? FaultOf(KubeObject csr) => Names.FaultOf(csr, csr.Request()!); // a request made here can be read
+    private static string? FaultOf(KubeObject csr) => Names.FaultOf(csr, csr.Request()!); // the tests build valid requests
 
     private static KubeObject Node(string name, params string[] addresses) => KubeObject.From(new JsonObject
     {

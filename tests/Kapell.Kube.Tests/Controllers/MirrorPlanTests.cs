@@ -13,7 +13,7 @@ public sealed class MirrorPlanTests
         """);
 
     [Fact]
-    public void Endpoints_of_a_person_become_one_slice_for_each_family()
+    public void Manual_endpoints_are_mirrored_to_one_slice_per_address_family()
     {
         SliceChanges changes = MirrorPlan.Changes(Endpoints, [], 1000);
         Assert.Equal(["IPv4", "IPv6"], changes.Create.Select(c => c["addressType"]!.GetValue<string>()));
@@ -21,7 +21,7 @@ public sealed class MirrorPlanTests
         Assert.Equal([true, false], four["endpoints"]!.AsArray().Select(e => e!["conditions"]!["ready"]!.GetValue<bool>()));
         Assert.Equal("web", four["metadata"]!["labels"]!["kubernetes.io/service-name"]!.GetValue<string>());
 
-        // What is right already is left alone; what nobody wants any more goes.
+        // Slices that are up to date are left alone, and obsolete ones are deleted.
         KubeObject[] made = [.. changes.Create.Select((c, i) => Stored(c, $"web-{i}"))];
         changes = MirrorPlan.Changes(Endpoints, made, 1000);
         Assert.Empty(changes.Create);
@@ -39,7 +39,7 @@ public sealed class MirrorPlanTests
     [InlineData("{spec: {selector: {a: b}}}", "{}", false)]
     [InlineData("{spec: {}}", "{labels: {endpointslice.kubernetes.io/skip-mirror: 'true'}}", false)]
     [InlineData("{spec: {}}", "{annotations: {control-plane.alpha.kubernetes.io/leader: '{}'}}", false)]
-    public void Only_endpoints_that_nobody_else_mirrors_are_copied(string service, string metadata, bool wanted) =>
+    public void Only_endpoints_that_no_other_controller_manages_are_mirrored(string service, string metadata, bool wanted) =>
         Assert.Equal(wanted, MirrorPlan.IsMirrored(YamlObject.Of(service), YamlObject.Of($"{{metadata: {metadata}}}")));
 
     private static KubeObject Stored(JsonObject slice, string name)

@@ -19,7 +19,7 @@ public sealed class NodeDecisionTests
     }
 
     [Fact]
-    public void A_node_that_is_down_is_tainted_but_drives_nobody_away_when_all_are_down()
+    public void An_unreachable_node_is_tainted_but_evicts_no_pods_when_all_nodes_are_down()
     {
         KubeObject node = Node("Unknown", "");
         Assert.Contains(new TaintKey("node.kubernetes.io/unreachable", "NoExecute"), NodeTaints.Wanted(node, mayEvict: true));
@@ -27,7 +27,7 @@ public sealed class NodeDecisionTests
     }
 
     [Fact]
-    public void Foreign_taints_are_kept_when_ours_are_taken_off()
+    public void Foreign_taints_are_kept_when_the_controllers_taints_are_removed()
     {
         KubeObject node = Node("True",
             """{"key":"mine","effect":"NoSchedule"},{"key":"node.kubernetes.io/not-ready","effect":"NoSchedule"}""");
@@ -38,7 +38,7 @@ public sealed class NodeDecisionTests
     }
 
     [Fact]
-    public void A_pod_leaves_when_its_shortest_toleration_has_run_out()
+    public void A_pod_is_evicted_when_its_shortest_toleration_expires()
     {
         KubeObject node = Node("Unknown",
             """{"key":"node.kubernetes.io/unreachable","effect":"NoExecute","timeAdded":"2026-01-01T00:08:00Z"}""");
@@ -59,12 +59,12 @@ public sealed class NodeDecisionTests
 
     [Theory]
     [InlineData(10, 1, 10)]
-    [InlineData(4, 2, 10)] // two may always fail
-    [InlineData(4, 3, null)] // most of a small zone: wait for better news
-    [InlineData(60, 40, 100)] // most of a large one: slowly
+    [InlineData(4, 2, 10)] // two failed nodes never slow down eviction
+    [InlineData(4, 3, null)] // most of a small zone is down: eviction stops
+    [InlineData(60, 40, 100)] // most of a large zone is down: eviction slows down
     [InlineData(60, 30, 10)]
-    [InlineData(4, 4, 10)] // a whole zone is gone, others are well
-    public void Pods_leave_silent_nodes_one_node_at_a_time(int nodes, int silent, int? seconds)
+    [InlineData(4, 4, 10)] // a whole zone is down while others are healthy: normal rate
+    public void Eviction_from_unreachable_nodes_is_rate_limited_by_zone(int nodes, int silent, int? seconds)
     {
         KubeObject[] zone = [.. Enumerable.Range(0, nodes).Select(i => Node(i < silent ? "Unknown" : "True", ""))];
         Assert.Equal(seconds, (int?)ZoneEvictions.PauseOf(zone, anyReady: true, new())?.TotalSeconds);

@@ -7,7 +7,7 @@ namespace Kapell.Kube.Tests.Controllers;
 public sealed class OwnerGraphTests
 {
     [Fact]
-    public void A_dependent_is_looked_at_when_its_owner_goes()
+    public void A_dependent_is_queued_when_its_owner_is_deleted()
     {
         OwnerGraph graph = new();
         graph.Seen(Object("owner"), Key);
@@ -16,7 +16,7 @@ public sealed class OwnerGraphTests
     }
 
     [Fact]
-    public void An_owner_never_seen_is_asked_for()
+    public void An_unknown_owner_is_looked_up()
     {
         OwnerGraph graph = new();
         Assert.Contains("owner", graph.Seen(Object("child", owner: "owner"), Key).Delete);
@@ -26,14 +26,14 @@ public sealed class OwnerGraphTests
     }
 
     [Fact]
-    public void A_dependent_that_comes_after_its_owner_has_gone_is_not_forgotten()
+    public void A_dependent_that_arrives_after_its_owner_was_deleted_is_collected()
     {
         OwnerGraph graph = new();
         graph.Seen(Object("owner"), Key);
         graph.Seen(Object("child", owner: "owner"), Key);
         graph.Gone("owner");
         Assert.Contains("owner", graph.Seen(Object("late", owner: "owner"), Key).Delete);
-        Assert.Contains("late", graph.Gone("owner").Delete); // it was asked for, and is not there
+        Assert.Contains("late", graph.Gone("owner").Delete); // the lookup found no owner
     }
 
     [Fact]
@@ -50,7 +50,7 @@ public sealed class OwnerGraphTests
     }
 
     [Fact]
-    public void A_dependent_that_stops_blocking_lets_the_owner_be_looked_at_again()
+    public void The_owner_is_queued_again_when_a_dependent_stops_blocking()
     {
         OwnerGraph graph = new();
         graph.Seen(Object("owner", deleting: "foregroundDeletion"), Key);
@@ -66,7 +66,7 @@ public sealed class OwnerGraphTests
     }
 
     [Fact]
-    public void An_owner_in_another_namespace_does_not_count()
+    public void An_owner_in_another_namespace_is_invalid()
     {
         OwnerGraph graph = new();
         graph.Seen(Object("owner", space: "a"), Key);
@@ -74,7 +74,7 @@ public sealed class OwnerGraphTests
         Assert.Equal(["child"], work.Delete);
         Assert.Equal(("child", "owner"), (Assert.Single(work.Misplaced).Child.Uid, work.Misplaced[0].Owner.Uid));
 
-        // The other way round: the child was there first.
+        // The same in reverse order: the dependent is seen before its owner.
         graph.Seen(Object("early", owner: "late", space: "b"), Key);
         work = graph.Seen(Object("late", space: "a"), Key);
         Assert.Contains("early", work.Delete);

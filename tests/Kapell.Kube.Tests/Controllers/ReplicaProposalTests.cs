@@ -4,22 +4,23 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Controllers;
 
-/// <summary>How many replicas metrics ask for. The cases are those of upstream's replica_calculator_test.go in few words.</summary>
+/// <summary>Tests the replica counts that the HorizontalPodAutoscaler computes from metrics.</summary>
+/// <remarks>Kubernetes: pkg/controller/podautoscaler/replica_calculator_test.go</remarks>
 public sealed class ReplicaProposalTests
 {
     private static readonly Tolerance Usual = new(0.1, 0.1);
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 12, 0, 0, TimeSpan.Zero);
 
     [Theory]
-    [InlineData("300 500 700", 30, 5)] // 50 % of the requests where 30 % are wanted
+    [InlineData("300 500 700", 30, 5)] // 50 % utilization with a target of 30 %
     [InlineData("1000 1000 1000", 100, 3)]
-    [InlineData("1010 1030 1020", 100, 3)] // close enough
+    [InlineData("1010 1030 1020", 100, 3)] // within the tolerance
     [InlineData("100 300 500", 50, 2)]
-    [InlineData("900 - 900", 50, 4)] // a pod without a number counts as idle when there are to be more
-    [InlineData("400 - 400", 50, 3)] // and as busy when there are to be fewer
+    [InlineData("900 - 900", 50, 4)] // on scale-up, a pod without metrics counts as idle
+    [InlineData("400 - 400", 50, 3)] // on scale-down, a pod without metrics counts as busy
     [InlineData("900 unready 900", 50, 4)]
     [InlineData("100 unready 100", 50, 1)]
-    public void A_percentage_of_the_requests(string uses, long target, long expected)
+    public void Replicas_follow_a_utilization_target(string uses, long target, long expected)
     {
         (KubeObject[] pods, Dictionary<string, PodMetric> metrics) = Pods(uses);
         Dictionary<string, long> requests = pods.ToDictionary(static p => p.Name, static _ => 1000L);
@@ -28,7 +29,7 @@ public sealed class ReplicaProposalTests
     }
 
     [Fact]
-    public void Without_any_number_nothing_is_proposed()
+    public void Without_any_metrics_nothing_is_proposed()
     {
         (KubeObject[] pods, Dictionary<string, PodMetric> metrics) = Pods("- unready");
         Assert.Throws<MetricException>(() => ReplicaProposal.For(2, pods, metrics, 100, null, isCpu: true, Usual, Now, new()));
@@ -37,8 +38,8 @@ public sealed class ReplicaProposalTests
     [Theory]
     [InlineData(3, 3, 6000, 2000, 9)]
     [InlineData(3, 3, 2000, 2000, 3)]
-    [InlineData(0, 0, 6000, 2000, 3)] // from nothing
-    public void The_number_of_the_whole_workload(long current, long ready, long value, long target, long expected) =>
+    [InlineData(0, 0, 6000, 2000, 3)] // scale from zero
+    public void Replicas_follow_a_metric_of_the_whole_workload(long current, long ready, long value, long target, long expected) =>
         Assert.Equal(expected, ReplicaProposal.ForTotal(current, ready, value, target, Usual));
 
     [Theory]
@@ -46,12 +47,12 @@ public sealed class ReplicaProposalTests
     [InlineData("{scaleUp: {tolerance: 10m}}", 2100, 4)]
     [InlineData("{scaleUp: {tolerance: 10m}}", 1900, 3)]
     [InlineData("{scaleDown: {tolerance: \"0.5\"}}", 1100, 3)]
-    public void An_autoscaler_may_say_how_exact_it_is(string behavior, long value, long expected) =>
+    public void An_autoscaler_may_set_its_own_tolerance(string behavior, long value, long expected) =>
         Assert.Equal(expected,
             ReplicaProposal.ForTotal(3, 3, value, 2000, Tolerance.Of(YamlObject.Of($"{{spec: {behavior}}}").Spec, 0.1)));
 
     [Fact]
-    public void Fewer_pods_come_only_when_all_metrics_of_the_last_minutes_agree()
+    public void Scale_down_waits_for_the_stabilization_window()
     {
         ScalingHistory history = new(10, Now);
         KubeObject none = YamlObject.Of("{spec: {}}");
@@ -61,7 +62,7 @@ public sealed class ReplicaProposalTests
     }
 
     [Fact]
-    public void More_pods_come_at_the_rate_that_the_behavior_allows()
+    public void Scale_up_is_limited_to_the_rate_of_the_behavior()
     {
         ScalingHistory history = new(10, Now);
         KubeObject usual = YamlObject.Of("{spec: {}}");

@@ -6,15 +6,15 @@ namespace Kapell.Kube.Tests.Controllers;
 public sealed class RolloutMathTests
 {
     [Theory]
-    [InlineData(3, 1, 0, 0, 3, 1)] // three old ones run: one more than wanted is allowed
+    [InlineData(3, 1, 0, 0, 3, 1)] // three old pods run, and maxSurge allows one more
     [InlineData(3, 1, 0, 1, 4, 1)] // the surge is used up
     [InlineData(3, 1, 0, 1, 3, 2)]
-    [InlineData(10, 3, 2, 0, 0, 10)] // nothing old: all at once
+    [InlineData(10, 3, 2, 0, 0, 10)] // no old pods: scale up at once
     public void The_new_set_grows_into_the_surge(long replicas, long surge, long unavailable, long fresh, long all, long expected) =>
         Assert.Equal(expected, RolloutMath.NewReplicas(new RolloutBounds(replicas, surge, unavailable), recreate: false, fresh, all));
 
     [Fact]
-    public void Working_old_pods_go_only_as_new_ones_become_available()
+    public void Available_old_pods_are_removed_only_as_new_ones_become_available()
     {
         RolloutBounds bounds = new(3, 1, 0);
         Assert.Empty(RolloutMath.ScaleDownOld(bounds, [Set("old", 3, 3)], Set("new", 1, 0)));
@@ -22,7 +22,7 @@ public sealed class RolloutMathTests
     }
 
     [Fact]
-    public void Old_pods_that_do_not_work_go_first()
+    public void Unhealthy_old_pods_are_removed_first()
     {
         RolloutBounds bounds = new(3, 1, 1);
         Assert.Equal([("broken", 0)], RolloutMath.ScaleDownOld(bounds, [Set("good", 1, 1), Set("broken", 2, 0, day: 2)], Set("new", 1, 1)));
@@ -31,7 +31,7 @@ public sealed class RolloutMathTests
     [Fact]
     public void Scaling_in_the_middle_of_a_rollout_is_proportional()
     {
-        // 10 wanted, surge 3, 8 old and 5 new; scaled up to 15: 18 may be there, 5 more, in proportion 8 to 5.
+        // With 10 replicas and a surge of 3 there are 8 old and 5 new pods. Scaling to 15 allows 18: 5 more, split 8 to 5.
         RolloutBounds bounds = new(15, 3, 2);
         List<(string, long)> sizes = RolloutMath.Proportional(bounds, [Set("old", 8, 8, max: 13), Set("new", 5, 0, day: 2, max: 13)], 13);
         Assert.Equal([("old", 11), ("new", 7)], sizes);

@@ -11,7 +11,7 @@ public sealed class SlicePlanTests
     [InlineData("PreferClose", """{"forZones":[{"name":"z"}]}""")]
     [InlineData("PreferSameZone", """{"forZones":[{"name":"z"}]}""")]
     [InlineData("PreferSameNode", """{"forZones":[{"name":"z"}],"forNodes":[{"name":"n1"}]}""")]
-    public void Endpoints_say_who_is_near_when_the_service_prefers_them(string distribution, string? expected)
+    public void Endpoints_get_topology_hints_when_the_service_asks_for_them(string distribution, string? expected)
     {
         KubeObject service = Doc.Of($$$"""
             {"apiVersion":"v1","kind":"Service","metadata":{"name":"s","namespace":"default","uid":"s"},"spec":{"ports":[{"port":80}],"trafficDistribution":"{{{distribution}}}"}}

@@ -22,7 +22,7 @@ public sealed class StatefulPlanTests
     public void A_parallel_set_makes_all_at_once() => Assert.Equal([0, 1, 2], Next(Set("\"podManagementPolicy\":\"Parallel\""), []).Create);
 
     [Fact]
-    public void Numbers_may_start_elsewhere() => Assert.Equal([5], Next(Set("\"ordinals\":{\"start\":5}"), []).Create);
+    public void Ordinals_may_start_above_zero() => Assert.Equal([5], Next(Set("\"ordinals\":{\"start\":5}"), []).Create);
 
     [Fact]
     public void A_set_shrinks_from_the_top_and_waits_for_each()
@@ -33,7 +33,7 @@ public sealed class StatefulPlanTests
     }
 
     [Fact]
-    public void A_set_does_not_shrink_past_another_pod_that_is_not_well()
+    public void A_set_does_not_scale_down_past_another_unhealthy_pod()
     {
         Assert.Empty(Next(Set(replicas: 1), [Pod(0), Pod(1, ready: false), Pod(2, ready: false)]).Delete);
         Assert.Equal(["s-2"], Next(Set(replicas: 1), [Pod(0), Pod(1), Pod(2, ready: false)]).Delete.Select(p => p.Name));

@@ -47,7 +47,7 @@ public sealed class TokenAndRevisionTests
     }
 
     [Fact]
-    public void A_token_that_is_there_is_kept()
+    public void An_existing_token_is_kept()
     {
         using RSA rsa = RSA.Create(2048);
         TokenSigner signer = new(rsa.ExportPkcs8PrivateKeyPem());

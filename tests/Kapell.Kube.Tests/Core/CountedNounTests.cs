@@ -9,7 +9,7 @@ public sealed class CountedNounTests
     [InlineData(0, "0 entries")]
     [InlineData(1, "1 entry")]
     [InlineData(2, "2 entries")]
-    public void The_noun_agrees_with_its_number(int count, string text) => Assert.Equal(text, CountedNoun.Of(count, "entry", "entries"));
+    public void A_noun_agrees_with_its_count(int count, string text) => Assert.Equal(text, CountedNoun.Of(count, "entry", "entries"));
 
     [Fact]
     public void Most_plurals_have_an_s() =>

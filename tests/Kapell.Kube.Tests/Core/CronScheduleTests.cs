@@ -19,7 +19,7 @@ public sealed class CronScheduleTests
     [InlineData("@every 90s", "2026-01-01T00:00:00.5Z", "2026-01-01T00:01:30Z")]
     [InlineData("TZ=Asia/Tokyo 0 9 * * *", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")]
     [InlineData("0 0 1 1 *", "0001-01-01T00:00:00Z", "0003-01-01T00:00:00Z")]
-    public void The_next_time_is_cronlike(string schedule, string after, string expected) =>
+    public void The_next_time_follows_cron_rules(string schedule, string after, string expected) =>
         Assert.Equal(DateTimeOffset.Parse(expected), CronSchedule.Parse(schedule).Next(DateTimeOffset.Parse(after), Zone.Utc));
 
     [Theory]
@@ -31,11 +31,11 @@ public sealed class CronScheduleTests
         Assert.Null(CronSchedule.Parse(schedule).Next(DateTimeOffset.Parse(after), Zone.Utc));
 
     [Theory]
-    // 02:30 does not come on the day the clock jumps.
+    // 02:30 does not exist on the day when daylight saving time begins.
     [InlineData("30 2 * * *", "America/New_York", "2026-03-08T06:00:00Z", "2026-03-09T06:30:00Z")]
     [InlineData("30 2 * * *", "America/New_York", "2026-06-01T00:00:00Z", "2026-06-01T06:30:00Z")]
     [InlineData("0 6 * * *", "Europe/Berlin", "2026-06-01T00:00:00Z", "2026-06-01T04:00:00Z")]
-    [InlineData("0 0 * * *", "America/Sao_Paulo", "2018-11-03T12:00:00Z", "2018-11-05T02:00:00Z")] // the 4th began at 01:00
+    [InlineData("0 0 * * *", "America/Sao_Paulo", "2018-11-03T12:00:00Z", "2018-11-05T02:00:00Z")] // DST skipped 00:00 on the 4th
     [InlineData("0 0 * * *", "Asia/Kolkata", "2026-01-01T00:00:00Z", "2026-01-01T18:30:00Z")]
     public void A_schedule_walks_the_wall_clock_of_its_zone(string schedule, string zone, string after, string expected) =>
         Assert.Equal(DateTimeOffset.Parse(expected), CronSchedule.Parse(schedule).Next(DateTimeOffset.Parse(after), Zone.Find(zone)!));
@@ -61,7 +61,7 @@ public sealed class CronScheduleTests
     Assert.Equal(message, CronSchedule.FaultOf(schedule));
 
     [Fact]
-    public void A_step_larger_than_any_number_counts_once() =>
+    public void A_step_larger_than_the_range_matches_once() =>
         Assert.Equal(DateTimeOffset.Parse("2026-01-01T01:05:00Z"),
             CronSchedule.Parse("5/9223372036854775807 * * * *").Next(DateTimeOffset.Parse("2026-01-01T00:05:00Z"), Zone.Utc));
 
@@ -75,5 +75,5 @@ public sealed class CronScheduleTests
     [InlineData("../etc/passwd", "unknown time zone ../etc/passwd")]
     [InlineData("local", "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones")]
     [InlineData("", "timeZone must be nil or non-empty string")]
-    public void Zones_are_those_of_the_database(string name, string? fault) => Assert.Equal(fault, Zone.FaultOf(name));
+    public void Zone_names_come_from_the_time_zone_database(string name, string? fault) => Assert.Equal(fault, Zone.FaultOf(name));
 }

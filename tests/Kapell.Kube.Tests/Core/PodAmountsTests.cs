@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Core;
 
-/// <summary>What a pod takes on its node.</summary>
+/// <summary>Tests the effective resource requests of a pod.</summary>
 public sealed class PodAmountsTests
 {
     [Theory]
@@ -16,7 +16,7 @@ public sealed class PodAmountsTests
         + "{cpu: 3}}}], containers: [{name: a, resources: {requests: {cpu: 1}}}]}", "5")]
     [InlineData("{overhead: {cpu: 250m}, containers: [{name: a, resources: {requests: {cpu: 1}}}]}", "1250m")]
     [InlineData("{resources: {requests: {cpu: 4}}, containers: [{name: a, resources: {requests: {cpu: 1}}}]}", "4")]
-    public void The_whole_pod_counts(string spec, string cpu)
+    public void Requests_are_computed_for_the_whole_pod(string spec, string cpu)
     {
         KubeObject pod = YamlObject.Of($"{{metadata: {{name: p}}, spec: {spec}}}");
         Assert.Equal(Quantity.Parse(cpu), PodAmounts.Requests(pod.Spec)["cpu"]);
@@ -24,10 +24,10 @@ public sealed class PodAmountsTests
     }
 
     [Theory]
-    [InlineData("2", "1", "", 2000)] // grows
-    [InlineData("1", "2", "", 2000)] // shrinks: the room is free when the node says so
+    [InlineData("2", "1", "", 2000)] // resize up
+    [InlineData("1", "2", "", 2000)] // resize down: the CPU is free only when the kubelet reports it
     [InlineData("9", "1", "conditions: [{type: PodResizePending, reason: Infeasible}], ", 1000)]
-    public void While_it_changes_in_place_the_larger_amount_counts(string wanted, string has, string conditions, long milli)
+    public void During_an_in_place_resize_the_larger_request_counts(string wanted, string has, string conditions, long milli)
     {
         KubeObject pod = YamlObject.Of($$"""
             {metadata: {name: p}, spec: {containers: [{name: a, resources: {requests: {cpu: {{wanted}} } } }]},

@@ -18,7 +18,8 @@ public sealed class QuotaUsageTests
     [InlineData("persistentvolumeclaims", "{spec: {storageClassName: gold, resources: {requests: {storage: 5Gi}}}}",
         "count/persistentvolumeclaims=1 gold.storageclass.storage.k8s.io/persistentvolumeclaims=1 "
             + "gold.storageclass.storage.k8s.io/requests.storage=5Gi persistentvolumeclaims=1 requests.storage=5Gi")]
-    public void An_object_takes_what_upstream_counts(string resource, string o, string wanted) => Assert.Equal(wanted, string.Join(' ',
+    public void Quota_usage_of_an_object_is_as_upstream_counts_it(
+        string resource, string o, string wanted) => Assert.Equal(wanted, string.Join(' ',
         QuotaUsage.Of(new GroupResource("", resource), YamlObject.Of(o), Now).OrderBy(u => u.Key, StringComparer.Ordinal)
             .Select(u => $"{u.Key}={u.Value.ToCanonicalString()}")));
 
@@ -29,6 +30,6 @@ public sealed class QuotaUsageTests
     [InlineData("requests.nvidia.com/gpu", "pods")]
     [InlineData("services.nodeports", "services")]
     [InlineData("gold.storageclass.storage.k8s.io/requests.storage", "persistentvolumeclaims")]
-    public void A_line_of_a_quota_is_about_one_kind(string line, string wanted) =>
+    public void A_quota_entry_maps_to_one_resource(string line, string wanted) =>
     Assert.Equal(wanted, QuotaUsage.ResourceOf(line).ToString());
 }

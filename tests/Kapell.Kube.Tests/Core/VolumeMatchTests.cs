@@ -12,7 +12,7 @@ public sealed class VolumeMatchTests
     [InlineData("{resources: {requests: {storage: 1Gi}}, volumeAttributesClassName: gold}", "gold")]
     [InlineData("{resources: {requests: {storage: 1Gi}}, volumeAttributesClassName: silver}", null)]
     [InlineData("{resources: {requests: {storage: 1Gi}}, storageClassName: fast}", null)]
-    public void The_smallest_volume_that_suits_is_taken(string claim, string? expected)
+    public void The_smallest_matching_volume_is_chosen(string claim, string? expected)
     {
         KubeObject[] volumes =
         [

@@ -6,17 +6,17 @@ using Xunit;
 namespace Kapell.Kube.Tests.Fields;
 
 /// <summary>
-/// A field that the API server accepts and nobody reads does nothing, and nobody tells the user. This compares the schema with the names
-/// that stand in the source of the components that act: each field that none of them reads needs a reason here.
+/// Finds fields that the API server accepts but no component reads, which would silently do nothing. It compares the schema with the field
+/// names in the components' source: each unread field needs a reason here.
 /// </summary>
 public sealed partial class UnreadFieldsTests
 {
     private static readonly string[] Acting = ["Kapell.Core", "Kapell.Scheduler", "Kapell.Controllers", "Kapell.Kubelet"];
 
-    /// <summary>What only forbids fields, or asks which objects they name, does not act on them.</summary>
+    /// <summary>Source paths to skip: code that only forbids fields or collects object references does not act on the fields.</summary>
     private static readonly string[] NotActing = ["/obj/", "/PodSecurity/", "/PodReferences.cs"];
 
-    /// <summary>The reason stands beside the field. Below an unread field none is looked at.</summary>
+    /// <summary>The unread pod fields, each with its reason. Fields nested in an unread field are not checked.</summary>
     private static readonly Dictionary<string, string> PodFields = new(StringComparer.Ordinal)
     {
         ["automountServiceAccountToken"] = "the API server's admission adds the volume",
@@ -36,18 +36,18 @@ public sealed partial class UnreadFieldsTests
     };
 
     /// <summary>
-    /// The kubelet refuses every other kind of volume, and says which it is. Whose secrets they name is known all the same.
+    /// The supported volume types. The kubelet refuses all others by name, though their Secret references are still tracked.
     /// </summary>
     private static readonly string[] Volumes = ["name", "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "hostPath", "nfs",
         "persistentVolumeClaim", "projected", "secret"];
 
-    /// <summary>Copied whole into a claim.</summary>
+    /// <summary>The claim template is copied whole into a claim, so no code names its fields.</summary>
     private const string ClaimTemplate = "volumes.ephemeral.volumeClaimTemplate.";
 
     private static readonly string[] RefusedSources = ["volumes.projected.sources.clusterTrustBundle.",
         "volumes.projected.sources.podCertificate."];
 
-    /// <summary>The kinds that controllers and the network act on; what a pod template has is the pod's.</summary>
+    /// <summary>The kinds that controllers and network components act on. Fields of pod templates are checked with the pod.</summary>
     private static readonly string[] OtherKinds =
     [
         "apps.v1.Deployment", "apps.v1.ReplicaSet", "apps.v1.StatefulSet", "apps.v1.DaemonSet", "batch.v1.Job", "batch.v1.CronJob",
@@ -83,7 +83,7 @@ public sealed partial class UnreadFieldsTests
     };
 
     [Fact]
-    public void Every_field_that_controllers_or_the_network_are_asked_for_is_read_or_has_a_reason()
+    public void Every_field_of_workload_and_network_kinds_is_read_or_has_a_reason()
     {
         HashSet<string> names = NamesInSource([.. Acting, "Kapell.Network"]);
         List<string> unread = [];
@@ -122,7 +122,7 @@ public sealed partial class UnreadFieldsTests
     {
         if (!seen.Add(type.Name))
         {
-            return; // Shared by several fields: the first has shown it.
+            return; // This type was already checked for an earlier field.
         }
 
         foreach (FieldSchema field in type.Fields)

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Flags;
 
-/// <summary>The proxy's flags and file. The kernel is a folder.</summary>
+/// <summary>Tests kube-proxy's flags and configuration file. A temporary folder stands in for the kernel's settings.</summary>
 public sealed class ProxyFlagTests : IDisposable
 {
     private const string Head = "apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\n";

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Flags;
 
-/// <summary>What all components have: flags that do not act, the log's format, the reported version and the pages.</summary>
+/// <summary>Tests what all components share: flags without effect, the log format, the reported version and the z-pages.</summary>
 public sealed class SharedFlagTests
 {
     private readonly FlagSet _flags = new("program", "");
@@ -27,7 +27,7 @@ public sealed class SharedFlagTests
     }
 
     [Fact]
-    public void A_refused_flag_takes_only_its_default()
+    public void A_refused_flag_accepts_only_its_default()
     {
         _flags.Refused("look-up", true, "it is always done");
         _flags.Parse(["--look_up"]);
@@ -53,7 +53,7 @@ public sealed class SharedFlagTests
     }
 
     [Fact]
-    public void Version_alone_is_an_answer_and_takes_no_value_from_the_next_word()
+    public void The_version_flag_alone_prints_the_version_and_does_not_consume_the_next_argument()
     {
         CommonFlags common = new(_flags, isControlPlane: false);
         _flags.Parse(["--version", "--v", "2"]);

@@ -52,7 +52,7 @@ public sealed partial class UpstreamNamesTests
           tlsConfig: {insecure: true, serverName: s, certFile: "", keyFile: "", caFile: "", certData: "", keyData: "", caData: ""}}
         """;
 
-    /// <summary>The counts are those in docs/flags.md.</summary>
+    /// <summary>The expected counts must match docs/flags.md.</summary>
     [Theory]
     [InlineData("kube-apiserver", 119, 41, 9)]
     [InlineData("kube-controller-manager", 100, 36, 6)]
@@ -88,7 +88,7 @@ public sealed partial class UpstreamNamesTests
     {
         Assert.DoesNotContain(Upstream("KubeProxyConfiguration"), static field => !ProxySettingsFile.Format.Knows(field));
 
-        // Describing reads the flag of each field, and so fails for one that does not exist.
+        // Describe reads the flag of each field, so it fails if a field maps to an unknown flag.
         Assert.Equal("nftables", ProxySettingsFile.Format.Describe(new ProxyFlags().Set)["mode"]!.ToString());
     }
 
@@ -98,7 +98,7 @@ public sealed partial class UpstreamNamesTests
         byte[] file = Encoding.UTF8.GetBytes(EverySchedulerField);
         Assert.Empty(Upstream("KubeSchedulerConfiguration").Except(Paths("", YamlToJson.Convert(file, out _))));
 
-        // The reader refuses any field that it does not know.
+        // Parse refuses unknown fields, so success proves that all are known.
         Assert.Equal("a", SchedulerFile.Parse(file).Profiles.Single().SchedulerName);
     }
 

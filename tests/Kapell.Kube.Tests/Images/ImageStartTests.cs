@@ -7,11 +7,11 @@ namespace Kapell.Kube.Tests.Images;
 
 public sealed class ImageStartTests
 {
-    /// <summary>What runs when a pod names no command, only the given args; without them the image's own.</summary>
+    /// <summary>Tests what runs when a pod sets no command: the pod's args, or else the image's own.</summary>
     [Theory]
     [InlineData("", "echo run", "", "run")]
-    [InlineData("", "echo run", "-n x", "x")] // an option: for the program of the command
-    [InlineData("", "", "-n x", "x")] // or of the package
+    [InlineData("", "echo run", "-n x", "x")] // an option is passed to the image's command
+    [InlineData("", "", "-n x", "x")] // without a command, to the package's program
     [InlineData("", "echo run", "printf y", "y")]
     [InlineData("echo a", "b", "", "a b")]
     [InlineData("echo a", "b", "c", "a c")]

@@ -8,7 +8,7 @@ using Xunit;
 namespace Kapell.Kube.Tests.Images;
 
 /// <summary>
-/// Images built on this machine take the place of a registry's only while that registry does not answer. All sockets are this test's own.
+/// Tests that locally built images replace a registry's only while the registry is unreachable. The test owns all sockets.
 /// </summary>
 public sealed class StandInImagesTests : IAsyncDisposable
 {
@@ -38,7 +38,7 @@ public sealed class StandInImagesTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_registry_that_refuses_is_stood_in_for_and_named()
+    public async Task A_refused_connection_to_the_registry_is_reported_and_the_local_image_is_served()
     {
         int port = ((IPEndPoint)_registry.LocalEndpoint).Port;
         _registry.Stop();
@@ -56,7 +56,7 @@ public sealed class StandInImagesTests : IAsyncDisposable
     {
         await StartAsync(To(((IPEndPoint)_registry.LocalEndpoint).Port));
         Task<HttpStatusCode> asked = AskAsync(Nginx);
-        using TcpClient connected = await _registry.AcceptTcpClientAsync(TestContext.Current.CancellationToken); // and no word
+        using TcpClient connected = await _registry.AcceptTcpClientAsync(TestContext.Current.CancellationToken); // and never answer
         Assert.False(asked.IsCompleted);
         _time.Advance(RegistryProbe.Limit);
         Assert.Equal(HttpStatusCode.OK, await asked);
@@ -65,8 +65,8 @@ public sealed class StandInImagesTests : IAsyncDisposable
 
     [Theory]
     [InlineData(HttpStatusCode.OK, HttpStatusCode.NotFound)]
-    [InlineData(HttpStatusCode.Unauthorized, HttpStatusCode.NotFound)] // what docker.io says to everybody
-    [InlineData(HttpStatusCode.Forbidden, HttpStatusCode.OK)] // a company's proxy
+    [InlineData(HttpStatusCode.Unauthorized, HttpStatusCode.NotFound)] // docker.io's answer to every anonymous request
+    [InlineData(HttpStatusCode.Forbidden, HttpStatusCode.OK)] // a corporate proxy blocks the registry
     [InlineData(HttpStatusCode.BadGateway, HttpStatusCode.OK)]
     public async Task A_registry_that_answers_is_left_to_containerd(HttpStatusCode registry, HttpStatusCode mirror)
     {
@@ -93,14 +93,14 @@ public sealed class StandInImagesTests : IAsyncDisposable
         TaskCompletionSource building = new();
         _standIns!.Building = building.Task;
         Task<HttpStatusCode> asked = AskAsync(Nginx);
-        Assert.Equal(HttpStatusCode.NotFound, await AskAsync("/v2/library/nginx/manifests/1?ns=docker.io")); // others do not
+        Assert.Equal(HttpStatusCode.NotFound, await AskAsync("/v2/library/nginx/manifests/1?ns=docker.io")); // other images do not wait
         Assert.False(asked.IsCompleted);
         building.SetResult();
         Assert.Equal(HttpStatusCode.OK, await asked);
     }
 
     [Fact]
-    public async Task Offline_serves_them_without_a_question()
+    public async Task Offline_mode_serves_local_images_without_contacting_the_registry()
     {
         await StartAsync(null);
         Assert.Equal(HttpStatusCode.OK, await AskAsync(Nginx));
@@ -122,7 +122,7 @@ public sealed class StandInImagesTests : IAsyncDisposable
         return answer.StatusCode;
     }
 
-    /// <summary>Whatever the address, connections go to this port of the loopback.</summary>
+    /// <summary>Returns a handler that connects to this loopback port regardless of the requested address.</summary>
     private static SocketsHttpHandler To(int port) => new()
     {
         UseProxy = false,

@@ -14,7 +14,7 @@ using Xunit;
 namespace Kapell.Kube.Tests.Joining;
 
 /// <summary>
-/// A machine that wants to join asks an API server of which it knows the address, a token and perhaps the authority's hash.
+/// Tests cluster discovery by a joining machine, which knows the API server's address, a token and optionally the CA hash.
 /// </summary>
 public sealed class ClusterFinderTests : IAsyncLifetime
 {
@@ -24,7 +24,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
         SeccompDefault = true };
     private TestPort? _port;
 
-    private TestPort Port => _port!; // made before the test
+    private TestPort Port => _port!; // set before each test
 
     private string Hash
     {
@@ -40,7 +40,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _port?.DisposeAsync() ?? ValueTask.CompletedTask;
 
     [Fact]
-    public async Task A_cluster_that_knows_the_token_tells_its_authority_and_settings()
+    public async Task A_cluster_that_knows_the_token_returns_its_CA_and_settings()
     {
         await InviteAsync(Settings.ToJson());
         foreach (string hash in (string[])[Hash, Hash.ToUpperInvariant().Replace("SHA256", "sha256", StringComparison.Ordinal), ""])
@@ -61,14 +61,14 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     [InlineData("abcdef.ffffffffffffffff", "", "secret half of token abcdef is not the one")]
     [InlineData(Token, "sha256:12", "no hash of an authority")]
     [InlineData(Token, "sha256:0000000000000000000000000000000000000000000000000000000000000000", "has another authority")]
-    public async Task Who_has_not_what_the_cluster_gave_out_is_told_what_is_wrong(string token, string hash, string why)
+    public async Task A_wrong_token_or_CA_hash_is_refused_with_the_reason(string token, string hash, string why)
     {
         await InviteAsync(Settings.ToJson());
         Assert.Contains(why, (await Assert.ThrowsAsync<UpException>(() => FindAsync(token, hash))).Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_cluster_without_an_invitation_invites_nobody()
+    public async Task A_cluster_without_an_invitation_refuses_a_join()
     {
         UpException e = await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, ""));
         Assert.Contains("invites nobody", e.Message, StringComparison.Ordinal);
@@ -76,7 +76,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_token_whose_time_is_over_is_refused_though_its_signature_still_stands_there()
+    public async Task An_expired_token_is_refused_though_its_signature_is_still_published()
     {
         await InviteAsync(Settings.ToJson(), "2020-01-01T00:00:00Z");
         Assert.Contains("its time is over", (await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, Hash))).Message,
@@ -92,9 +92,9 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_server_that_the_named_authority_did_not_certify_is_not_believed()
+    public async Task A_server_that_the_published_CA_did_not_sign_is_not_trusted()
     {
-        // Somebody with a token can sign a description with another cluster's authority in it.
+        // Anyone with a token can sign a cluster-info that contains another cluster's CA.
         using TestAuthority other = new("ca", DateTimeOffset.UtcNow);
         await InviteAsync(Settings.ToJson(), authority: other.Pem);
         Assert.Contains("does not prove that it belongs to the cluster",
@@ -102,7 +102,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Where_nobody_listens_the_address_is_doubted()
+    public async Task An_address_without_an_API_server_is_reported()
     {
         using Socket silent = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         silent.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -127,7 +127,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
         JsonObject data = new()
         {
             [ClusterInfo.Content] = kubeconfig, [NodeSettings.FileName] = settings,
-            // A constant of the right form.
+            // Token is a well-formed constant, so Parse does not return null.
             [ClusterInfo.SignaturePrefix + "abcdef"] = ClusterInfo.Sign(kubeconfig, BootstrapToken.Parse(Token)!),
         };
         await client.CreateAsync(Resources.ConfigMaps, "kube-public",
@@ -145,7 +145,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
             """), None);
         while (true)
         {
-            // The server's own rights follow its store a moment later.
+            // Wait until the server's RBAC cache has the new role.
             using KubeClient anybody = new(new RestConfig { Server = Port.Address, Authorities = [trusted] }, TimeProvider.System);
             try
             {

@@ -13,7 +13,9 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Joining;
 
-/// <summary>Invitations to a real API server, with a data folder that knows its authority. The test does the signer's work.</summary>
+/// <summary>
+/// Tests invitations against a real API server, with a data folder that has its CA. The test acts as the bootstrap signer.
+/// </summary>
 public sealed class InvitationTests : IAsyncLifetime
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
@@ -26,9 +28,9 @@ public sealed class InvitationTests : IAsyncLifetime
     private KubeClient? _client;
     private Task _signing = Task.CompletedTask;
 
-    private TestPort Port => _port!; // made before the test
+    private TestPort Port => _port!; // set before each test
 
-    private KubeClient Client => _client!; // made before the test
+    private KubeClient Client => _client!; // set before each test
 
     public async ValueTask InitializeAsync()
     {
@@ -53,14 +55,14 @@ public sealed class InvitationTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Who_has_the_command_finds_the_cluster()
+    public async Task The_printed_join_command_finds_the_cluster()
     {
         _signing = SignAsync();
         JoinCommandLine first = await InviteAsync(Settings);
         Assert.Equal($"kapell join https://127.0.0.1:{Port.Address.Port} --token {first.Token} --ca-hash {first.AuthorityHash}",
             first.ToString());
 
-        // The cluster is started again with other settings: the next invitation tells them to everybody, and the first one stays good.
+        // After a restart with other settings, the next invitation publishes them, and the first invitation stays valid.
         JoinCommandLine second = await InviteAsync(Settings with { SeccompDefault = true });
         Assert.NotEqual(first.Token, second.Token);
         await SignedByAsync(first.Token);
@@ -68,7 +70,7 @@ public sealed class InvitationTests : IAsyncLifetime
             None);
         Assert.True(facts.Settings.SeccompDefault);
 
-        // Who joins may ask for a node's certificate, and see nothing.
+        // The bootstrap token may request a node certificate, but may not list nodes.
         using KubeClient newcomer = new(
             new RestConfig { Server = Port.Address, Authorities = Client.Config.Authorities, BearerToken = first.Token },
             TimeProvider.System);
@@ -85,7 +87,7 @@ public sealed class InvitationTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Without_a_signer_the_reason_is_told()
+    public async Task A_missing_bootstrap_signer_is_reported()
     {
         UpException e = await Assert.ThrowsAsync<UpException>(() => InviteAsync(Settings));
         Assert.Contains("does not take its own invitation", e.Message, StringComparison.Ordinal);
@@ -108,7 +110,7 @@ public sealed class InvitationTests : IAsyncLifetime
     private async Task WriteAsync(string name, string subject, string usage)
     {
         using X509Certificate2 certificate = Port.Authority.Sign(subject, usage);
-        using ECDsa key = certificate.GetECDsaPrivateKey()!; // the authority makes such keys
+        using ECDsa key = certificate.GetECDsaPrivateKey()!; // the test CA has an ECDSA key
         await File.WriteAllTextAsync(_layout.PkiFile(name + ".crt"), certificate.ExportCertificatePem(), None);
         await File.WriteAllTextAsync(_layout.PkiFile(name + ".key"), key.ExportPkcs8PrivateKeyPem(), None);
     }
@@ -138,7 +140,7 @@ public sealed class InvitationTests : IAsyncLifetime
             }
             catch (StatusException e) when (e.IsNotFound || e.IsConflict)
             {
-                // Not made yet, or written by the invitation.
+                // cluster-info does not exist yet, or the invitation updated it concurrently.
             }
 
             await Task.Delay(10, _stopping.Token);

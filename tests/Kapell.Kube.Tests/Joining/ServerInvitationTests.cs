@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Joining;
 
-/// <summary>What makes a cluster travels encrypted, and lands in the files that a server reads.</summary>
+/// <summary>Tests that the cluster's keys and settings reach a new server encrypted, and are written to the right files.</summary>
 public sealed class ServerInvitationTests : IDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-servers-");
@@ -14,7 +14,7 @@ public sealed class ServerInvitationTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public void Only_the_key_and_the_request_that_a_box_is_for_open_it()
+    public void A_sealed_box_opens_only_with_its_key_and_request()
     {
         using ECDiffieHellman own = ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256),
             other = ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256);
@@ -46,7 +46,7 @@ public sealed class ServerInvitationTests : IDisposable
     }
 
     [Fact]
-    public void Paths_that_lead_elsewhere_are_not_written()
+    public void Paths_outside_the_data_folder_are_not_written()
     {
         ClusterLayout layout = new(_folder.CreateSubdirectory("data").FullName);
         new ClusterState(new Dictionary<string, string> { ["../outside"] = "x", ["pki/other"] = "x", ["pki/sa.pub"] = "y" },

@@ -6,7 +6,9 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Two NUMA nodes of 1000 bytes and four cores each; CPU n and n+8 are one core, and each node has two GPUs.</summary>
+/// <summary>
+/// Tests CPU, memory and device allocation on two NUMA nodes, each with 1000 bytes, four cores and two GPUs. CPUs n and n+8 share a core.
+/// </summary>
 public sealed class AllocationTests
 {
     private static readonly MachineTopology Machine = new(
@@ -24,7 +26,7 @@ public sealed class AllocationTests
     private string[] _preferred = [];
 
     [Fact]
-    public async Task Whole_cores_are_taken_before_threads_and_broken_cores_are_used_up()
+    public async Task Whole_cores_are_allocated_first_and_partly_used_cores_are_filled()
     {
         Assert.Equal("cpus 1,9", await PlaceAsync(Container(2)));
         Assert.Equal("cpus 8", await PlaceAsync(Container(1)));
@@ -67,7 +69,7 @@ public sealed class AllocationTests
     [InlineData("restricted", 10, 1, "TopologyAffinityError")]
     [InlineData("best-effort", 10, 1, "cpus 1,4-7,9,12-15 g2")]
     [InlineData("best-effort", 1, 3, "UnexpectedAdmissionError")]
-    public async Task The_topology_policy_says_how_far_apart_CPUs_and_devices_may_be(string policy, int cpus, int gpus, string outcome)
+    public async Task The_topology_policy_limits_the_NUMA_distance_of_CPUs_and_devices(string policy, int cpus, int gpus, string outcome)
     {
         _settings = _settings with { TopologyPolicy = policy };
         Assert.Equal("g0 g1", await PlaceAsync(Container(0.1, gpus: 2)));
@@ -104,7 +106,7 @@ public sealed class AllocationTests
     }
 
     [Fact]
-    public void Settings_that_do_not_fit_the_machine_end_the_start()
+    public void Settings_that_do_not_fit_the_machine_fail_the_start()
     {
         Assert.Throws<KubeletStartException>(() => new NodeInventory(_settings with { ReservedCpus = [16] }, Machine));
         Assert.Throws<KubeletStartException>(() => new NodeInventory(_settings with { ReservedCpuCount = 16 }, Machine));

@@ -12,7 +12,9 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>TLS bootstrap and rotation, against an API server that signs for ten hours and says who called it.</summary>
+/// <summary>
+/// Tests TLS bootstrap and certificate rotation against an API server that issues ten-hour certificates and reports its caller.
+/// </summary>
 [Collection(nameof(SteppedTime))]
 public sealed class ApiConnectionTests : IAsyncDisposable
 {

@@ -8,7 +8,7 @@ public sealed class CgroupsTests : IDisposable
     private readonly string _root = Directory.CreateTempSubdirectory("kapell-cgroups").FullName;
 
     [Fact]
-    public void Version_1_copies_processors_down_and_writes_limits_in_each_hierarchy()
+    public void Version_1_copies_cpusets_down_and_writes_limits_in_each_hierarchy()
     {
         foreach (string name in (string[])["cpu", "cpuset", "memory", "pids"])
         {
@@ -17,7 +17,7 @@ public sealed class CgroupsTests : IDisposable
         }
 
         string pod = "/kubepods/podx";
-        // The kernel makes the files; here they lie ready.
+        // The kernel creates these files in a real cgroup; the test must create them itself.
         Make("cpuset", "cpuset.cpus", "0-1");
         Make("cpuset", "cpuset.mems", "0");
         Make("cpuset/kubepods", "cpuset.cpus", "");

@@ -8,7 +8,7 @@ namespace Kapell.Kube.Tests.Kubelet;
 public sealed class ClientIdentityTests
 {
     [Fact]
-    public void Who_shows_a_certificate_without_a_name_is_nobody() => Assert.Equal("", Of("O=system:masters"));
+    public void A_certificate_without_a_common_name_has_no_identity() => Assert.Equal("", Of("O=system:masters"));
 
     [Fact]
     public void A_certificate_names_its_user_and_groups() => Assert.Equal("kube: a b system:authenticated", Of("O=a, CN=kube, O=b"));

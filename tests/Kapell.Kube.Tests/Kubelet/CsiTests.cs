@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Volumes of a storage driver, from the first question to the last.</summary>
+/// <summary>Tests the life cycle of CSI volumes, from attachment to unpublishing.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class CsiTests
 {
@@ -15,7 +15,7 @@ public sealed class CsiTests
         Attachments = new("storage.k8s.io", "v1", "volumeattachments");
 
     [Fact]
-    public async Task A_claimed_volume_is_attached_staged_published_and_given_back()
+    public async Task A_claimed_volume_is_attached_staged_published_and_released()
     {
         await using KubeletFixture kubelet = new();
         await using TestDriver driver = await RegisteredAsync(kubelet);
@@ -32,14 +32,14 @@ public sealed class CsiTests
         VolumeException waits = await Assert.ThrowsAsync<VolumeException>(() => SetUpAsync(kubelet, pod));
         Assert.Contains("volume attachment of disk-7 is not there yet", waits.Message, StringComparison.Ordinal);
 
-        // The name under which the controller makes it: a hash of handle, driver and node.
+        // The VolumeAttachment's name is a hash of volume handle, driver and node, as the controller computes it.
         string name = "csi-" + Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData("disk-7folders.example.comn1"u8));
         kubelet.Objects.Set(Attachments, name, """{"metadata":{"name":"a"},"status":{"attached":true}}""");
         string folder = (await SetUpAsync(kubelet, pod))["data"];
         Assert.Equal("size=large\npassword=open",
             await File.ReadAllTextAsync(Path.Combine(folder, "said"), TestContext.Current.CancellationToken));
         Assert.Equal([("folders.example.com", "disk-7")], kubelet.Services.CsiVolumes.InUse());
-        await SetUpAsync(kubelet, pod); // again: nothing is done twice
+        await SetUpAsync(kubelet, pod); // a second setup is idempotent
 
         driver.Fault = "busy";
         VolumeException stays = await Assert.ThrowsAsync<VolumeException>(
@@ -52,7 +52,7 @@ public sealed class CsiTests
     }
 
     [Fact]
-    public async Task A_volume_of_the_pod_itself_needs_a_driver_that_says_so()
+    public async Task An_inline_volume_needs_a_driver_that_supports_the_ephemeral_mode()
     {
         await using KubeletFixture kubelet = new();
         await using TestDriver driver = await RegisteredAsync(kubelet);
@@ -70,7 +70,7 @@ public sealed class CsiTests
     }
 
     [Fact]
-    public async Task A_driver_that_is_not_there_is_named()
+    public async Task A_missing_driver_is_named_in_the_error()
     {
         await using KubeletFixture kubelet = new();
         Pod pod = PodFixtures.Pod(
@@ -95,7 +95,7 @@ public sealed class CsiTests
         }
 
         await stop.CancelAsync();
-        await Task.WhenAny(looking); // it was stopped in the middle of something
+        await Task.WhenAny(looking); // the task may end with a cancellation
         return driver;
     }
 }

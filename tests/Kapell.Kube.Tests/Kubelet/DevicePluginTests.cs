@@ -24,7 +24,7 @@ using PluginRegistration = Kapell.Kubelet.DevicePlugins.V1Beta1.Registration.Reg
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>A device plugin behind a real socket registers, offers devices, and goes away.</summary>
+/// <summary>Tests a device plugin on a real socket that registers, offers devices and disconnects.</summary>
 public sealed class DevicePluginTests : IAsyncDisposable
 {
     private const string Gpu = "example.com/gpu";
@@ -53,7 +53,7 @@ public sealed class DevicePluginTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_pod_gets_a_healthy_device_that_nobody_else_has_also_after_a_restart()
+    public async Task A_pod_gets_a_healthy_unallocated_device_and_keeps_it_after_a_restart()
     {
         await RegisterAsync();
         await OfferAsync("!sick d1");
@@ -72,7 +72,7 @@ public sealed class DevicePluginTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task The_devices_of_a_plugin_that_is_gone_are_unhealthy_and_then_gone()
+    public async Task The_devices_of_a_disconnected_plugin_become_unhealthy_and_are_then_removed()
     {
         await RegisterAsync();
         await OfferAsync("d1");
@@ -83,7 +83,7 @@ public sealed class DevicePluginTests : IAsyncDisposable
         _clock.Advance(TimeSpan.FromMinutes(6));
         Assert.Equal([(Gpu, 0, 0)], _plugins.Counts());
 
-        // A new kubelet knows the resource before its plugin is back, and lets no pod run without its device.
+        // A restarted kubelet knows the resource before the plugin registers again, and admits no pod without its device.
         using DevicePluginSet next = NewSet();
         await Assert.ThrowsAsync<AllocationException>(() => Allocations(next).EnsureAsync(Wanting("u1"), default));
     }
@@ -128,7 +128,8 @@ public sealed class DevicePluginTests : IAsyncDisposable
         new NodeInventory(new AllocationSettings(), new MachineTopology([new(0, 0, 0, 0)], new Dictionary<int, decimal> { [0] = 1 })),
         plugins, null!, new TestLog());
 
-    /// <param name="ids">An unhealthy device begins with an exclamation mark.</param>
+    /// <summary>Makes the plugin offer these devices.</summary>
+    /// <param name="ids">The device ids; <c>!</c> before an id marks the device as unhealthy.</param>
     private async Task OfferAsync(string ids)
     {
         Task seen = _changed.Next;

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Devices of resource claims, from the driver into the container and back.</summary>
+/// <summary>Tests how the devices of ResourceClaims are prepared, passed to containers and unprepared.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class DeviceTests : IDisposable
 {
@@ -19,7 +19,7 @@ public sealed class DeviceTests : IDisposable
     private readonly ConcurrentQueue<string> _calls = new();
 
     [Fact]
-    public async Task A_pod_waits_for_its_driver_runs_with_the_device_and_gives_it_back()
+    public async Task A_pod_waits_for_its_driver_runs_with_the_device_and_releases_it()
     {
         await using KubeletFixture kubelet = new();
         kubelet.Objects.Set(Claims, "c", $$$"""
@@ -39,7 +39,7 @@ public sealed class DeviceTests : IDisposable
         await kubelet.Clock.UntilAsync(() => _calls.Count == 2);
         Assert.Equal(["prepare c", "unprepare c"], _calls);
         await stop.CancelAsync();
-        await Task.WhenAny(looking); // it was stopped in the middle of something
+        await Task.WhenAny(looking); // the task may end with a cancellation
     }
 
     [Theory]
@@ -47,14 +47,14 @@ public sealed class DeviceTests : IDisposable
     [InlineData("""{"name":"gpu","request":"big"}""", true)]
     [InlineData("""{"name":"gpu","request":"small"}""", false)]
     [InlineData("""{"name":"other"}""", false)]
-    public void A_container_gets_what_it_names(string claim, bool gets)
+    public void A_container_gets_the_devices_of_the_claims_that_it_names(string claim, bool gets)
     {
         Pod pod = PodFixtures.Simple(extra: $$$""","resources":{"claims":[{{{claim}}}]}""");
         Assert.Equal(gets, new PreparedDevice("gpu", ["big/first"], []).IsFor(pod.Containers[0].Json));
     }
 
     [Fact]
-    public void A_description_becomes_variables_devices_and_mounts()
+    public void A_CDI_spec_becomes_variables_devices_and_mounts()
     {
         File.WriteAllText(Path.Combine(_descriptions.FullName, "gpu.yaml"), """
             cdiVersion: "0.6.0"

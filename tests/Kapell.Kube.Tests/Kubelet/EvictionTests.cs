@@ -13,7 +13,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>The kubelet ends pods by itself: for a pressure, for their own limits, and for a shutdown.</summary>
+/// <summary>Tests how the kubelet terminates pods: under node pressure, over their own limits, and at node shutdown.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class EvictionTests
 {
@@ -24,7 +24,7 @@ public sealed class EvictionTests
         .ForImage("slow", new SimulatedBehavior { StopsIn = TimeSpan.FromHours(1) });
 
     [Fact]
-    public void Pods_over_their_requests_go_first_then_those_of_low_priority_then_the_greater_excess()
+    public void Pods_over_their_requests_are_evicted_first_then_by_priority_then_by_excess()
     {
         static PodConsumption Using(Pod pod, long mebibytes) =>
             new(pod, mebibytes * MiB, new Dictionary<string, decimal>(), mebibytes, PodStorage.None);
@@ -45,7 +45,7 @@ public sealed class EvictionTests
     [InlineData("nodefs.available", true, "volume")]
     [InlineData("imagefs.available", true, "layer")]
     [InlineData("nodefs.inodesFree", false, "volume")]
-    public void Only_what_lies_on_the_full_disk_counts(string signal, bool ownImageDisk, string first)
+    public void Only_usage_of_the_full_disk_counts_for_ranking(string signal, bool ownImageDisk, string first)
     {
         static Dictionary<string, StorageUse> Of(long bytes, long inodes) => new() { ["a"] = new(bytes, inodes) };
         PodConsumption[] pods =
@@ -103,7 +103,7 @@ public sealed class EvictionTests
     }
 
     [Fact]
-    public async Task A_pod_over_its_limit_of_storage_is_evicted_and_its_files_go()
+    public async Task A_pod_over_its_storage_limit_is_evicted_and_its_files_are_deleted()
     {
         await using KubeletFixture kubelet = new(Rules);
         const string Limit = """ "limits":{"ephemeral-storage":"64Ki"} """;
@@ -136,7 +136,7 @@ public sealed class EvictionTests
     }
 
     [Fact]
-    public void Images_go_least_recently_used_first_and_only_if_they_can_be_pulled_again()
+    public void Least_recently_used_images_are_removed_first_and_only_if_they_can_be_pulled_again()
     {
         static Image Pulled(string id) => new() { Id = id, RepoTags = { id + ":1" }, RepoDigests = { id + "@sha256:0" }, Size = 10 };
         Image[] images =

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Pods of simulated nodes: what they show follows from rules and time alone.</summary>
+/// <summary>Tests the pods of simulated nodes, whose status depends only on rules and time.</summary>
 public sealed class FleetPodTests
 {
     private static readonly DateTimeOffset Start = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
@@ -25,7 +25,7 @@ public sealed class FleetPodTests
     }
 
     [Fact]
-    public void A_container_that_fails_starts_again_after_growing_waits()
+    public void A_failing_container_restarts_with_exponential_back_off()
     {
         Pod pod = PodOf("""{"restartPolicy":"Always","containers":[{"name":"a","image":"x","command":["false"]}]}""");
         FleetPod played = new("241.0.0.1", new SimulationRules(), Start);
@@ -77,7 +77,7 @@ public sealed class FleetPodTests
     }
 
     [Fact]
-    public void A_new_process_goes_on_where_the_last_one_was()
+    public void A_new_process_resumes_from_the_pods_stored_status()
     {
         const string Spec = """{"containers":[{"name":"a","image":"x","command":["sleep","60"]}]}""";
         JsonObject status = new FleetPod("241.0.0.1", new SimulationRules(), Start).Step(PodOf(Spec), "240.0.0.1", Start).Status;

@@ -7,12 +7,12 @@ namespace Kapell.Kube.Tests.Kubelet;
 
 public sealed class FrameMessagesTests
 {
-    /// <summary>The official C# client sends a large text so: the channel byte before each frame of one message.</summary>
+    /// <summary>The official C# client sends a large text in this form: each frame of one message begins with the channel byte.</summary>
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
     [InlineData(100_000)]
-    public async Task Each_frame_of_a_message_counts_for_itself(int chunk)
+    public async Task Each_frame_of_a_message_has_its_own_channel_byte(int chunk)
     {
         byte[] large = new byte[70_000];
         large[0] = (byte)'L';
@@ -45,7 +45,7 @@ public sealed class FrameMessagesTests
         return [(byte)((isFinal ? 0x80 : 0) | opcode), .. length, 0, 0, 0, 0, .. payload]; // a mask of zeros changes nothing
     }
 
-    /// <summary>Gives its bytes in small pieces, as a network can. What is written is forgotten.</summary>
+    /// <summary>A stream that returns its bytes in small chunks, as a network can, and discards writes.</summary>
     private sealed class Chunks(byte[] bytes, int size) : MemoryStream(bytes, writable: false)
     {
         public override bool CanWrite => true;

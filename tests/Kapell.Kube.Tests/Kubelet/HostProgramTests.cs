@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Credential providers and systemd's tools, played by shell scripts.</summary>
+/// <summary>Tests credential providers and calls of systemd's tools, with shell scripts as fakes.</summary>
 public sealed class HostProgramTests : IDisposable
 {
     private const string Version = "credentialprovider.kubelet.k8s.io/v1";
@@ -53,7 +53,7 @@ public sealed class HostProgramTests : IDisposable
     }
 
     [Fact]
-    public void A_provider_without_its_program_ends_the_start() => Assert.Contains("there is no program \"cloud\"",
+    public void A_provider_without_its_program_fails_the_start() => Assert.Contains("there is no program \"cloud\"",
         Assert.Throws<KubeletStartException>(() => CredentialProviderConfig.Read(Config(), _folder.Path)).Message,
         StringComparison.Ordinal);
 
@@ -77,7 +77,7 @@ public sealed class HostProgramTests : IDisposable
     }
 
     [Fact]
-    public async Task Logind_is_told_to_wait_longer_and_its_announcements_are_heard()
+    public async Task The_inhibit_delay_of_logind_is_raised_and_its_shutdown_signals_are_received()
     {
         await _folder.ProgramAsync("systemctl", """echo "$*" >> calls""");
         await _folder.ProgramAsync("systemd-inhibit", """echo "$1 $2" >> calls; shift 4; exec "$@" """);

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>httpGet against a server of the test's on loopback.</summary>
+/// <summary>Tests httpGet probes and hooks against the test's own loopback server.</summary>
 public sealed class HttpCallsTests
 {
     [Theory]
@@ -35,9 +35,9 @@ public sealed class HttpCallsTests
     }
 
     [Fact]
-    public async Task A_hook_fails_when_nobody_listens()
+    public async Task A_hook_fails_when_the_connection_is_refused()
     {
-        // A port that is ours and does not listen: nobody else can take it meanwhile.
+        // Bind the port without listening, so that connections are refused and no other process can take it.
         using Socket silent = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         silent.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         int port = ((IPEndPoint)silent.LocalEndPoint!).Port;
@@ -59,12 +59,12 @@ public sealed class HttpCallsTests
                 string path = (await reader.ReadLineAsync())!.Split(' ')[1];
                 while (await reader.ReadLineAsync() is { Length: > 0 })
                 {
-                    // The headers do not matter.
+                    // Skip the request headers.
                 }
 
                 (string code, string location) = path switch
                 {
-                    // Another name, and so another host.
+                    // localhost instead of 127.0.0.1 counts as a redirect to another host.
                     "/away" => ("302", $"http://localhost:{((IPEndPoint)server.LocalEndpoint).Port}/500"),
                     "/loop" => ("302", "/loop"),
                     _ when path.StartsWith("/to", StringComparison.Ordinal) => ("302", path[3..]),
@@ -77,7 +77,7 @@ public sealed class HttpCallsTests
         }
         catch (Exception e) when (e is SocketException or InvalidOperationException)
         {
-            // The test is over.
+            // The listener was stopped at the end of the test.
         }
     }
 }

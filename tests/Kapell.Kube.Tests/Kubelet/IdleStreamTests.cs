@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>exec, attach and port-forward that nobody uses.</summary>
+/// <summary>Tests the idle timeout of exec, attach and port-forward streams.</summary>
 public class IdleStreamTests
 {
     [Fact]
@@ -36,7 +36,7 @@ public class IdleStreamTests
     }
 
     [Fact]
-    public async Task Without_a_limit_it_stays()
+    public async Task Without_a_timeout_an_idle_stream_stays_open()
     {
         FakeTimeProvider time = new();
         (IdleLimitedStream stream, TcpClient other) = await ConnectAsync(TimeSpan.Zero, time);

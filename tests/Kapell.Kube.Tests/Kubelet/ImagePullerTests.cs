@@ -13,7 +13,7 @@ namespace Kapell.Kube.Tests.Kubelet;
 public sealed class ImagePullerTests
 {
     [Fact]
-    public async Task Every_secret_that_fits_is_tried_until_one_opens_the_registry()
+    public async Task Every_matching_pull_secret_is_tried_until_one_is_accepted()
     {
         TestObjects objects = new();
         foreach (string user in (string[])["old", "new", "spare"])
@@ -37,7 +37,7 @@ public sealed class ImagePullerTests
         Assert.Equal(["old", "new"], registry.Asked);
     }
 
-    /// <summary>A runtime whose registry knows one user.</summary>
+    /// <summary>A fake runtime whose registry accepts only one user.</summary>
     private sealed class Registry(string known) : UnaryInvoker
     {
         private Image? _image;

@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Who may use the kubelet's port, and for what.</summary>
+/// <summary>Tests authentication and authorization on the kubelet's port.</summary>
 public sealed class KubeletAccessTests
 {
     private static readonly KubeletOptions Options = new() { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "" };
@@ -19,7 +19,8 @@ public sealed class KubeletAccessTests
     private readonly List<string> _asked = [];
     private string _allowed = "";
 
-    /// <summary>Expected: one right of these is enough. // Kubernetes: pkg/kubelet/server/auth.go</summary>
+    /// <summary>The expected value lists the subresources that grant access; permission for any one is enough.</summary>
+    /// <remarks>Kubernetes: pkg/kubelet/server/auth.go</remarks>
     [Theory]
     [InlineData("/stats/summary", "stats")]
     [InlineData("/metrics", "metrics")]
@@ -32,7 +33,7 @@ public sealed class KubeletAccessTests
     [InlineData("/exec/default/web/a", "proxy")]
     [InlineData("/containerLogs/default/web/a", "proxy")]
     [InlineData("/metricsandmore", "proxy")]
-    public void Each_path_has_its_rights(string path, string expected) =>
+    public void Each_path_maps_to_its_subresources(string path, string expected) =>
     Assert.Equal(expected, string.Join(' ', KubeletAuthorizer.SubresourcesOf(path)));
 
     [Theory]
@@ -40,7 +41,7 @@ public sealed class KubeletAccessTests
     [InlineData("proxy", "/pods", null)]
     [InlineData("proxy", "/metrics", "Forbidden (user=me, verb=get, resource=nodes, subresource(s)=[metrics])")]
     [InlineData("", "/pods", "Forbidden (user=me, verb=get, resource=nodes, subresource(s)=[pods proxy])")]
-    public async Task Any_of_them_opens_it(string allowed, string path, string? refusal)
+    public async Task Permission_for_any_of_the_subresources_grants_access(string allowed, string path, string? refusal)
     {
         _allowed = allowed;
         using KubeClient client = Client();
@@ -59,7 +60,7 @@ public sealed class KubeletAccessTests
         Assert.Equal(("system:serviceaccount:m:p", "u7"), (prometheus.User, prometheus.Uid));
         Assert.Equal("a system:authenticated", string.Join(' ', prometheus.Groups));
         Assert.Equal("web", prometheus.Extra.Items("pod").Single().GetString());
-        Assert.Null(await Find("Bearer bad")); // And not anonymous.
+        Assert.Null(await Find("Bearer bad")); // a bad token does not fall back to anonymous
         Assert.Equal("system:anonymous", (await Find(""))!.User);
         await Find("Bearer good");
         Assert.Equal(2, _asked.Count);

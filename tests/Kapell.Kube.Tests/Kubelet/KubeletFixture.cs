@@ -15,7 +15,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>The kubelet's own parts over a simulated runtime, without an API server: pods go in as documents, statuses come out.</summary>
+/// <summary>The kubelet's components on a simulated runtime, without an API server. Tests pass in pods and read their statuses.</summary>
 internal sealed class KubeletFixture : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stop = new();
@@ -57,7 +57,7 @@ internal sealed class KubeletFixture : IAsyncDisposable
 
     public NodeAgent Agent { get; }
 
-    /// <summary>Runs one more part of the kubelet until the end of the test.</summary>
+    /// <summary>Runs another kubelet component until the test ends.</summary>
     public void Run(Func<CancellationToken, Task> part) => _parts.Add(part(_stop.Token));
 
     public JsonElement Status(Pod pod) => Services.Statuses.Latest(pod);
@@ -83,7 +83,7 @@ internal sealed class KubeletFixture : IAsyncDisposable
         await _stop.CancelAsync();
         Node.Faults.Heal("*");
         await _running;
-        await Task.WhenAny(Task.WhenAll(_parts)); // They end by being cancelled.
+        await Task.WhenAny(Task.WhenAll(_parts)); // The tasks end by cancellation, which WhenAny does not rethrow.
         await Services.Probes.StopAllAsync();
         _handlers.Dispose();
         Cri.Dispose();

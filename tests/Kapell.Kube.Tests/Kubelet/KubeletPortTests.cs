@@ -6,11 +6,11 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>What a client meets at the kubelet's port before its request is served.</summary>
+/// <summary>Tests TLS and request limits of the kubelet's port.</summary>
 public sealed class KubeletPortTests
 {
     [Fact]
-    public async Task A_bad_certificate_is_an_answer_and_no_broken_connection()
+    public async Task A_bad_certificate_gets_401_instead_of_a_broken_connection()
     {
         using TestAuthority authority = new("ca", DateTimeOffset.UtcNow), strangers = new("strangers", DateTimeOffset.UtcNow);
         using X509Certificate2 good = authority.Sign("CN=alice", TestAuthority.ForClients);
@@ -21,7 +21,7 @@ public sealed class KubeletPortTests
         Assert.Equal((HttpStatusCode.Unauthorized, "Unauthorized"), await AskAsync(authority, foreign, "/healthz"));
     }
 
-    /// <summary>The words of a command stand in the address.</summary>
+    /// <summary>The arguments of an exec command are part of the URL, which can therefore be long.</summary>
     [Fact]
     public async Task A_long_command_is_read()
     {
@@ -42,7 +42,7 @@ public sealed class KubeletPortTests
             kubelet.Log);
         int port = await server.StartAsync(TestContext.Current.CancellationToken);
         using SocketsHttpHandler handler = new();
-#pragma warning disable CA5359 // The kubelet's own certificate is not what is looked at.
+#pragma warning disable CA5359 // The test is not about the kubelet's serving certificate.
         handler.SslOptions.RemoteCertificateValidationCallback = static (_, _, _, _) => true;
 #pragma warning restore CA5359
         handler.SslOptions.LocalCertificateSelectionCallback = (_, _, _, _, _) => certificate;

@@ -53,14 +53,14 @@ public sealed class KubeletRulesTests
     [InlineData("nginx:1.2", "1.2")]
     [InlineData("localhost:5000/nginx", "latest")]
     [InlineData("nginx@sha256:00", "")]
-    public void The_tag_of_an_image(string image, string tag) => Assert.Equal(tag, ImageName.TagOf(image));
+    public void The_tag_of_an_image_is_parsed(string image, string tag) => Assert.Equal(tag, ImageName.TagOf(image));
 
     [Theory]
     [InlineData("""{"limits":{"cpu":"1","memory":"1Gi"}}""", "Guaranteed")]
     [InlineData("""{"limits":{"cpu":"1","memory":"1Gi"},"requests":{"cpu":"500m","memory":"1Gi"}}""", "Burstable")]
     [InlineData("""{"requests":{"cpu":"100m"}}""", "Burstable")]
     [InlineData("{}", "BestEffort")]
-    public void The_quality_of_service_class(string resources, string expected) =>
+    public void The_QoS_class_follows_the_resources(string resources, string expected) =>
         Assert.Equal(expected, Simple(extra: $",\"resources\":{resources}").Qos.ToString());
 
     [Theory]
@@ -108,7 +108,7 @@ public sealed class KubeletRulesTests
     }
 
     [Fact]
-    public void Pods_this_runtime_cannot_keep_apart_are_refused()
+    public void Pods_with_forbidden_sysctls_are_refused()
     {
         Pod sysctl = Pod("""{"securityContext":{"sysctls":[{"name":"kernel.msgmax","value":"1"}]},"containers":[]}""");
         Assert.Equal("SysctlForbidden", PodAdmission.Refuse(sysctl, [])?.Reason);

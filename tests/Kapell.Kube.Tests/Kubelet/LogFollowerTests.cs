@@ -13,7 +13,7 @@ public sealed class LogFollowerTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     /// <summary>
-    /// The container writes between the reader's last look at a file and its rotation, and twice as much while the reader is away.
+    /// The container writes between the reader's last read and the rotation, and twice as much while the reader is paused.
     /// </summary>
     [Fact]
     public async Task Nothing_is_lost_at_a_rotation()

@@ -8,9 +8,9 @@ namespace Kapell.Kube.Tests.Kubelet;
 [Collection(nameof(SteppedTime))]
 public sealed class LogRotationTests
 {
-    /// <summary>A pod that collects logs may write to their folders, and could plant a link there.</summary>
+    /// <summary>A log collector pod may have write access to the log folders, and could plant a symlink there.</summary>
     [Fact]
-    public async Task A_link_in_the_place_of_a_log_shows_nothing_of_the_machine()
+    public async Task A_symlink_in_place_of_a_log_exposes_no_file_of_the_machine()
     {
         await using KubeletFixture kubelet = new(change: o => o with { ContainerLogBytesMax = 10 });
         string logs = kubelet.Services.Options.PodLogsDir, folder = Path.Combine(logs, "pod", "a"),
@@ -29,7 +29,7 @@ public sealed class LogRotationTests
     }
 
     [Fact]
-    public async Task A_long_log_makes_room_and_keeps_its_name_when_the_runtime_does_not_follow()
+    public async Task A_long_log_is_rotated_and_keeps_its_name_when_the_runtime_cannot_reopen_it()
     {
         await using KubeletFixture kubelet = new(change: o => o with { ContainerLogBytesMax = 10, ContainerLogFilesMax = 4 });
         Pod pod = PodFixtures.Simple();
@@ -55,7 +55,7 @@ public sealed class LogRotationTests
         }
 
         string[] files = Files();
-        Assert.Equal(3, files.Length); // And the runtime makes the one that is written.
+        Assert.Equal(3, files.Length); // the runtime creates the current file in addition
         Assert.Equal([true, true, false], files.Select(f => f.EndsWith(".gz", StringComparison.Ordinal)));
     }
 }

@@ -19,9 +19,9 @@ public sealed class NodePressureTests
     [InlineData("nodefs.available", 101, 1000, "")]
     [InlineData("nodefs.inodesFree", 49, 1000, "DiskPressure")]
     [InlineData("imagefs.available", 149, 1000, "DiskPressure")]
-    [InlineData("imagefs.inodesFree", 0, 0, "")] // a file system that counts none
+    [InlineData("imagefs.inodesFree", 0, 0, "")] // a file system that reports no inodes
     [InlineData("pid.available", 49, 1000, "PIDPressure")]
-    public void The_usual_limits_are_upstreams(string signal, int availableMiB, int capacityMiB, string condition) => Assert.Equal(
+    public void The_default_thresholds_are_upstreams(string signal, int availableMiB, int capacityMiB, string condition) => Assert.Equal(
         condition, string.Concat(With().Look(Left(availableMiB * MiB, signal, capacityMiB * MiB)).Conditions));
 
     [Theory]
@@ -29,7 +29,7 @@ public sealed class NodePressureTests
     [InlineData("disk<10%", "is not SIGNAL<AMOUNT")]
     [InlineData("memory.available<much", "neither a quantity nor a percentage")]
     [InlineData("nodefs.available<110%", "neither a quantity nor a percentage")]
-    public void A_limit_that_cannot_be_read_is_refused(string text, string reason) =>
+    public void A_malformed_threshold_is_refused(string text, string reason) =>
         Assert.Contains(reason, Assert.Throws<FlagException>(() => EvictionThresholds.Parse("eviction-hard", text)).Message,
             StringComparison.Ordinal);
 

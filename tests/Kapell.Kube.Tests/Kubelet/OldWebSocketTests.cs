@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>WebSocket subprotocols from before v4: the runtime speaks them itself.</summary>
+/// <summary>Tests WebSocket subprotocols older than v4, which the runtime serves itself.</summary>
 public class OldWebSocketTests
 {
     [Theory]
@@ -47,7 +47,7 @@ public class OldWebSocketTests
     [InlineData("0", "0", "port \"0\" must be > 0")]
     [InlineData("70000", "0", "unable to parse \"70000\" as a port")]
     [InlineData(null, "", "query parameter \"port\" is required")]
-    public void Ports_are_known_before(string? asked, string ports, string why)
+    public void Ports_to_forward_are_validated_before_the_upgrade(string? asked, string ports, string why)
     {
         List<int> found = [];
         Assert.Equal(why.Length == 0, StreamEndpoints.TryPorts(asked, found, out string said));

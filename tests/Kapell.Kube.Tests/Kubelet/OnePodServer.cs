@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>An API server with one pod, whose status each patch replaces.</summary>
+/// <summary>A fake API server with one pod. Each patch replaces the pod's status.</summary>
 internal sealed class OnePodServer : HttpMessageHandler
 {
     private readonly SemaphoreSlim _patched = new(0);
@@ -17,7 +17,7 @@ internal sealed class OnePodServer : HttpMessageHandler
 
     public KubeObject Pod { get; private set; } = KubeObject.From(new JsonObject());
 
-    /// <summary>The pod after another writer's change; <paramref name="version"/> makes it one that is long past.</summary>
+    /// <summary>Simulates another writer's change and returns the pod. Pass an old <paramref name="version"/> for a stale event.</summary>
     public KubeObject Change(string json, long? version = null)
     {
         JsonObject pod = JsonNode.Parse(json)!.AsObject();
@@ -28,7 +28,7 @@ internal sealed class OnePodServer : HttpMessageHandler
         return KubeObject.From(pod);
     }
 
-    /// <summary>Waits until so many patches have come in all.</summary>
+    /// <summary>Waits until this many patches have arrived in total.</summary>
     public async Task PatchedAsync(int count)
     {
         for (; _seen < count; _seen++)

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Folders that a container may fill with anything.</summary>
+/// <summary>Tests access to folders whose content a container controls.</summary>
 public sealed class OpenFolderTests : IDisposable
 {
     private readonly DirectoryInfo _outside = Directory.CreateTempSubdirectory("kapell-outside-");
@@ -32,7 +32,7 @@ public sealed class OpenFolderTests : IDisposable
         Assert.Empty(_open.Names());
     }
 
-    /// <summary>Reading a pipe would wait for ever, reading an endless file would take all memory.</summary>
+    /// <summary>Reading a named pipe would block forever, and reading an endless file would exhaust memory.</summary>
     [Fact]
     public void Only_regular_files_are_read_and_only_up_to_a_limit()
     {
@@ -54,10 +54,10 @@ public sealed class OpenFolderTests : IDisposable
     }
 
     [Fact]
-    public void Folders_without_end_and_names_without_letters_can_be_deleted()
+    public void Deeply_nested_folders_and_names_that_are_not_UTF8_can_be_deleted()
     {
         Directory.CreateDirectory(In("pod"));
-        // A name that is no UTF-8, and more folders in one another than anybody wants to hold open.
+        // Create a name that is not UTF-8, and folders nested too deeply to keep all of them open.
         using (Process shell = Process.Start(
             new ProcessStartInfo("/bin/sh",
                 ["-c", "cd \"$1\" && touch \"$(printf 'a\\377b')\" && p=$(printf 'd/%.0s' $(seq 1 1500)) && mkdir -p $p", "sh",
@@ -72,7 +72,7 @@ public sealed class OpenFolderTests : IDisposable
     }
 
     [Fact]
-    public void What_a_folder_takes_of_the_disk_does_not_count_links_to_the_outside()
+    public void Disk_usage_does_not_follow_links_out_of_the_folder()
     {
         File.WriteAllBytes(Path.Combine(_outside.FullName, "big"), new byte[1 << 20]);
         File.CreateSymbolicLink(In("link"), _outside.FullName);

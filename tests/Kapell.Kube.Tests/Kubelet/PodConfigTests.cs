@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>What the runtime is told about a pod.</summary>
+/// <summary>Tests the sandbox and container configuration that the runtime gets for a pod.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class PodConfigTests
 {
@@ -30,7 +30,7 @@ public sealed class PodConfigTests
         Assert.Equal("db:2/$(MISSING)", variables["URL"]);
     }
 
-    /// <summary>Each variable doubles the one before it: 2^40 bytes with these forty.</summary>
+    /// <summary>Each variable doubles the previous one, so forty of them would need 2^40 bytes.</summary>
     [Fact]
     public async Task Variables_longer_than_a_process_can_have_are_refused_before_they_are_built()
     {
@@ -68,7 +68,7 @@ public sealed class PodConfigTests
         "h.s.default.svc.cluster.local")]
     [InlineData("""{"setHostnameAsFQDN":true}""", "web", "")]
     [InlineData("""{"hostname":"h","subdomain":"s","hostnameOverride":"own.name"}""", "own.name", "")]
-    public void A_pod_is_called_as_it_asks(string spec, string kernel, string full)
+    public void A_pod_gets_the_host_name_that_it_asks_for(string spec, string kernel, string full)
     {
         Pod pod = PodFixtures.Pod(spec);
         Assert.Equal(kernel, Hostnames.ForKernel(pod, Options));
@@ -84,7 +84,7 @@ public sealed class PodConfigTests
     }
 
     [Fact]
-    public void What_the_runtime_says_names_no_path_of_the_node()
+    public void Errors_of_the_runtime_expose_no_path_of_the_node()
     {
         KubeletOptions options = Options with { RootDir = "/data/kubelet", RuntimeEndpoint = "unix:///run/kapell/1/containerd.sock" };
         Assert.Equal(
@@ -92,9 +92,9 @@ public sealed class PodConfigTests
             NodePaths.Hide("""error mounting "/data/kubelet/pods/u1/v" to rootfs at "/etc/x": open /run/kapell/1/state/rootfs/etc/x: not a directory""", options));
     }
 
-    /// <summary>The status is merged into what the API server has: what is to go must be named.</summary>
+    /// <summary>The status is sent as a patch, so a field to be removed must be set to null.</summary>
     [Fact]
-    public void A_condition_that_turned_true_takes_its_old_reason_away()
+    public void A_condition_that_becomes_true_clears_its_old_reason()
     {
         Pod pod = PodFixtures.Pod("""{"containers":[{"name":"a","image":"busybox"}]}""", metadata: ""","generation":3""");
         JsonElement status = JsonDocument.Parse(PodStatusBuilder.Build(pod, new StatusInputs
@@ -111,7 +111,7 @@ public sealed class PodConfigTests
     }
 
     [Fact]
-    public void Classes_of_pods_share_processors_by_what_they_asked_for()
+    public void The_CPU_shares_of_QoS_classes_follow_their_requests()
     {
         TestCgroups cgroups = new();
         QosCgroups classes = new(cgroups,

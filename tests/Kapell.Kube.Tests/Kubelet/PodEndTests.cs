@@ -6,11 +6,11 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Pods that are deleted go away, whatever their containers were doing.</summary>
+/// <summary>Tests that deleted pods terminate, regardless of the state of their containers.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class PodEndTests
 {
-    /// <summary>The runtime shows such a container as created until it is removed: there is no process that could end.</summary>
+    /// <summary>A container that was never started stays in the state "created" until it is removed: no process could exit.</summary>
     [Fact]
     public async Task A_pod_ends_though_it_was_deleted_between_the_creation_and_the_start_of_its_container()
     {
@@ -25,9 +25,9 @@ public sealed class PodEndTests
         await kubelet.Clock.UntilAsync(() => kubelet.ContainersAsync().Result.Count == 0 && !kubelet.Agent.Pods.Any());
     }
 
-    /// <summary>A pod that ends still answers for a while; as soon as it does not, endpoints must hear of it.</summary>
+    /// <summary>A terminating pod still serves for a while, and its endpoints must be updated as soon as it stops.</summary>
     [Fact]
-    public async Task Readiness_is_probed_while_a_pod_ends_and_liveness_is_not()
+    public async Task Readiness_is_probed_while_a_pod_terminates_and_liveness_is_not()
     {
         await using KubeletFixture kubelet = new(new SimulationRules().ForImage("busybox", "stop=60s,sick-after=30s"));
         const string Probe = """{"httpGet":{"port":80},"periodSeconds":1,"failureThreshold":1}""";
@@ -45,7 +45,7 @@ public sealed class PodEndTests
     }
 
     [Fact]
-    public async Task A_pod_that_ends_is_not_asked_any_more_whether_it_has_started()
+    public async Task The_startup_probe_stops_when_a_pod_terminates()
     {
         await using KubeletFixture kubelet = new(new SimulationRules().ForImage("busybox", "ready-after=1h,stop=60s"));
         Pod pod = PodFixtures.Simple(extra: ""","startupProbe":{"exec":{},"periodSeconds":1,"failureThreshold":1000}""");
@@ -72,9 +72,9 @@ public sealed class PodEndTests
         Assert.Equal(0, kubelet.ContainerStatus(pod).Get("state", "terminated").Long("exitCode"));
     }
 
-    /// <summary>What a container said last must outlive the kubelet that heard it.</summary>
+    /// <summary>A container's termination message must survive a restart of the kubelet.</summary>
     [Fact]
-    public async Task The_last_words_of_a_finished_pod_stay_until_it_is_deleted()
+    public async Task The_termination_message_of_a_finished_pod_stays_until_it_is_deleted()
     {
         await using KubeletFixture kubelet = new(new SimulationRules().ForImage("busybox", "after=5s,exit=1"));
         Pod pod = PodFixtures.Simple("Never");

@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>What a pod asks for is done, or the pod is refused with a reason.</summary>
+/// <summary>Tests that the kubelet either implements a pod's feature or refuses the pod with a reason.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class PodFeatureTests
 {
@@ -40,12 +40,12 @@ public sealed class PodFeatureTests
         kubelet.Agent.Update(pod);
         await kubelet.Clock.UntilAsync(() => kubelet.Phase(pod) == "Failed");
         Assert.Equal("PodOSNotSupported", kubelet.Status(pod).Text("reason"));
-        Assert.True(kubelet.Log.Has("default/web: Warning PodOSNotSupported: ")); // the event
+        Assert.True(kubelet.Log.Has("default/web: Warning PodOSNotSupported: ")); // the refusal is also an event
         Assert.False(kubelet.Status(pod).Has("containerStatuses"));
     }
 
     [Fact]
-    public void The_runtime_is_told_of_labels_profiles_and_groups()
+    public void The_runtime_gets_SELinux_labels_profiles_and_groups()
     {
         Pod pod = PodFixtures.Pod("""
             {"securityContext":{"seLinuxOptions":{"level":"s0"},"appArmorProfile":{"type":"Localhost","localhostProfile":"all"},"supplementalGroupsPolicy":"Strict"},
@@ -58,7 +58,9 @@ public sealed class PodFeatureTests
         Assert.Equal(("t", SecurityProfile.Types.ProfileType.Unconfined), (b.SelinuxOptions.Type, b.Apparmor.ProfileType));
     }
 
-    /// <summary>Expected: of a container without a profile, with the pod's, with its own, and of a privileged one.</summary>
+    /// <summary>
+    /// The expected value lists the seccomp profiles of three containers: one without a profile, one with its own, and a privileged one.
+    /// </summary>
     [Theory]
     [InlineData(false, "{}", "Unconfined Localhost Unconfined")]
     [InlineData(true, "{}", "RuntimeDefault Localhost Unconfined")]
@@ -74,7 +76,7 @@ public sealed class PodFeatureTests
     }
 
     [Fact]
-    public void What_a_pod_as_a_whole_may_use_holds_for_containers_without_limits_of_their_own()
+    public void Pod_level_limits_apply_to_containers_without_their_own()
     {
         Pod pod = PodFixtures.Pod("""
             {"resources":{"requests":{"cpu":"2"},"limits":{"cpu":"3","memory":"1000"}},
@@ -94,7 +96,7 @@ public sealed class PodFeatureTests
     [InlineData("IfPossible", true, true)]
     [InlineData("IfPossible", false, false)]
     [InlineData("Disabled", true, false)]
-    public async Task A_mount_is_read_only_all_the_way_down_where_the_runtime_can(string asked, bool able, bool? expected)
+    public async Task A_mount_is_recursively_read_only_if_the_runtime_supports_it(string asked, bool able, bool? expected)
     {
         await using KubeletFixture kubelet = new();
         if (able)
@@ -142,7 +144,7 @@ public sealed class PodFeatureTests
     }
 
     [Fact]
-    public async Task A_running_container_gets_the_resources_that_its_pod_asks_for_by_now()
+    public async Task A_running_container_is_resized_in_place()
     {
         await using KubeletFixture kubelet = new();
         static Pod With(string cpu, string policy = "") =>

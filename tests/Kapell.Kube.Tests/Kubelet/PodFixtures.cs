@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Pods and runtime states in a line each.</summary>
+/// <summary>One-line builders of pods and runtime states.</summary>
 internal static class PodFixtures
 {
     public static readonly DateTimeOffset Now = new(2026, 11, 23, 12, 0, 0, TimeSpan.Zero);

@@ -16,7 +16,7 @@ public sealed class PodPlannerTests
     }
 
     [Fact]
-    public void A_pod_as_it_should_be_needs_nothing()
+    public void A_pod_in_its_desired_state_needs_no_action()
     {
         PodActions plan = PodPlanner.Plan(Simple(), Runtime(Running("a")), NoVerdict);
         Assert.False(plan.KillPod || plan.CreateSandbox);

@@ -43,11 +43,10 @@ public sealed class PodStatusTests
     }
 
     /// <summary>
-    /// After a restart of the machine the runtime may know nothing of them. The API server
-    /// refuses a container that has ended and waits again.
+    /// After a reboot the runtime may have lost the containers, and the API server refuses a change from terminated to waiting.
     /// </summary>
     [Fact]
-    public void A_finished_pod_keeps_its_end_when_its_containers_are_gone()
+    public void A_finished_pod_keeps_its_final_status_when_its_containers_are_gone()
     {
         Pod pod = Simple("Never");
         JsonObject ended = PodStatusBuilder.Build(pod, Inputs(Runtime(Exited("a", 3))));

@@ -54,7 +54,7 @@ public sealed class ProbeTimesTests
 
         public void Dispose()
         {
-            // Nothing to give back.
+            // Nothing to dispose.
         }
     }
 }

@@ -8,7 +8,8 @@ namespace Kapell.Kube.Tests.Kubelet;
 
 public sealed class RegistryKeyringTests
 {
-    /// <summary>Expected: the users in the order in which they are tried. // Kubernetes: credentialprovider/keyring_test.go</summary>
+    /// <summary>The expected value lists the users in the order in which they are tried.</summary>
+    /// <remarks>Kubernetes: pkg/credentialprovider/keyring_test.go</remarks>
     [Theory]
     [InlineData("nginx", "https://index.docker.io/v1/=hub", "hub")]
     [InlineData("docker.io/org/app:1", "https://index.docker.io/v1/=hub", "hub")]
@@ -18,7 +19,7 @@ public sealed class RegistryKeyringTests
     [InlineData("a.b.registry.example/x", "*.registry.example=one", "")]
     [InlineData("registry.example/team/x", "registry.example/tea=prefix http://registry.example/v2/=host", "prefix host")]
     [InlineData("registry.example/x", "https://index.docker.io/v1/=hub", "")]
-    public void Credentials_fit_by_host_and_path(string image, string entries, string expected)
+    public void Credentials_match_by_host_and_path(string image, string entries, string expected)
     {
         string auths = string.Join(',', entries.Split(' ').Select(e => e.Split('=')).Select(e =>
             $$"""

@@ -12,7 +12,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>kubectl exec by WebSocket, with a runtime that speaks SPDY and repeats its input.</summary>
+/// <summary>Tests kubectl exec over WebSocket, with a runtime that speaks SPDY and echoes its input.</summary>
 public sealed class RemoteCommandTests
 {
     private const byte Stdin = 0, Close = 255;
@@ -35,7 +35,7 @@ public sealed class RemoteCommandTests
     }
 
     [Fact]
-    public async Task A_terminal_has_a_size_and_no_second_output()
+    public async Task A_terminal_has_a_size_and_no_stderr()
     {
         await using WebApplication runtime = await ServeAsync(RepeatAsync);
         await using WebApplication kubelet = await ServeAsync(c => RelayAsync(c, runtime, new StreamSelection(true, true, true, true)));
@@ -76,8 +76,9 @@ public sealed class RemoteCommandTests
         return client;
     }
 
+    /// <summary>Receives output of one channel.</summary>
+    /// <param name="length">The bytes to wait for, including the channel byte: output may arrive in pieces.</param>
     /// <returns>The channel's number and the text, or "closed".</returns>
-    /// <param name="length">Of the text and the channel: output may come in pieces.</param>
     private static async Task<string> ReceiveAsync(ClientWebSocket client, int length = 0)
     {
         byte[] buffer = new byte[1000];
@@ -97,7 +98,7 @@ public sealed class RemoteCommandTests
         return text;
     }
 
-    /// <summary>Repeats standard input and new sizes on standard output; at the end of the input the command ends.</summary>
+    /// <summary>Echoes stdin and resize events to stdout. The command exits at the end of its input.</summary>
     private static async Task RepeatAsync(HttpContext context)
     {
         Assert.Equal("SPDY/3.1", context.Request.Headers.Upgrade);

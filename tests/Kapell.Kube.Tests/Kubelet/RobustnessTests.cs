@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>No pod, and no runtime, stops the kubelet.</summary>
+/// <summary>Tests that no pod and no runtime failure can stop the kubelet.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class RobustnessTests
 {
@@ -15,7 +15,7 @@ public sealed class RobustnessTests
     [Theory]
     [InlineData("activeDeadlineSeconds")]
     [InlineData("terminationGracePeriodSeconds")]
-    public async Task A_pod_with_an_endless_time_runs_and_ends(string field)
+    public async Task A_pod_with_an_extreme_duration_runs_and_terminates(string field)
     {
         await using KubeletFixture kubelet = new();
         Pod pod = PodFixtures.Pod($$"""{"{{field}}":{{Huge}},"containers":[{"name":"a","image":"busybox"}]}""");
@@ -32,7 +32,7 @@ public sealed class RobustnessTests
     [InlineData("successThreshold")]
     [InlineData("failureThreshold")]
     [InlineData("terminationGracePeriodSeconds")]
-    public async Task A_probe_with_an_endless_number_harms_nobody(string field)
+    public async Task A_probe_with_an_extreme_number_does_not_affect_the_pod(string field)
     {
         await using KubeletFixture kubelet = new();
         Pod pod = PodFixtures.Simple(
@@ -45,12 +45,12 @@ public sealed class RobustnessTests
         await kubelet.Clock.UntilAsync(() => !kubelet.Agent.Pods.Any());
     }
 
-    /// <summary>Every other pod's share of the processors is reckoned with this one's.</summary>
+    /// <summary>The huge pod's requests enter the calculation of every other pod's CPU shares.</summary>
     [Theory]
     [InlineData("""{"requests":{"cpu":"9223372036854775807E"}}""")]
     [InlineData("""{"requests":{"memory":"99999999999999999999999999999999999999"}}""")]
     [InlineData("""{"limits":{"cpu":"1e28","memory":"1e28"}}""")]
-    public async Task A_pod_that_asks_for_more_than_there_are_numbers_is_refused_or_runs_alone(string resources)
+    public async Task A_pod_whose_resources_overflow_is_refused_or_runs_without_harming_others(string resources)
     {
         await using KubeletFixture kubelet = new();
         Pod huge = PodFixtures.Pod($$"""{"containers":[{"name":"a","image":"busybox","resources":{{resources}} }]}""");
@@ -64,7 +64,7 @@ public sealed class RobustnessTests
     }
 
     [Fact]
-    public async Task A_pod_that_nobody_can_run_does_not_keep_others_from_running()
+    public async Task A_pod_that_cannot_run_does_not_block_others()
     {
         await using KubeletFixture kubelet = new();
         Pod odd = PodFixtures.Pod(
@@ -86,7 +86,7 @@ public sealed class RobustnessTests
         RuntimeMonitor monitor = new(kubelet.Cri, kubelet.Services.RuntimeAbilities, kubelet.Agent.Relist, kubelet.Clock, kubelet.Log);
         Task running = monitor.RunAsync(stop.Token);
         await kubelet.Clock.UntilAsync(() => monitor.Health.Ready);
-        kubelet.Clock.Advance(TimeSpan.FromDays(1)); // the machine slept: the last answer is old, and nothing is wrong
+        kubelet.Clock.Advance(TimeSpan.FromDays(1)); // after a suspend the last answer is old, but the runtime is healthy
         Assert.Equal("", monitor.Health.NotReadyMessage);
         kubelet.Node.Faults.Hang("*");
         await kubelet.Clock.UntilAsync(() => !monitor.Health.Ready);
@@ -101,7 +101,7 @@ public sealed class RobustnessTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
-    /// <summary>What a full disk does to the kubelet: it cannot make what the pod needs.</summary>
+    /// <summary>Simulates a full disk: the kubelet cannot create the pod's files.</summary>
     [Fact]
     public async Task A_pod_starts_once_there_is_space_for_it()
     {
@@ -117,7 +117,7 @@ public sealed class RobustnessTests
         await kubelet.Clock.UntilAsync(() => kubelet.Phase(pod) == "Running");
     }
 
-    /// <summary>A runtime that hangs for longer than a call may take must not hold the pod's worker forever.</summary>
+    /// <summary>A runtime call that hangs beyond its timeout must not block the pod worker forever.</summary>
     [Fact]
     public async Task A_pod_starts_though_the_first_calls_for_it_were_lost()
     {

@@ -17,7 +17,8 @@ internal sealed class ScratchFolder : IDisposable
     }
 
     /// <summary>
-    /// A shell writes the script: a file that this process had open while another test forked could not be run (ETXTBSY).
+    /// Writes an executable script through a shell: if this process had the file open while another test forked, running it would fail with
+    /// ETXTBSY.
     /// </summary>
     public Task ProgramAsync(string name, string script) => new HostPrograms("", TimeProvider.System).RunAsync(
         "sh", ["-c", "cat > \"$0\"; chmod +x \"$0\"", this[name]], CancellationToken.None, $"#!/bin/sh\ncd {Path}\n{script}\n");

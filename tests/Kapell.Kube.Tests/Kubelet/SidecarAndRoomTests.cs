@@ -13,11 +13,11 @@ public sealed class SidecarAndRoomTests
             + "\"containers\":[{\"name\":\"a\",\"image\":\"busybox\"}]";
 
     [Theory]
-    [InlineData("Never", true, 0, "Running")] // the sidecar is still to be stopped
+    [InlineData("Never", true, 0, "Running")] // the sidecar has not been stopped yet
     [InlineData("Never", false, 0, "Succeeded")]
     [InlineData("Never", false, 1, "Failed")]
     [InlineData("OnFailure", false, 1, "Running")]
-    public void A_sidecar_keeps_a_pod_running_and_its_own_end_does_not_count(string policy, bool sideRuns, int code, string phase)
+    public void A_sidecar_keeps_a_pod_running_and_its_own_exit_code_is_ignored(string policy, bool sideRuns, int code, string phase)
     {
         Pod pod = Pod($"{{\"restartPolicy\":\"{policy}\",{Side}}}");
         ContainerInfo side = sideRuns ? Running("s") : Exited("s", 137);

@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>A kubelet without containers: what the other tests, and tests of whole clusters, stand on.</summary>
+/// <summary>Tests the simulated runtime, on which the other kubelet tests and the cluster tests depend.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class SimulatedNodeTests
 {
@@ -58,7 +58,7 @@ public sealed class SimulatedNodeTests
     }
 
     [Fact]
-    public async Task A_container_that_fails_is_started_again_with_longer_and_longer_waits()
+    public async Task A_failing_container_restarts_with_exponential_back_off()
     {
         await using KubeletFixture kubelet = new();
         Pod pod = PodFixtures.Simple(extra: ""","command":["sh","-c","exit 1"]""");
@@ -72,5 +72,5 @@ public sealed class SimulatedNodeTests
     [InlineData("nobody=1")]
     [InlineData("exit=one")]
     [InlineData("after=soon")]
-    public void A_rule_that_cannot_be_read_is_refused(string text) => Assert.Throws<FormatException>(() => SimulatedBehavior.Parse(text));
+    public void A_malformed_rule_is_refused(string text) => Assert.Throws<FormatException>(() => SimulatedBehavior.Parse(text));
 }

@@ -15,8 +15,8 @@ namespace Kapell.Kube.Tests.Kubelet;
 public sealed class StatusManagerTests
 {
     /// <summary>
-    /// After a restart the first status may have none, while the API server has one of before: each list is sent as a whole, or the old
-    /// address stays beside the new and the status is refused.
+    /// After a restart the first status may have no address while the API server still has the old one. Each address list must be replaced
+    /// as a whole, or the old address stays beside the new one and the status is refused.
     /// </summary>
     [Fact]
     public async Task Addresses_replace_those_that_the_server_has()
@@ -40,7 +40,7 @@ public sealed class StatusManagerTests
         Assert.Equal("""[{"$patch":"replace"},{"ip":"192.0.2.2"}]""", status.GetProperty("hostIPs").GetRawText());
     }
 
-    /// <summary>While a node is silent, the node controller marks its pods not ready. The pods themselves did not change.</summary>
+    /// <summary>While a node is unreachable, the node controller marks its pods not ready, although the pods have not changed.</summary>
     [Fact]
     public async Task A_status_that_another_writer_changed_is_sent_again()
     {
@@ -55,7 +55,7 @@ public sealed class StatusManagerTests
             """{"phase":"Running","conditions":[{"type":"Ready","status":"True","reason":null}]}""")!.AsObject());
         await server.PatchedAsync(1);
 
-        // Late news of our own patch, another writer's metadata and another writer's condition are no reason.
+        // No resend for a stale event of the kubelet's own patch, or for another writer's metadata or condition.
         manager.Compare(pod.Uid, server.Change("""{"status":{"phase":"Pending"}}""", version: 1));
         manager.Compare(pod.Uid,
             server.Change("""{"metadata":{"labels":{"a":"b"}},"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"},{"type":"Gate","status":"True"}]}}"""));
@@ -67,7 +67,7 @@ public sealed class StatusManagerTests
         await server.PatchedAsync(2);
         Assert.Equal("True", server.Pod.Status.Items("conditions").Single().Text("status"));
 
-        // A writer that insists is answered, but not at full speed.
+        // Repeated overwrites are repaired too, but rate limited.
         manager.Compare(pod.Uid, server.Change("""{"status":{"phase":"Running","conditions":[{"type":"Ready","status":"False"}]}}"""));
         await manager.FlushAsync(pod.Uid, TestContext.Current.CancellationToken);
         Assert.Equal(2, server.Patches);

@@ -3,19 +3,21 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>The tests that wait by <see cref="SteppedClock"/>. They run alone: it goes on when no thread works any more.</summary>
+/// <summary>
+/// The tests that use <see cref="SteppedClock"/>. They run serially, because the clock advances when the thread pool is idle.
+/// </summary>
 [CollectionDefinition(nameof(SteppedTime), DisableParallelization = true)]
 public sealed class SteppedTime;
 
-/// <summary>A clock that tests move, in steps small enough that everything that waits gets its turn in between.</summary>
+/// <summary>A fake clock that advances in small steps, so that waiting tasks can run between the steps.</summary>
 internal sealed class SteppedClock() : FakeTimeProvider(PodFixtures.Now)
 {
     private const int QuickTurns = 100;
     private const int TurnsMax = 1000;
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(100);
-    private static int _resting = 1; // threads of the pool that are busy when nothing happens; this one is
+    private static int _resting = 1; // busy pool threads when the process is idle, including this one
 
-    /// <summary>Moves the clock until the condition holds.</summary>
+    /// <summary>Advances the clock until the condition holds.</summary>
     public async Task UntilAsync(Func<bool> condition, TimeSpan? within = null, string what = "")
     {
         TimeSpan all = within ?? TimeSpan.FromMinutes(1);
@@ -34,14 +36,14 @@ internal sealed class SteppedClock() : FakeTimeProvider(PodFixtures.Now)
         }
     }
 
-    /// <summary>Lets the time pass and everybody act on it.</summary>
+    /// <summary>Advances the clock by this time and lets all waiting tasks run.</summary>
     public async Task PassAsync(TimeSpan time)
     {
         DateTimeOffset end = GetUtcNow() + time;
         await UntilAsync(() => GetUtcNow() >= end, time + Step + Step);
     }
 
-    // Until no thread of the pool works and nothing waits for one. Who is busy for a whole second only waits: the test runner does that.
+    // Waits until the thread pool is idle. A thread that stays busy for a whole second counts as blocked by the test runner.
     private static Task SettleAsync() => Task.Run(async () =>
     {
         ThreadPool.GetMaxThreads(out int all, out _);
@@ -57,7 +59,7 @@ internal sealed class SteppedClock() : FakeTimeProvider(PodFixtures.Now)
             }
             else
             {
-                await Task.Delay(1, TestContext.Current.CancellationToken); // whoever works needs the processor
+                await Task.Delay(1, TestContext.Current.CancellationToken); // yield the CPU to the busy threads
             }
         }
 

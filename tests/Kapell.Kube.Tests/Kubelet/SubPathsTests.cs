@@ -44,7 +44,7 @@ public sealed class SubPathsTests : IDisposable
     [InlineData("out")]
     [InlineData("loop/x")]
     [InlineData("absolute/sub")]
-    public void A_path_that_leads_out_is_refused_and_the_message_names_no_place_of_the_machine(string path)
+    public void A_path_that_escapes_the_volume_is_refused_without_exposing_a_host_path(string path)
     {
         File.CreateSymbolicLink(In("volume/absolute"), In("outside"));
         File.CreateSymbolicLink(In("volume/out"), "../outside");
@@ -54,16 +54,18 @@ public sealed class SubPathsTests : IDisposable
     }
 
     [Fact]
-    public void A_folder_that_is_made_has_the_volumes_rights_but_not_its_sticky_bit()
+    public void A_created_folder_has_the_volumes_mode_but_not_its_sticky_bit()
     {
         File.SetUnixFileMode(In("volume"), (UnixFileMode)0x5FF | UnixFileMode.StickyBit); // 2777 and sticky
         Mount("fresh");
         Assert.Equal((UnixFileMode)0x5FF, File.GetUnixFileMode(In("volume/fresh")));
     }
 
-    /// <summary>What a container can do while the kubelet looks: exchange a folder for a link to the machine's own.</summary>
+    /// <summary>
+    /// A time-of-check race: a container swaps a folder for a symlink to a host folder while the kubelet resolves the path.
+    /// </summary>
     [Fact]
-    public async Task Exchanging_folders_and_links_never_leads_out()
+    public async Task Swapping_folders_and_links_never_escapes_the_volume()
     {
         using CancellationTokenSource stop = new();
         Directory.CreateDirectory(In("volume/swap/sub"));
@@ -87,7 +89,7 @@ public sealed class SubPathsTests : IDisposable
             }
             catch (Exception e) when (e is VolumeException or IOException)
             {
-                // Caught in the middle of an exchange.
+                // The mount failed in the middle of a swap, which is allowed.
             }
         }
 
@@ -118,7 +120,7 @@ public sealed class SubPathsTests : IDisposable
 
         public void UnmountAll(string path)
         {
-            // Nothing is mounted.
+            // The fake mounts nothing, so there is nothing to unmount.
         }
 
         public void ChangeOwner(SafeFileHandle file, int user, int group) => throw new NotSupportedException();

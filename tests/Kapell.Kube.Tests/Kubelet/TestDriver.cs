@@ -6,9 +6,7 @@ using Ability = Kapell.Kubelet.Csi.V1.NodeServiceCapability.Types.RPC.Types.Type
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>
-/// A small storage driver behind a real socket. Its volumes are folders: publishing one writes a file with what the kubelet said.
-/// </summary>
+/// <summary>A small CSI driver on a real socket. Its volumes are folders: publishing one writes the kubelet's request to a file.</summary>
 internal sealed class TestDriver : IAsyncDisposable
 {
     public const string Name = "folders.example.com";
@@ -46,10 +44,10 @@ internal sealed class TestDriver : IAsyncDisposable
         }, path => path.EndsWith("Volume", StringComparison.Ordinal) ? Fault : "");
     }
 
-    /// <summary>What it was asked to do, in order.</summary>
+    /// <summary>The calls that the driver has received, in order.</summary>
     public ConcurrentQueue<string> Calls { get; } = new();
 
-    /// <summary>While set, it answers every question about volumes with this failure.</summary>
+    /// <summary>If not empty, every volume call fails with this message.</summary>
     public string Fault { get; set; } = "";
 
     public static async Task<TestDriver> StartAsync(string registry)

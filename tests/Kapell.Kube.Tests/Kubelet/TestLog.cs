@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>Keeps what is logged, as lines.</summary>
+/// <summary>A logger that collects its lines.</summary>
 internal sealed class TestLog : ILogger, ILoggerFactory
 {
     private readonly ConcurrentQueue<string> _lines = new();
@@ -27,6 +27,6 @@ internal sealed class TestLog : ILogger, ILoggerFactory
 
     public void Dispose()
     {
-        // Nothing to give back.
+        // Nothing to dispose.
     }
 }

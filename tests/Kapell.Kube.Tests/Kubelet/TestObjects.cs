@@ -7,12 +7,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>The objects that pods refer to, given by the test.</summary>
+/// <summary>The API objects that pods refer to, supplied by the test.</summary>
 internal sealed class TestObjects : IObjectSource
 {
     private readonly ConcurrentDictionary<(GroupVersionResource, string), KubeObject> _objects = new();
 
-    /// <summary>Answers requests for tokens.</summary>
+    /// <summary>The handler of TokenRequests.</summary>
     public Func<JsonObject, JsonObject> Token { get; set; } = _ => new JsonObject { ["status"] = new JsonObject { ["token"] = "token" } };
 
     public void Set(GroupVersionResource resource, string name, string json) =>

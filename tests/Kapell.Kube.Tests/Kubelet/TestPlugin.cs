@@ -10,17 +10,18 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>A plugin of a kubelet behind a real socket: a method for each call.</summary>
+/// <summary>A kubelet plugin on a real socket, with a handler for each gRPC method.</summary>
 internal sealed class TestPlugin : IAsyncDisposable
 {
     private readonly WebApplication _app;
     private readonly Dictionary<string, Func<byte[], IMessage>> _methods;
     private readonly Func<string, string> _fault;
 
-    /// <param name="socket">Where it listens.</param>
-    /// <param name="info">What it says of itself.</param>
-    /// <param name="methods">By path.</param>
-    /// <param name="fault">Path to the words with which a call fails; empty when it does not.</param>
+    /// <summary>Creates the plugin.</summary>
+    /// <param name="socket">The path of the socket to listen on.</param>
+    /// <param name="info">The plugin's registration info.</param>
+    /// <param name="methods">The handlers, by gRPC path.</param>
+    /// <param name="fault">Maps a gRPC path to the error message of the call, or to an empty string for success.</param>
     public TestPlugin(string socket, PluginInfo info, Dictionary<string, Func<byte[], IMessage>> methods, Func<string, string> fault)
     {
         (_methods, _fault) = (methods, fault);
@@ -37,7 +38,7 @@ internal sealed class TestPlugin : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _app.DisposeAsync();
 
-    /// <summary>One question, one answer, each behind five bytes: packed or not, and its length.</summary>
+    /// <summary>Serves a unary gRPC call. Each message has a five-byte prefix: the compression flag and the length.</summary>
     private async Task AnswerAsync(HttpContext context)
     {
         using MemoryStream body = new();

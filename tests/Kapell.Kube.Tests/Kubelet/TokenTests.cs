@@ -34,7 +34,7 @@ public sealed class TokenTests
     }
 
     [Fact]
-    public async Task An_old_token_stays_while_it_is_good_and_no_new_one_can_be_had()
+    public async Task An_old_token_is_kept_while_it_is_valid_and_cannot_be_renewed()
     {
         TokenCache cache = Cache();
         Pod pod = PodFixtures.Simple();

@@ -1,8 +1,6 @@
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>
-/// The names of upstream's kubelet: flags from the help of 1.34, fields from the type KubeletConfiguration of 1.34 to 1.37.
-/// </summary>
+/// <summary>The settings of upstream's kubelet: flags from the help of 1.34, fields from KubeletConfiguration of 1.34 to 1.37.</summary>
 internal static class UpstreamNames
 {
     public static string[] Flags { get; } = Words("""

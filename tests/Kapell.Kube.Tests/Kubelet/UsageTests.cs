@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
-/// <summary>The numbers that monitoring reads.</summary>
+/// <summary>Tests the kubelet's resource usage metrics.</summary>
 [Collection(nameof(SteppedTime))]
 public sealed class UsageTests : IDisposable
 {

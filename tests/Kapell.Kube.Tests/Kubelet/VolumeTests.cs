@@ -11,7 +11,7 @@ namespace Kapell.Kube.Tests.Kubelet;
 public sealed class VolumeTests
 {
     [Fact]
-    public async Task Volumes_from_the_api_are_read_only_and_secrets_lie_in_memory()
+    public async Task Volumes_from_the_api_are_read_only_and_secrets_are_kept_in_memory()
     {
         await using KubeletFixture kubelet = new();
         kubelet.Objects.Set(Resources.Secrets, "s", """{"metadata":{"name":"s"},"data":{"k":"dmFsdWU="}}""");
@@ -31,7 +31,7 @@ public sealed class VolumeTests
             pod, pod.Containers[0], paths, new Dictionary<string, string>(), TestContext.Current.CancellationToken);
         Assert.Equal("/s /c /k /d /p", string.Join(' ', mounts.Where(m => m.Readonly).Select(m => m.ContainerPath)));
 
-        // A changed object reaches the files, whatever somebody planted there.
+        // An update of the object reaches the files, even if they were tampered with.
         kubelet.Objects.Set(Resources.ConfigMaps, "c", """{"metadata":{"name":"c"},"data":{"k":"two"}}""");
         File.Delete(Path.Combine(paths["c"], "k"));
         File.CreateSymbolicLink(Path.Combine(paths["c"], "k"), "/dev/zero");
@@ -42,7 +42,7 @@ public sealed class VolumeTests
         Assert.All(paths.Values, p => Assert.False(Directory.Exists(p)));
     }
 
-    /// <summary>0600 of the file, and the group's right to read: 0640.</summary>
+    /// <summary>The file's mode 0600 plus read access for the fsGroup gives 0640.</summary>
     [Fact]
     public async Task The_pods_group_may_read_a_token()
     {
@@ -60,7 +60,7 @@ public sealed class VolumeTests
     public async Task Only_the_kubelet_may_enter_the_folders_of_pods()
     {
         await using KubeletFixture kubelet = new();
-        Directory.CreateDirectory(kubelet.Services.Options.PodsDir); // As an earlier version made it.
+        Directory.CreateDirectory(kubelet.Services.Options.PodsDir); // with the default mode, as an earlier release created it
         kubelet.Services.Volumes.Prepare();
         Assert.Equal((UnixFileMode)0x1E8, File.GetUnixFileMode(kubelet.Services.Options.PodsDir));
         Assert.Equal((UnixFileMode)0x1E8, File.GetUnixFileMode(kubelet.Services.Options.MemoryDir));

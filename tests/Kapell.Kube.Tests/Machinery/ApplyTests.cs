@@ -57,7 +57,7 @@ public sealed class ApplyTests
     }
 
     [Fact]
-    public void Apply_conflicts_with_what_an_updater_holds_and_force_takes_it()
+    public void Apply_conflicts_with_fields_that_an_updater_owns_and_force_takes_them_over()
     {
         JsonObject live = Deployment("""{"replicas":3}""");
         ManagedFields.OnUpdate(null, live, "kubectl", Version, "", Then, Schema);
@@ -75,7 +75,7 @@ public sealed class ApplyTests
     }
 
     [Fact]
-    public void What_is_no_longer_applied_goes_unless_another_applies_it_too()
+    public void A_field_that_is_no_longer_applied_is_removed_unless_another_manager_applies_it()
     {
         JsonObject first = Apply(null, """{"replicas":3,"paused":true,"minReadySeconds":5}""", "a");
         JsonObject shared = Apply(first, """{"paused":true}""", "b");
@@ -96,7 +96,7 @@ public sealed class ApplyTests
         Assert.Equal("web", Assert.Single(less["spec"]!["template"]!["spec"]!["containers"]!.AsArray()).Text("name"));
     }
 
-    /// <summary>Expected: what structured-merge-diff makes of it.</summary>
+    /// <summary>The expected values are the results of upstream's structured-merge-diff.</summary>
     [Theory]
     [InlineData("a b", "c", "a b c")]
     [InlineData("a b c", "b x", "a b c x")]
@@ -104,7 +104,7 @@ public sealed class ApplyTests
     [InlineData("a b c d", "d x b", "a c d x b")]
     [InlineData("", "a b", "a b")]
     [InlineData("a x b y", "b a", "x b y a")]
-    public void New_items_come_after_those_that_are_there(string live, string config, string merged)
+    public void New_items_come_after_existing_ones(string live, string config, string merged)
     {
         static JsonObject With(string names) =>
             Deployment($$$$"""{"template":{"spec":{"containers":[{{{{string.Join(',', names.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(n => $$"""{"name":"{{n}}","image":"i"}"""))}}}}]}}}""");

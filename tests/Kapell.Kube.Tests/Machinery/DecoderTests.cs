@@ -52,7 +52,7 @@ public sealed class DecoderTests
     }
 
     [Fact]
-    public void A_space_that_does_not_break_is_made_visible()
+    public void A_non_breaking_space_is_escaped_in_the_error()
     {
         Decode("""{"apiVersion":"apps/v1","kind":"Deployment","\u00a0spec":{}}""", out List<string> errors);
         Assert.Equal(["unknown field \"\\u00a0spec\""], errors);

@@ -30,6 +30,6 @@ public class KubeObjectTests
     [InlineData("{} {}")]
     [InlineData("{} x")]
     [InlineData("{")]
-    public void What_is_no_object_is_refused(string json) =>
+    public void Json_that_is_not_an_object_is_refused(string json) =>
     Assert.ThrowsAny<JsonException>(() => new KubeObject(Encoding.UTF8.GetBytes(json)));
 }

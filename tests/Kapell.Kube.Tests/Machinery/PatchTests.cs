@@ -91,7 +91,7 @@ public sealed class PatchTests
             Pod)).Status.Message);
 
     [Fact]
-    public void Strategic_patches_never_fail_but_with_a_status_and_leave_their_inputs_alone() =>
+    public void Strategic_patches_fail_only_with_a_status_and_do_not_modify_their_inputs() =>
         Gen.Select(GenJson, GenJson).Sample((a, b) =>
         {
             if (a is not JsonObject target || b is not JsonObject patch)
@@ -106,14 +106,14 @@ public sealed class PatchTests
             }
             catch (StatusException)
             {
-                // Refused: what a patch may be.
+                // A refusal is a valid outcome for a random patch.
             }
 
             Assert.Equal((before, change), (target.ToJsonString(), patch.ToJsonString()));
         });
 
     [Fact]
-    public void A_merge_patch_made_of_two_objects_leads_from_one_to_the_other() =>
+    public void A_merge_patch_computed_from_two_objects_turns_one_into_the_other() =>
         Gen.Select(GenJson, GenJson).Sample((a, b) =>
         {
             JsonObject from = MergePatch.Apply(null, a) as JsonObject ?? [];

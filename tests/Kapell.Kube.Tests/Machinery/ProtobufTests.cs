@@ -26,7 +26,7 @@ public sealed class ProtobufTests
     }
 
     [Fact]
-    public void Times_quantities_and_either_or_values_have_their_text()
+    public void Times_quantities_and_int_or_string_values_have_their_text_form()
     {
         byte[] lease = Bytes(2, [.. Text(1, "me"), .. Number(2, 15),
             .. Bytes(4, [.. Number(1, 1_700_000_000), .. Number(2, 123_456_000)])]);
@@ -39,7 +39,7 @@ public sealed class ProtobufTests
     }
 
     [Fact]
-    public void A_message_in_pieces_is_their_sum_and_a_plain_field_the_last_one()
+    public void Repeated_messages_are_merged_and_the_last_scalar_wins()
     {
         byte[] pieces = [.. Bytes(1, Text(1, "first")), .. Bytes(1, Text(3, "space")), .. Bytes(1, Text(1, "last"))];
         Assert.Equal("""{"kind":"ConfigMap","apiVersion":"v1","metadata":{"name":"last","namespace":"space"}}""",
@@ -58,7 +58,7 @@ public sealed class ProtobufTests
     [InlineData("6b387300120b", "unexpected EOF")]
     [InlineData("6b38730013", "proto: illegal wireType 3")]
     [InlineData("6b38730002", "proto: illegal tag 0 (wire type 2)")]
-    public void What_is_no_message_is_refused(string hex, string why) =>
+    public void Malformed_messages_are_refused(string hex, string why) =>
         Assert.Equal(why, Assert.Throws<WireFormatException>(() => ProtobufDecoder.ToJson(Convert.FromHexString(hex), Find)).Message);
 
     [Fact]
@@ -71,9 +71,9 @@ public sealed class ProtobufTests
     }
 
     [Fact]
-    public void Nesting_without_end_is_refused()
+    public void Excessive_nesting_is_refused()
     {
-        // JSON inside raw extensions is the only type that nests at will.
+        // JSON inside a RawExtension is the only type with unbounded nesting.
         byte[] deep = Encoding.UTF8.GetBytes(new string('[', 100_000));
         Assert.Throws<WireFormatException>(() => Decode("apps/v1", "ControllerRevision", Bytes(2, Bytes(1, deep))));
     }

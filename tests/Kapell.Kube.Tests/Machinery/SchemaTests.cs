@@ -11,13 +11,13 @@ namespace Kapell.Kube.Tests.Machinery;
 public sealed class SchemaTests
 {
     /// <summary>
-    /// Names, types, required and list facts of all types. A new version of the models, or of facts.txt, changes it: look at what
-    /// changed, then write the new digest here.
+    /// A digest of the names, types, required fields and list semantics of all API types. A new version of the models or of facts.txt
+    /// changes it: review the change, then update the digest.
     /// </summary>
     private const string Digest = "ad57203371490752d5c0943092a189c5c199f7b6b75b35cb36197c66fafa0fb3";
 
     [Fact]
-    public void The_shape_of_the_api_types_is_the_one_we_know()
+    public void The_shape_of_the_api_types_matches_its_digest()
     {
         StringBuilder shape = new();
         foreach (TypeSchema type in BuiltinSchemas.Set.Types.Values.OrderBy(t => t.Name, StringComparer.Ordinal))

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Machinery;
 
-/// <summary>What a custom resource's schema does to its objects.</summary>
+/// <summary>Tests pruning, defaulting and validation of custom resources by their structural schema.</summary>
 public sealed class StructuralTests
 {
     private static readonly StructuralSchema Schema = StructuralSchema.Read(YamlObject.Of("""
@@ -28,7 +28,7 @@ public sealed class StructuralTests
         """).ToNode());
 
     [Fact]
-    public void What_is_not_declared_is_removed_and_named()
+    public void Undeclared_fields_are_pruned_and_reported()
     {
         JsonObject o = YamlObject.Of(
             "{apiVersion: v1, kind: A, metadata: {name: x}, spec: {schedule: '1', extra: 1, free: {any: {thing: 1}}, labels: {a: b}, "
@@ -58,13 +58,13 @@ public sealed class StructuralTests
         "spec.port: Invalid value: \"boolean\": spec.port in body must be of type integer,string: \"boolean\"")]
     [InlineData("{schedule: '1', items: [{name: a}, {name: a}]}", "spec.items[1]: Duplicate value: {\"name\":\"a\"}")]
     [InlineData("{schedule: '1', port: 80, items: [{name: a}, {name: b}], maybe: null, either: {a: x}}", "")]
-    public void Faults_are_said_in_the_words_of_upstream(string spec, string wanted) => Assert.Equal(
+    public void Validation_errors_use_upstreams_messages(string spec, string wanted) => Assert.Equal(
         wanted, string.Join('\n', ValueValidation.Validate(YamlObject.Of($"spec: {spec}").ToNode(), Schema, FieldPath.Root)));
 
     [Theory]
     [InlineData("{}")]
     [InlineData("{a: x, b: y}")]
-    public void One_and_only_one_of_several_forms_must_fit(string either) =>
+    public void Exactly_one_schema_of_oneOf_must_match(string either) =>
     Assert.Contains("must validate one and only one schema (oneOf)", string.Join('\n',
         ValueValidation.Validate(YamlObject.Of($"spec: {{schedule: '1', either: {either}}}").ToNode(), Schema, FieldPath.Root)),
         StringComparison.Ordinal);
@@ -75,7 +75,7 @@ public sealed class StructuralTests
     [InlineData(@"^(?P<x>\d)$", "٣", false)]
     [InlineData(@"^[^\d]+$", "ab", true)]
     [InlineData(@"^[][-]+$", "[-]", true)]
-    public void Expressions_match_as_they_do_in_Go(string pattern, string text, bool matches) =>
+    public void Regular_expressions_match_as_they_do_in_Go(string pattern, string text, bool matches) =>
     Assert.Equal(matches, GoRegex.Compile(pattern).IsMatch(text));
 
     [Theory]

@@ -5,7 +5,7 @@ namespace Kapell.Kube.Tests.Machinery;
 /// <summary>Writes fields of protobuf messages.</summary>
 internal static class WireBytes
 {
-    /// <summary>An object as Kubernetes wraps it.</summary>
+    /// <summary>Wraps a message in Kubernetes' protobuf envelope.</summary>
     public static byte[] Enveloped(string apiVersion, string kind, byte[] message) =>
         [.. "k8s\0"u8, .. Bytes(1, [.. Text(1, apiVersion), .. Text(2, kind)]), .. Bytes(2, message)];
 

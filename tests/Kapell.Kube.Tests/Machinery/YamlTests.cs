@@ -18,12 +18,12 @@ public sealed class YamlTests
     public void Yaml_becomes_the_json_kubernetes_sees(string yaml, string json) =>
         Assert.Equal(json, Encoding.UTF8.GetString(YamlToJson.ToUtf8(Encoding.UTF8.GetBytes(yaml), out _)));
 
-    /// <summary>The library that reads YAML has other exceptions than its own for some of these.</summary>
+    /// <summary>For some of these inputs, the YAML library throws exceptions other than its own exception type.</summary>
     [Theory]
     [InlineData("name: n1\n[\uFFFDta-dir: GqyX/tmp/x\nlis'en-en-")]
     [InlineData("name: n1\n? ]")]
     [InlineData("a: [")]
-    public void What_is_no_yaml_is_a_bad_request(string yaml) =>
+    public void Malformed_yaml_is_a_bad_request(string yaml) =>
         Assert.Equal(400, Assert.Throws<StatusException>(() => YamlToJson.ConvertAll(Encoding.UTF8.GetBytes(yaml))).Code);
 
     [Fact]
@@ -55,12 +55,12 @@ public sealed class YamlTests
     [InlineData("a: [b,\nc]\nd: e", """{"a":["b","c"],"d":"e"}""")]
     [InlineData("a: {\n\"b\": 1,\n\"c\": [\n2\n]\n}\n", """{"a":{"b":1,"c":[2]}}""")]
     [InlineData("t: |\n  it's \"\n  [\nm: don't # it's\na: \"x\ny\"", """{"t":"it's \"\n[\n","m":"don't","a":"x y"}""")]
-    public void Quoted_texts_and_flow_collections_go_on_in_the_first_column(string yaml, string json) =>
+    public void Quoted_texts_and_flow_collections_may_continue_in_the_first_column(string yaml, string json) =>
         Assert.True(JsonNode.DeepEquals(JsonNode.Parse(json), YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)),
             YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)?.ToJsonString());
 
     [Fact]
-    public void Far_indented_text_with_many_lines_does_not_grow_without_end()
+    public void Deeply_indented_text_with_many_lines_does_not_grow_without_bound()
     {
         string yaml = new string(' ', 100_000) + "- \"" + string.Concat(Enumerable.Repeat("\nx", 200_000)) + "\"";
         Assert.Throws<StatusException>(() => YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _));
@@ -69,7 +69,7 @@ public sealed class YamlTests
     [Theory]
     [InlineData("a: 1\nb:\n\tc: d\n", "yaml: line 3: found a tab where only spaces may indent")]
     [InlineData("a: \"b\n", "yaml: line 1: ")]
-    public void A_message_leads_to_the_line(string yaml, string message) =>
+    public void An_error_names_the_line(string yaml, string message) =>
         Assert.Contains(message, Assert.Throws<StatusException>(() => YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)).Message,
             StringComparison.Ordinal);
 
@@ -79,7 +79,7 @@ public sealed class YamlTests
         StringComparison.Ordinal);
 
     [Fact]
-    public void A_key_that_stands_twice_is_named_with_its_line()
+    public void A_duplicate_key_is_reported_with_its_line()
     {
         YamlToJson.Convert("a: 1\nb:\n  c: 1\n  c: 2\n"u8, out List<string> duplicates);
         Assert.Equal(["line 4: key \"c\" already set in map"], duplicates);

@@ -48,14 +48,14 @@ public sealed class ClusterZoneTests
     [InlineData("shop.svc.cluster.local", "A", "NoError")]
     [InlineData("example.org", "A", "Refused")]
     [InlineData("9.9.9.9.in-addr.arpa", "Ptr", "Refused")]
-    public async Task No_record_says_whether_the_name_exists(string name, string type, string wanted)
+    public async Task An_empty_answer_says_whether_the_name_exists(string name, string type, string wanted)
     {
         DnsAnswer answer = await AskAsync(name, Enum.Parse<DnsType>(type));
         Assert.Equal((wanted, 0), (answer.Code.ToString(), answer.Answers.Count));
     }
 
     [Fact]
-    public void An_answer_that_is_too_long_for_UDP_says_so()
+    public void An_answer_that_is_too_long_for_UDP_is_marked_truncated()
     {
         DnsRecord[] many = [.. Enumerable.Range(0, 100)
             .Select(i => new DnsRecord("a.b", DnsType.A, 5, new AddressData(new IPAddress([10, 0, 0, (byte)i]))))];
@@ -65,7 +65,7 @@ public sealed class ClusterZoneTests
     }
 
     [Fact]
-    public void No_bytes_make_the_reader_run_on_or_fail_in_another_way()
+    public void No_input_makes_the_reader_hang_or_throw_an_unexpected_exception()
     {
         byte[] good = DnsWriter.Question(1, "web.shop.svc.cluster.local", DnsType.A);
         Random random = new(1);
@@ -84,7 +84,7 @@ public sealed class ClusterZoneTests
             }
             catch (DnsFormatException)
             {
-                // The one way to refuse.
+                // DnsFormatException is the only exception that the reader may throw.
             }
         }
     }

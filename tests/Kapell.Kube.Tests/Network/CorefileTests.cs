@@ -52,6 +52,7 @@ public sealed class CorefileTests
     [InlineData(". { kubernetes a }", "f:1: \". { kubernetes a }\" has a brace in an unexpected place")]
     [InlineData(". {|kubernetes a|}|b:54 {|forward . 192.0.2.1|}", "f:4: \"b:54\" has a second port")]
     [InlineData(". {|errors|}", "f: no block . has the plugin kubernetes")]
-    public void What_would_change_answers_is_refused_with_its_line(string lines, string message) => Assert.StartsWith("--conf " + message,
+    public void Unsupported_settings_that_would_change_answers_are_refused_with_their_line(
+        string lines, string message) => Assert.StartsWith("--conf " + message,
         Assert.Throws<FlagException>(() => _file.Parse(lines.Replace('|', '\n'))).Message, StringComparison.Ordinal);
 }

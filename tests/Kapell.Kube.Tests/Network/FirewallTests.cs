@@ -4,7 +4,9 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-/// <summary>Rules for pods in the chains of other firewalls, which were printed by Docker 20.10, ufw 0.36 and firewalld 1.3.</summary>
+/// <summary>
+/// Tests the rules for pod traffic in other firewalls' chains. The listings come from Docker 20.10, ufw 0.36 and firewalld 1.3.
+/// </summary>
 public sealed class FirewallTests
 {
     private const string Docker =
@@ -26,12 +28,12 @@ public sealed class FirewallTests
     }
 
     [Fact]
-    public void Ufw_gets_rules_for_names_and_the_API_server_too() =>
+    public void Ufw_gets_rules_for_DNS_and_the_API_server_too() =>
         Assert.Contains(FirewallRule.Wanted("-N ufw-before-forward\n-N ufw-before-input\n", Pods),
             static r => r is { Chain: "ufw-before-input" } && r.Rule.StartsWith("-i kap1 ", StringComparison.Ordinal));
 
     [Fact]
-    public void Rules_that_are_there_are_known_in_any_order_and_those_of_other_clusters_are_not_ours()
+    public void Existing_rules_are_recognized_in_any_order_and_those_of_other_clusters_are_ignored()
     {
         string listed = Docker + "-A DOCKER-USER -m comment --comment kapell-kap1 -i kap1 -j ACCEPT\n-A DOCKER-USER -i kap12 -m comment "
             + "--comment kapell-kap12 -j ACCEPT\n";
@@ -58,7 +60,8 @@ public sealed class FirewallTests
     [InlineData("forward", "drop", "ip", "ip saddr 10.244.0.0/16 accept", null)]
     [InlineData("forward", "drop", "ip6", "", null)]
     [InlineData("output", "drop", "ip", "", null)]
-    public void A_chain_of_nobody_known_is_named_with_the_next_step(string hook, string policy, string family, string rules, string? said)
+    public void A_chain_of_an_unknown_firewall_is_reported_with_the_next_step(
+        string hook, string policy, string family, string rules, string? said)
     {
         string json = $$"""{"nftables": [{"chain": {"family": "{{family}}", "table": "mine", "name": "x", "hook": "{{hook}}", "prio": 0, "policy": "{{policy}}"} }]}""";
         string? fault = ForeignChain.Read(json).Select(c => c.FaultFor(rules.Split('\n', StringSplitOptions.RemoveEmptyEntries), Pods))

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-/// <summary>What a load balancer outside asks a node about a service.</summary>
+/// <summary>Tests the health check node ports that external load balancers probe.</summary>
 public sealed class HealthPortsTests
 {
     [Fact]

@@ -7,7 +7,7 @@ namespace Kapell.Kube.Tests.Network;
 public sealed class IdleSocketsTests
 {
     [Fact]
-    public void The_connection_that_was_silent_longest_makes_room()
+    public void The_longest_idle_connection_is_closed_to_make_room()
     {
         using Socket first = New(), second = New(), third = New(), fourth = New();
         IdleSockets sockets = new(2);

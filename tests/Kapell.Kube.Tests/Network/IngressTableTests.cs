@@ -56,7 +56,7 @@ public sealed class IngressTableTests
         Assert.Equal("i", Assert.Single(table.Unserved).Ingress.Name);
     }
 
-    /// <summary>A table in which each service has one endpoint and is called by its name.</summary>
+    /// <summary>Builds a table in which each backend has one endpoint and is named after its service.</summary>
     private static IngressTable Table(string ingress) =>
         new([YamlObject.Of(ingress)],
             static (_, reference) => new IngressBackend(reference.Text("name"), [new IPEndPoint(IPAddress.Loopback, 80)]));

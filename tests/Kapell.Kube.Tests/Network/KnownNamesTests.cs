@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-/// <summary>A node answers names from what it last knew.</summary>
+/// <summary>Tests that a node's DNS server answers from its saved state when the API server is unreachable.</summary>
 public sealed partial class KnownNamesTests : IDisposable
 {
     private const string Name = "web.shop.svc.cluster.local";
@@ -22,11 +22,11 @@ public sealed partial class KnownNamesTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task What_the_API_server_said_is_answered_without_it()
+    public async Task Saved_names_are_answered_without_the_API_server()
     {
         await KeepAsync();
         string kubeconfig = Path.Combine(_folder.FullName, "kubeconfig");
-        // Port 1 refuses: no API server is there.
+        // Connections to port 1 are refused, so the API server is unreachable.
         await File.WriteAllTextAsync(kubeconfig, """
             clusters: [{name: c, cluster: {server: "http://127.0.0.1:1"}}]
             contexts: [{name: c, context: {cluster: c}}]
@@ -48,7 +48,7 @@ public sealed partial class KnownNamesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_damaged_file_is_said_and_answers_nothing()
+    public async Task A_damaged_state_file_is_reported_and_not_used()
     {
         Directory.CreateDirectory(Path.GetDirectoryName(StateFile)!);
         await File.WriteAllTextAsync(StateFile, """{"services":[{"metadata":""", None);
@@ -60,7 +60,7 @@ public sealed partial class KnownNamesTests : IDisposable
         Assert.True(log.Has("cannot be used"));
     }
 
-    /// <summary>As a server with an API server keeps the file.</summary>
+    /// <summary>Writes the state file as a DNS server with a reachable API server does.</summary>
     private async Task KeepAsync()
     {
         using FakeServer api = new(

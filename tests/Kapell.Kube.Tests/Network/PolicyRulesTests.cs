@@ -34,7 +34,7 @@ public sealed class PolicyRulesTests
     {
         string text = Write(YamlObject.Of(
             "{metadata: {name: p, namespace: a}, spec: {podSelector: {}, ingress: [{ports: [{port: 80}]}]}}"));
-        Assert.Equal(2, text.Split("chain ").Length - 1); // theirs, and the one that leads there
+        Assert.Equal(2, text.Split("chain ").Length - 1); // the pods' shared chain and the dispatch chain
         Assert.Contains("10.0.0.1 : jump", text, StringComparison.Ordinal);
         Assert.DoesNotContain("10.0.0.3 : jump", text, StringComparison.Ordinal);
     }

@@ -75,7 +75,7 @@ public sealed class RoutePlanTests
     }
 
     [Fact]
-    public void Only_what_routes_need_is_worth_a_look()
+    public void Only_changes_that_affect_routes_trigger_a_new_plan()
     {
         KubeObject node = Node("b", "192.0.2.2", "10.244.1.0/24");
         Assert.False(RoutePlan.IsTouchedBy(node,

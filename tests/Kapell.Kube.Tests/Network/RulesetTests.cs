@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-/// <summary>The kernel's rules are compared with what was written, and kernels that refuse some are respected.</summary>
+/// <summary>Tests the detection of changes to the kernel's nftables rules, and kernels that refuse some rules.</summary>
 public sealed class RulesetTests
 {
     private readonly FakeRuleset _kernel = new();
@@ -41,20 +41,20 @@ public sealed class RulesetTests
         _kernel.Tables["ip a"] = "fewer";
         Assert.True(await check.IsDamagedAsync(Stop));
         _kernel.Tables["ip a"] = "more";
-        check.Written([("ip", "a")]); // our own change
+        check.Written([("ip", "a")]); // the proxy's own change
         Assert.False(await check.IsDamagedAsync(Stop));
         _kernel.Tables.Clear();
         Assert.True(await check.IsDamagedAsync(Stop));
     }
 
     [Fact]
-    public void What_the_kernel_tells_is_understood()
+    public void Netlink_notifications_are_parsed()
     {
         const int NewRule = 6, DeleteTable = 2, NewGeneration = 15;
         byte[] heard = [.. Message(NewRule, "filter"), .. Message(DeleteTable, "kapell-1"), .. Message(DeleteTable, "kapell-1"),
             .. Message(NewGeneration, "1")];
         Assert.Equal([new RulesetChange("filter", IsGone: false), new RulesetChange("kapell-1", IsGone: true)], RulesetWatch.Read(heard));
-        Assert.Equal([new RulesetChange("filter", IsGone: false)], RulesetWatch.Read(heard.AsSpan(0, 40))); // cut off
+        Assert.Equal([new RulesetChange("filter", IsGone: false)], RulesetWatch.Read(heard.AsSpan(0, 40))); // a truncated message
         Assert.True(new RulesetChange("", IsGone: true).MayHaveRemoved("any"));
         Assert.False(new RulesetChange("kapell-1", IsGone: false).MayHaveRemoved("kapell-1"));
     }

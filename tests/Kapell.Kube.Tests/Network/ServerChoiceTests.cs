@@ -32,7 +32,7 @@ public sealed class ServerChoiceTests : IServerProbe
         IPEndPoint second = choice.Current!;
         _ready.Add(first);
         await choice.LookAsync(None);
-        Assert.Equal(second, choice.Current); // no way back without a reason: it would end connections
+        Assert.Equal(second, choice.Current); // no failback without need: it would break connections
     }
 
     [Fact]

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-/// <summary>What services and endpoint slices become on a node.</summary>
+/// <summary>Tests the nftables rules generated from Services and EndpointSlices.</summary>
 public sealed class ServiceRulesTests
 {
     private static readonly NodeFacts Node = new("n1", "zone-a");
@@ -43,7 +43,7 @@ public sealed class ServiceRulesTests
     }
 
     [Fact]
-    public void A_node_port_hides_the_sender_unless_the_policy_is_Local()
+    public void A_node_port_masquerades_the_source_unless_the_policy_is_Local()
     {
         string[] endpoints = [Endpoint("10.244.0.2", node: "n1"), Endpoint("10.244.1.2", node: "n2")];
         ServicePart cluster = ServiceRules.Of(Service("type: NodePort"), [Slice(endpoints)], Node);
@@ -69,7 +69,7 @@ public sealed class ServiceRulesTests
     }
 
     [Fact]
-    public void The_second_service_gets_a_shared_address_when_the_first_goes()
+    public void The_second_service_gets_a_shared_address_when_the_first_is_deleted()
     {
         RuleTable table = new();
         KubeObject a = Service("externalIPs: [192.0.2.1]");
@@ -97,9 +97,9 @@ public sealed class ServiceRulesTests
         Assert.True(again.IsEmpty);
     }
 
-    /// <summary>The kernel's own word on every kind of rule, in a network of the test's own.</summary>
+    /// <summary>Loads every kind of rule into the real kernel, in the test's own network namespace.</summary>
     [Fact]
-    public void The_kernel_takes_the_rules_and_their_changes()
+    public void The_kernel_accepts_the_rules_and_their_changes()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess && File.Exists("/usr/sbin/nft"), "needs root and nftables");
         RuleTable table = new();

@@ -19,7 +19,7 @@ public sealed class TunnelTests
     private static readonly Link Right = new("vx", "vxlan", Own.Mac, 1450, true, false) { Addresses = [("10.244.0.0", 32)],
         Vxlan = new VxlanSettings(1, 8472, "192.0.2.1", false) };
 
-    // As the programs of iproute2 6.1 write it.
+    // Sample output of iproute2 6.1.
     private const string Forwarding = """[{"mac":"0a:6b:c0:00:02:02","dst":"192.0.2.2","flags":["self"],"state":"permanent"}]""";
     private const string Neighbours = """[{"dst":"10.244.1.0","lladdr":"0a:6b:c0:00:02:02","state":["PERMANENT"]}]""";
     private const string Routes = """[{"dst":"10.244.1.0/24","gateway":"10.244.1.0","prefsrc":"10.244.0.1","flags":["onlink"]}]""";
@@ -28,7 +28,7 @@ public sealed class TunnelTests
     public void A_device_that_is_right_is_left_alone() => Assert.Empty(TunnelDevice.Commands(Options, Own, [Card, Right]));
 
     [Fact]
-    public void A_new_device_has_the_address_and_size_that_its_neighbours_expect() => Assert.Equal(
+    public void A_new_device_has_the_address_and_MTU_that_its_neighbours_expect() => Assert.Equal(
     [
         "link add name vx address 0a:6b:c0:00:02:01 type vxlan id 1 dstport 8472 local 192.0.2.1 nolearning noudpcsum",
         "link set dev vx mtu 1450",
@@ -36,7 +36,7 @@ public sealed class TunnelTests
     ], TunnelDevice.Commands(Options, Own, [Card]));
 
     [Fact]
-    public void What_another_program_changed_is_put_right()
+    public void Changes_by_another_program_are_repaired()
     {
         Assert.Equal(["link set dev vx mtu 1450", "address del 10.244.7.0/32 dev vx", "address add 10.244.0.0/32 dev vx",
             "link set dev vx up"],
@@ -55,7 +55,7 @@ public sealed class TunnelTests
     }
 
     [Fact]
-    public void An_address_that_the_machine_has_not_is_an_error() =>
+    public void An_address_that_the_machine_lacks_is_an_error() =>
         Assert.Contains("--node-ip", Assert.Throws<RulesetException>(() => TunnelDevice.Commands(Options, Own, [])).Message,
             StringComparison.Ordinal);
 
@@ -88,7 +88,7 @@ public sealed class TunnelTests
         IpProgram.Failures("RTNETLINK answers: File exists\nCommand failed -:3\nError: Invalid prefsrc address.\nCommand failed -:4\n"));
 
     [Fact]
-    public void Packets_that_stay_in_the_cluster_keep_their_sender()
+    public void Packets_that_stay_in_the_cluster_keep_their_source_address()
     {
         RoutePlan plan = RoutePlanTests.Plan(RoutePlanTests.Node("a", "192.0.2.1", "10.244.0.0/24"),
             RoutePlanTests.Node("b", "192.0.2.2", "10.244.1.0/24"));
@@ -96,7 +96,7 @@ public sealed class TunnelTests
         Assert.Contains(leaving, RouteRules.Write(Options, plan), StringComparison.Ordinal);
         string without = RouteRules.Write(Options with { Masquerade = false }, plan);
         Assert.DoesNotContain(leaving, without, StringComparison.Ordinal);
-        // Or a node's answer comes by another way.
+        // Traffic to nodes is masqueraded, or the reply would take another route.
         Assert.Contains("ip saddr 10.244.0.0/24 ip daddr @nodes masquerade", without, StringComparison.Ordinal);
     }
 

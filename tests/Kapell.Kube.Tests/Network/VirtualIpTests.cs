@@ -7,7 +7,7 @@ namespace Kapell.Kube.Tests.Network;
 public sealed class VirtualIpTests
 {
     [Fact]
-    public void A_machine_that_stands_still_loses_the_address_before_another_may_take_it() => Assert.True(
+    public void A_stalled_machine_loses_the_address_before_another_may_take_it() => Assert.True(
         HeldAddress.Lease.RenewDeadline + HeldAddress.Lifetime + HeldAddress.KernelSlack < HeldAddress.Lease.LeaseDuration);
 
     [Fact]

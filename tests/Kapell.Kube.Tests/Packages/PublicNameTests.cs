@@ -4,8 +4,8 @@ using Xunit;
 namespace Kapell.Kube.Tests.Packages;
 
 /// <summary>
-/// Programs use the packages by these names. A type may move to another package if its old one forwards it; a name without a use becomes
-/// obsolete.
+/// Pins the packages' public names, which other programs use. A type may move to another package if the old one forwards it; an unused name
+/// is marked obsolete.
 /// </summary>
 public sealed class PublicNameTests
 {

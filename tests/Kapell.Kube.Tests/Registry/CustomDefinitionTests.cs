@@ -24,7 +24,7 @@ public sealed class CustomDefinitionTests
         Assert.Equal(["v1", "v2"], served.Select(s => s.Version));
         Assert.Equal("status", served[0].Subresources.Single().Name);
 
-        // Without a webhook a conversion changes the version's name only.
+        // Conversion without a webhook changes only the apiVersion.
         JsonObject o = YamlObject.Of("{apiVersion: example.com/v1, kind: Thing, metadata: {name: a}}").ToNode();
         served[1].FromStorage!(o);
         Assert.Equal("example.com/v2", o["apiVersion"]!.GetValue<string>());
@@ -33,7 +33,7 @@ public sealed class CustomDefinitionTests
     }
 
     [Fact]
-    public void Who_comes_second_does_not_get_a_name_that_is_taken()
+    public void A_second_definition_does_not_get_a_name_that_is_in_use()
     {
         JsonObject first = Crd("{name: v1, served: true, storage: true}");
         DefinitionNames.Settle(first, [], Now);
@@ -111,7 +111,7 @@ public sealed class CustomDefinitionTests
     [InlineData(".spec.none", "does not refer to a valid field")]
     [InlineData("spec.size", "expected [ or . but got: spec")]
     [InlineData(".spec", "must point to a field of type string, boolean or integer")]
-    public void A_field_to_select_by_must_be_there(string path, string wanted)
+    public void A_selectable_field_must_exist_in_the_schema(string path, string wanted)
     {
         string faults = string.Join('\n', DefinitionValidation.Validate(Crd(
             $"{{name: v1, served: true, storage: true, selectableFields: [{{jsonPath: '{path}'}}], schema: {{openAPIV3Schema: {{type: "

@@ -3,14 +3,14 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Registry;
 
-/// <summary>Mistakes in single fields, with the words of kube-apiserver 1.34.</summary>
+/// <summary>Tests validation errors of single fields against the messages of kube-apiserver 1.34.</summary>
 public sealed class RefusedFieldsTests
 {
     private const string Container = """"containers":[{"name":"a","image":"nginx"}]"""";
     private const string Autoscaler = """"maxReplicas":3,"scaleTargetRef":{"apiVersion":"apps/v1","kind":"Deployment","name":"a"}"""";
     private const string Name1123 = "a lowercase RFC 1123 subdomain must consist of";
 
-    // The specs begin without their first quotation mark.
+    // Each spec below omits its first quotation mark.
     private static readonly (string Path, string Spec, string Message)[] Mistakes =
     [
         ("networking.k8s.io/v1 networkpolicies",
@@ -69,7 +69,7 @@ public sealed class RefusedFieldsTests
     [InlineData("https://u:p@a.b/c", "Invalid value: \"u:p\": user information is not permitted in the URL")]
     [InlineData("http://a.b", "Invalid value: \"http\": 'https' is the only allowed URL scheme; desired format: https://host[/path]")]
     [InlineData("https:///c", "Invalid value: \"\": host must be specified; desired format: https://host[/path]")]
-    public async Task The_address_of_a_webhook_is_a_plain_one(string url, string message)
+    public async Task The_url_of_a_webhook_is_validated(string url, string message)
     {
         await using TestServer server = await TestServer.StartAsync();
         string Hook(string address) => $$$"""
@@ -91,6 +91,7 @@ public sealed class RefusedFieldsTests
             StringComparison.Ordinal);
     }
 
+    /// <summary>Returns the collection path of a resource.</summary>
     /// <param name="resource">Group, version and plural: <c>apps/v1 deployments</c>.</param>
     private static string PathOf(string resource)
     {

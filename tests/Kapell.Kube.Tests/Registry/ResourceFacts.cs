@@ -232,7 +232,7 @@ public class ResourceFacts
 
     [Theory]
     [MemberData(nameof(Faults))]
-    public void A_fault_is_told_in_upstreams_words(string plural, string json, string expected)
+    public void A_validation_error_has_upstreams_message(string plural, string json, string expected)
     {
         ResourceDefinition resource = Find(plural);
         JsonObject created = Create(resource, json);
@@ -336,7 +336,7 @@ public class ResourceFacts
     [InlineData("""{"phase":"Pending","initContainerStatuses":[{"name":"i","state":{"terminated":{"exitCode":2}}}]}""", "0/1",
         "Init:ExitCode:2", "0")]
     [InlineData("""{"phase":"Pending","initContainerStatuses":[{"name":"i","state":{"running":{}}}]}""", "0/1", "Init:0/0", "0")]
-    public void A_pods_row_says_where_it_stands(string status, string ready, string word, string restarts)
+    public void A_pods_row_shows_its_status(string status, string ready, string word, string restarts)
     {
         using JsonDocument pod = JsonDocument.Parse(
             $$$$"""{"metadata":{"name":"p","creationTimestamp":"2026-01-02T03:00:05Z"},"spec":{"containers":[{{{{Container}}}}]},"status":{{{{status}}}}}""");
@@ -414,7 +414,7 @@ public class ResourceFacts
         "status.addresses[1]: Duplicate value: {\"type\":\"A\",\"address\":\"b\"}")]
     [InlineData("pods", """{"podIPs":[{"ip":"10.0.0.1"},{"ip":"10.0.0.2"}]}""",
         "status.podIPs: Invalid value: [{\"ip\":\"10.0.0.1\"},{\"ip\":\"10.0.0.2\"}]: may specify no more than one IP for each IP family")]
-    public void A_fault_of_a_status_is_told_in_upstreams_words(string plural, string status, string expected)
+    public void A_validation_error_of_a_status_has_upstreams_message(string plural, string status, string expected)
     {
         JsonObject updated = Parse($$$"""{"metadata":{"name":"x"},"spec":{},"status":{{{status}}}}""");
         SubresourceDefinition sub = Find(plural).Subresources.Single(s => s.Name == "status");

@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>Refused pods are tried again after changes that can help them, and after no others.</summary>
+/// <summary>Tests that unschedulable pods are retried only after cluster changes that can make them schedulable.</summary>
 public sealed class ClusterChangeTests
 {
     private const string WantsDb =
@@ -42,7 +42,7 @@ public sealed class ClusterChangeTests
     [InlineData("PodTopologySpread", "{}", "placed", "{metadata: {name: p, namespace: other}}", false)]
     [InlineData("InterPodAffinity", WantsDb, "placed", "{metadata: {name: p, namespace: default, labels: {app: db}}}", true)]
     [InlineData("InterPodAffinity", WantsDb, "placed", "{metadata: {name: p, namespace: default, labels: {app: web}}}", false)]
-    public void A_plugin_knows_what_can_help(string plugin, string pod, string what, string changed, bool helps)
+    public void A_plugin_knows_which_changes_can_make_a_pod_schedulable(string plugin, string pod, string what, string changed, bool helps)
     {
         KubeObject o = YamlObject.Of(changed);
         NodeInfo node = new(o.Name);

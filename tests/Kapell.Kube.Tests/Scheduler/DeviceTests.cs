@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>Which nodes have the devices that a ResourceClaim asks for.</summary>
+/// <summary>Tests which nodes can satisfy a ResourceClaim.</summary>
 public sealed class DeviceTests
 {
     private const string Cluster = """
@@ -59,7 +59,7 @@ public sealed class DeviceTests
         "0/2 nodes are available: 2 claim default/c, request r: administrators' access to devices in use is not given.")]
     [InlineData("{requests: [{name: r, exactly: {deviceClassName: tpu}}]}",
         "0/2 nodes are available: 2 claim default/c, request r: there is no device class tpu.")]
-    public async Task Claims_are_served_as_they_ask(string devices, string places) =>
+    public async Task Claims_are_allocated_as_requested(string devices, string places) =>
         Assert.Equal(places, await PlacementLab.PlacesAsync(
             $"{Cluster}kind: ResourceClaim\nmetadata: {{name: c, uid: c, namespace: default}}\nspec: {{devices: {devices}}}", UsesClaim));
 
@@ -79,7 +79,7 @@ public sealed class DeviceTests
         UsesClaim));
 
     [Fact]
-    public async Task Devices_of_other_claims_are_taken_and_a_claim_with_devices_keeps_its_node()
+    public async Task Devices_of_other_claims_are_unavailable_and_an_allocated_claim_keeps_its_node()
     {
         const string Two = "kind: ResourceClaim\nmetadata: {name: c, uid: c, namespace: default}\nspec: {devices: {requests: [{name: r, "
             + "exactly: {deviceClassName: gpu, count: 2}}]}}\n";

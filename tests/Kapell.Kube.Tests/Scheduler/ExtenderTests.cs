@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>Against an extender on the loopback that keeps what it is asked.</summary>
+/// <summary>Tests scheduler extenders with a loopback extender that records its requests.</summary>
 public sealed class ExtenderTests : IAsyncLifetime
 {
     private readonly List<(string Path, JsonObject Body)> _asked = [];
@@ -66,7 +66,7 @@ public sealed class ExtenderTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Nodes_are_sent_whole_to_one_that_keeps_none()
+    public async Task Whole_nodes_are_sent_to_an_extender_without_a_node_cache()
     {
         _answers["/x/filter"] = """{"Nodes":{"items":[{"metadata":{"name":"a"}}]},"FailedAndUnresolvableNodes":{"b":"never"}}""";
         using ExtenderSet extenders = Open("filterVerb: filter");
@@ -92,7 +92,7 @@ public sealed class ExtenderTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Only_pods_that_ask_for_its_resources_go_to_it()
+    public async Task An_extender_gets_only_pods_that_request_its_managed_resources()
     {
         using ExtenderSet extenders = Open(
             "filterVerb: filter, bindVerb: bind, nodeCacheCapable: true, managedResources: [{name: example.com/gpu, ignoredByScheduler: "

@@ -18,7 +18,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>A cluster written as YAML, and the plugins of a profile that look at it as the scheduler does.</summary>
+/// <summary>Runs a scheduler profile's plugins on a cluster that is described in YAML.</summary>
 internal static class PlacementLab
 {
     private const int Seeds = 12;
@@ -26,10 +26,10 @@ internal static class PlacementLab
 
     public static SchedulerSettings Settings(string yaml) => SchedulerFile.Parse(Encoding.UTF8.GetBytes(Header + yaml));
 
-    /// <summary>The nodes that may get the pod, since equals are drawn by lot; or why none does.</summary>
-    /// <param name="cluster">Objects, between lines with three dashes.</param>
-    /// <param name="pod">What stands under the pod's spec, as flow YAML.</param>
-    /// <param name="settings">A settings file without its first two lines.</param>
+    /// <summary>Returns all nodes that may get the pod (ties are broken at random), or the reason why none fits.</summary>
+    /// <param name="cluster">YAML documents separated by <c>---</c>.</param>
+    /// <param name="pod">The pod's spec, as flow YAML.</param>
+    /// <param name="settings">A KubeSchedulerConfiguration without its apiVersion and kind.</param>
     public static async Task<string> PlacesAsync(string cluster, string pod, string settings = "")
     {
         KubeObject[] objects = [.. YamlToJson.ConvertAll(Encoding.UTF8.GetBytes(cluster)).Select(static o => KubeObject.From(o!))];
@@ -65,7 +65,7 @@ internal static class PlacementLab
     {
         if (uri.Query.Contains("watch=true", StringComparison.Ordinal))
         {
-            // Nothing ever happens.
+            // A watch that never sends an event.
             return new HttpResponseMessage(HttpStatusCode.OK) { Content = new StreamContent(new Pipe().Reader.AsStream()) };
         }
 

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>Each plugin decides something that nobody decides when it is left out.</summary>
+/// <summary>Tests that each plugin changes a placement: with the plugin disabled, the result differs.</summary>
 public sealed class PluginTests
 {
     /// <summary>Two nodes of the same size, in two zones.</summary>
@@ -109,7 +109,7 @@ public sealed class PluginTests
 
     [Theory]
     [MemberData(nameof(Cases))]
-    public async Task Only_node_b_is_right_and_only_this_plugin_knows(string plugin, string cluster, string pod)
+    public async Task Only_node_b_fits_and_only_with_this_plugin_enabled(string plugin, string cluster, string pod)
     {
         Assert.Equal("b", await PlacementLab.PlacesAsync(Nodes + cluster, pod));
         Assert.Contains("a", (await PlacementLab.PlacesAsync(Nodes + cluster, pod,
@@ -117,7 +117,7 @@ public sealed class PluginTests
     }
 
     [Fact]
-    public async Task A_claim_for_one_pod_is_used_by_one_pod_in_the_whole_cluster()
+    public async Task A_ReadWriteOncePod_claim_is_used_by_one_pod_in_the_whole_cluster()
     {
         string cluster = Nodes + Volume.Replace("ReadWriteOnce", "ReadWriteOncePod", StringComparison.Ordinal)
             + "kind: PersistentVolume\nmetadata: {name: v}\n---\n";

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>Where pods go because of other pods.</summary>
+/// <summary>Tests pod affinity, anti-affinity, topology spread and preemption.</summary>
 public sealed class PodPlacementTests
 {
     private readonly SchedulerCache _cache = new();
@@ -30,7 +30,7 @@ public sealed class PodPlacementTests
     }
 
     [Fact]
-    public void Pods_that_exclude_one_another_are_never_neighbours()
+    public void Pods_with_anti_affinity_never_share_a_node()
     {
         const string Apart = "affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: host, "
             + "labelSelector: {matchLabels: {app: db}}}]}}";
@@ -38,14 +38,14 @@ public sealed class PodPlacementTests
         Placement refused = _algorithm.Schedule(Pod("app: db", Apart), _cache.Nodes);
         Assert.Equal("0/3 nodes are available: 3 node(s) didn't match pod anti-affinity rules.", refused.Message);
 
-        // The rule of those that are there holds for one that says nothing itself.
+        // The anti-affinity of existing pods also applies to a new pod that has no rule of its own.
         Assert.Equal("0/3 nodes are available: 3 node(s) didn't satisfy existing pods anti-affinity rules.",
             _algorithm.Schedule(Pod("app: db"), _cache.Nodes).Message);
         Assert.NotNull(_algorithm.Schedule(Pod("app: db", "", ns: "other"), _cache.Nodes).NodeName);
     }
 
     [Fact]
-    public void Pods_go_to_the_zone_of_those_they_want_near()
+    public void Pod_affinity_places_a_pod_in_the_zone_of_the_matching_pods()
     {
         const string Near = "affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone, labelSelector: "
             + "{matchLabels: {app: db}}}]}}";
@@ -54,7 +54,7 @@ public sealed class PodPlacementTests
         _cache.SetPod(Pod("app: db", "nodeName: c"));
         Assert.Equal("c", Put("app: web", Near));
 
-        // The first of a group that wants to be together may begin anywhere.
+        // The first pod of a group with affinity to itself may go to any node.
         const string Together = "affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: host, "
             + "labelSelector: {matchLabels: {app: group}}}]}}";
         Assert.Equal(Put("app: group", Together), Put("app: group", Together));
@@ -71,7 +71,7 @@ public sealed class PodPlacementTests
     }
 
     [Fact]
-    public void A_more_important_pod_takes_the_room_of_as_few_others_as_it_needs()
+    public void Preemption_evicts_as_few_pods_as_possible()
     {
         foreach (string node in new[] { "a", "b", "c" })
         {
@@ -85,7 +85,7 @@ public sealed class PodPlacementTests
         Assert.Equal("b", plan!.NodeName);
         Assert.Equal(1, plan.Victims.Single().Priority);
 
-        // A budget that allows no disruption is broken last.
+        // Preemption violates a PodDisruptionBudget only as a last resort.
         KubeObject budget = YamlObject.Of(
             "{metadata: {namespace: default}, spec: {selector: {matchLabels: {app: low}}}, status: {disruptionsAllowed: 0}}");
         Assert.NotNull(Find(high, [budget]));

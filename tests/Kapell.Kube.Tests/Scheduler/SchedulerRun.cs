@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Scheduler;
 
-/// <summary>The scheduler as a user starts it, with a settings file, on an API server on the loopback.</summary>
+/// <summary>Runs the scheduler from its command line, with a configuration file, against an API server on loopback.</summary>
 internal sealed class SchedulerRun : IAsyncDisposable
 {
     private const string Pods = "/api/v1/namespaces/default/pods";
@@ -30,8 +30,9 @@ internal sealed class SchedulerRun : IAsyncDisposable
         _http.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", "admin");
     }
 
-    /// <param name="settings">A KubeSchedulerConfiguration without its head.</param>
-    /// <param name="nodes">Each with 2 CPUs.</param>
+    /// <summary>Starts the API server and the scheduler.</summary>
+    /// <param name="settings">A KubeSchedulerConfiguration without its apiVersion and kind.</param>
+    /// <param name="nodes">The nodes to create, each with 2 CPUs.</param>
     public static async Task<SchedulerRun> StartAsync(string settings, params string[] nodes)
     {
         SchedulerRun run = new(await TestPort.StartAsync());
@@ -73,7 +74,7 @@ internal sealed class SchedulerRun : IAsyncDisposable
         _others.Add(component(["--kubeconfig", FileOf("kubeconfig"), .. flags], TimeProvider.System, (ulong)_others.Count + 2,
             NullLoggerFactory.Instance, _output, _stopping.Token));
 
-    /// <summary>A file that goes at the end.</summary>
+    /// <summary>Returns the path of a temporary file that is deleted after the test.</summary>
     public string FileOf(string name) => Path.Combine(_folder.FullName, name);
 
     public Task<JsonObject> AddPodAsync(string name, string spec) => SendAsync(HttpMethod.Post, Pods, KubeObject.From(YamlObject.Of(
@@ -95,7 +96,7 @@ internal sealed class SchedulerRun : IAsyncDisposable
         return JsonNode.Parse(text)!.AsObject();
     }
 
-    /// <summary>Asks until the answer is the one waited for.</summary>
+    /// <summary>Polls a path until the response meets the condition.</summary>
     public async Task<JsonObject> UntilAsync(string path, Func<JsonObject, bool> holds)
     {
         string last = "";

@@ -27,7 +27,7 @@ public sealed class SchedulerRunTests
 
         await run.SendAsync(HttpMethod.Patch, "/api/v1/namespaces/default/pods/gated", """{"spec":{"schedulingGates":[{"name":"two"}]}}""");
         await run.AddPodAsync("later", "{containers: [{name: a, image: i}]}");
-        await run.NodeOfAsync("later"); // so the scheduler has seen the change
+        await run.NodeOfAsync("later"); // proves that the scheduler has seen the change
         JsonObject gated = await run.PodAsync("gated", static _ => true);
         Assert.Equal(("", "SchedulingGated"), (gated["spec"].Text("nodeName"), ConditionOf(gated).Text("reason")));
         await run.SendAsync(HttpMethod.Patch, "/api/v1/namespaces/default/pods/gated", """{"spec":{"schedulingGates":null}}""");
@@ -35,19 +35,19 @@ public sealed class SchedulerRunTests
     }
 
     [Fact]
-    public async Task Nobody_less_important_takes_the_room_that_a_pod_waits_for()
+    public async Task Lower_priority_pods_do_not_take_the_room_of_a_nominated_pod()
     {
         await using SchedulerRun run = await SchedulerRun.StartAsync("", "a");
         await run.SendAsync(HttpMethod.Post, "/apis/scheduling.k8s.io/v1/priorityclasses", """{"metadata":{"name":"high"},"value":1000}""");
         const string Low = "/api/v1/namespaces/default/pods/low";
         await run.AddPodAsync("low", Asks("1500m"));
         await run.NodeOfAsync("low");
-        await run.SendAsync(HttpMethod.Patch, Low, """{"metadata":{"finalizers":["example.com/slow"]}}"""); // it takes its time to go
+        await run.SendAsync(HttpMethod.Patch, Low, """{"metadata":{"finalizers":["example.com/slow"]}}"""); // keeps the victim terminating
         await run.AddPodAsync("high", Asks("1500m", "priorityClassName: high, "));
         await run.PodAsync("high", static p => p["status"].Text("nominatedNodeName") == "a");
         await run.PodAsync("low", static p => p["metadata"].Text("deletionTimestamp").Length > 0);
 
-        // There is room for this one now, but not beside the pod that is promised the node.
+        // The pod "late" would fit now, but not together with the nominated pod.
         await run.AddPodAsync("late", Asks("300m"));
         await run.AddPodAsync("tiny", Asks("0"));
         await run.NodeOfAsync("tiny");
@@ -60,7 +60,7 @@ public sealed class SchedulerRunTests
     }
 
     [Fact]
-    public async Task A_pod_gets_the_devices_of_its_template_and_gives_them_back()
+    public async Task A_pod_gets_the_devices_of_its_claim_template_and_releases_them()
     {
         const string Claims = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims";
         await using SchedulerRun run = await SchedulerRun.StartAsync("", "a", "b");
@@ -95,7 +95,7 @@ public sealed class SchedulerRunTests
     }
 
     [Fact]
-    public async Task A_pod_that_wants_company_is_placed_when_the_company_has_come()
+    public async Task A_pod_with_affinity_is_scheduled_when_a_matching_pod_arrives()
     {
         await using SchedulerRun run = await SchedulerRun.StartAsync("", "a", "b");
         await run.AddPodAsync("web",
@@ -109,7 +109,7 @@ public sealed class SchedulerRunTests
     }
 
     [Fact]
-    public async Task A_pod_gets_the_room_that_another_gives_back_while_it_runs()
+    public async Task A_pod_gets_the_room_that_another_frees_by_an_in_place_resize()
     {
         const string Big = "/api/v1/namespaces/default/pods/big";
         await using SchedulerRun run = await SchedulerRun.StartAsync("", "a");
@@ -119,7 +119,7 @@ public sealed class SchedulerRunTests
         await run.AddPodAsync("next", Asks("1"));
         await run.PodAsync("next", static p => ConditionOf(p).Text("reason") == "Unschedulable");
 
-        // It is to shrink, but only its node says when it has.
+        // The resize frees CPU only when the kubelet reports it in the status.
         await run.SendAsync(HttpMethod.Patch, Big + "/resize",
             """{"spec":{"containers":[{"name":"a","image":"i","resources":{"requests":{"cpu":"500m"}}}]}}""");
         await run.AddPodAsync("tiny", Asks("0"));

@@ -37,7 +37,7 @@ public sealed class SchedulingAlgorithmTests
         "0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/selector.")]
     [InlineData("""{"containers":[{"resources":{"requests":{"example.com/gpu":"1"}}}]}""",
         "0/1 nodes are available: 1 Insufficient example.com/gpu.")]
-    public void A_pod_that_fits_nowhere_is_told_why_in_upstreams_words(string spec, string message)
+    public void A_pod_that_fits_nowhere_gets_upstreams_message(string spec, string message)
     {
         Node("one");
         Placement placement = Schedule(spec);
@@ -56,7 +56,7 @@ public sealed class SchedulingAlgorithmTests
     }
 
     [Fact]
-    public void In_a_large_cluster_some_nodes_are_enough_and_each_gets_its_turn()
+    public void In_a_large_cluster_only_some_nodes_are_filtered_and_the_start_rotates()
     {
         for (int i = 0; i < 1000; i++)
         {
@@ -116,7 +116,7 @@ public sealed class SchedulingAlgorithmTests
     }
 
     [Fact]
-    public void Equal_nodes_are_drawn_by_the_seed_and_all_are_drawn()
+    public void Ties_are_broken_by_the_seed_and_every_tied_node_can_win()
     {
         Node("a");
         Node("b");

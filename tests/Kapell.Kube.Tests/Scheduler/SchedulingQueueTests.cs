@@ -22,7 +22,7 @@ public sealed class SchedulingQueueTests
     }
 
     [Fact]
-    public void A_refused_pod_waits_for_a_change_and_its_backoff()
+    public void An_unschedulable_pod_waits_for_a_change_and_its_backoff()
     {
         _queue.AddOrUpdate(Pod("p", 0), _now);
         Pop();
@@ -40,7 +40,7 @@ public sealed class SchedulingQueueTests
     }
 
     [Fact]
-    public void A_change_while_the_pod_was_being_judged_is_not_missed()
+    public void A_change_during_the_scheduling_cycle_is_not_missed()
     {
         _queue.AddOrUpdate(Pod("p", 0), _now);
         Pop();
@@ -51,7 +51,7 @@ public sealed class SchedulingQueueTests
     }
 
     [Fact]
-    public void A_refused_pod_is_tried_again_when_its_claims_were_made()
+    public void An_unschedulable_pod_is_retried_when_its_claims_are_created()
     {
         PodInfo made = new(YamlObject.Of(
             "{metadata: {name: p, uid: p}, status: {resourceClaimStatuses: [{name: c, resourceClaimName: p-c}]}}"));
@@ -65,7 +65,7 @@ public sealed class SchedulingQueueTests
         _queue.AddOrUpdate(made, _now);
         Assert.Equal("p", Pop());
 
-        // And when they were made while it was judged.
+        // The pod is also retried if the claims were created during its scheduling cycle.
         _queue.AddOrUpdate(bare, _now);
         _queue.PutBack("p", retry: false, _now);
         _now += TimeSpan.FromSeconds(2);
@@ -73,7 +73,7 @@ public sealed class SchedulingQueueTests
     }
 
     [Fact]
-    public void Without_any_change_a_refused_pod_is_tried_again_after_five_minutes()
+    public void Without_any_change_an_unschedulable_pod_is_retried_after_five_minutes()
     {
         _queue.AddOrUpdate(Pod("p", 0), _now);
         Pop();
@@ -83,7 +83,7 @@ public sealed class SchedulingQueueTests
     }
 
     [Fact]
-    public void A_removed_pod_never_comes()
+    public void A_removed_pod_is_never_popped()
     {
         _queue.AddOrUpdate(Pod("p", 0), _now);
         _queue.Remove("p");

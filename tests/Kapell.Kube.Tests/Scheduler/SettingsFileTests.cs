@@ -22,7 +22,7 @@ public sealed class SettingsFileTests
     private const string Small = "{containers: [{name: a, resources: {requests: {cpu: 100m, memory: 200Mi, example.com/gpu: '1'}}}]}";
 
     [Fact]
-    public void Everything_that_upstream_writes_by_itself_is_accepted()
+    public void Upstreams_default_configuration_is_accepted()
     {
         SchedulerSettings settings = PlacementLab.Settings("""
             clientConnection: {acceptContentTypes: "", burst: 100, contentType: application/vnd.kubernetes.protobuf, kubeconfig: /etc/k.conf, qps: 50}
@@ -70,7 +70,7 @@ public sealed class SettingsFileTests
     [InlineData("leaderElection: {leaseDuration: soon}", "leaderElection.leaseDuration: ")]
     [InlineData("extenders: [{urlPrefix: 'http://127.0.0.1:1', preemptVerb: p}]",
         "extenders[0].preemptVerb: extenders are not asked which pods to end")]
-    public void What_is_wrong_is_refused_with_its_place_and_the_next_step(string yaml, string message)
+    public void Invalid_settings_are_refused_with_their_field_and_the_next_step(string yaml, string message)
     {
         SettingsException refused = Assert.Throws<SettingsException>(() => PlacementLab.Settings(yaml));
         Assert.Contains(message, refused.Message, StringComparison.Ordinal);
@@ -100,7 +100,7 @@ public sealed class SettingsFileTests
         Assert.Equal("0/2 nodes are available: 2 Insufficient example.com/gpu.", await PlacementLab.PlacesAsync(TwoNodes, Gpus));
         Assert.Equal("empty", await With("NodeResourcesFit", "{ignoredResourceGroups: [example.com]}", Gpus));
 
-        // A constraint of the file for pods that belong to one service.
+        // The file's default constraint applies to pods that belong to a Service.
         const string Service = "\n---\nkind: Service\nmetadata: {name: web, namespace: default}\nspec: {selector: {app: web}}";
         const string Even = "{defaultingType: List, defaultConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: "
             + "DoNotSchedule}]}";
@@ -111,7 +111,7 @@ public sealed class SettingsFileTests
     }
 
     [Fact]
-    public void Weights_and_order_follow_the_more_exact_choice()
+    public void Weights_and_order_follow_the_more_specific_setting()
     {
         PluginSwitches plugins = PlacementLab.Settings("""
             profiles:

@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Other servers that say who somebody is, and what he may do.</summary>
+/// <summary>Tests authentication and authorization webhooks.</summary>
 public sealed class AccessWebhookTests : IDisposable
 {
     private const string Maps = "/api/v1/namespaces/default/configmaps";
@@ -20,7 +20,7 @@ public sealed class AccessWebhookTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task A_webhook_knows_whose_a_token_is_and_is_not_asked_twice()
+    public async Task A_webhook_authenticates_a_token_and_its_answer_is_cached()
     {
         string file = TestKubeconfig.Write(_folder);
         await using TestServer server = await TestServer.StartAsync(o => o with
@@ -49,7 +49,7 @@ public sealed class AccessWebhookTests : IDisposable
                 201).Json["status"]!["userInfo"]!;
             Assert.Equal("""{"username":"bob","groups":["dev","system:authenticated"],"extra":{"a":["b"]}}""", user.ToJsonString());
             (await server.Get("/api", ("Authorization", "Bearer eve"))).Is(401);
-            server.Time.Advance(TimeSpan.FromSeconds(20)); // longer than the server's own memory
+            server.Time.Advance(TimeSpan.FromSeconds(20)); // longer than the server's own token cache
         }
 
         Assert.Equal(["bob", "eve"], asked.Select(static a => a["spec"]!["token"]!.GetValue<string>()));
@@ -62,7 +62,7 @@ public sealed class AccessWebhookTests : IDisposable
     }
 
     [Fact]
-    public async Task The_mode_webhook_allows_and_a_failure_leaves_it_to_the_others()
+    public async Task The_webhook_mode_allows_and_a_failure_falls_through_to_other_authorizers()
     {
         string file = TestKubeconfig.Write(_folder);
         await using TestServer server = await TestServer.StartAsync(o => o with
@@ -90,13 +90,13 @@ public sealed class AccessWebhookTests : IDisposable
                 + $"{asked[1]["spec"]!["resourceAttributes"]!["labelSelector"]!.ToJsonString()}");
         Assert.EndsWith("in the namespace \"default\": only to read",
             (await server.Post(Maps, """{"metadata":{"name":"a"}}""", Alice)).Is(403).Message, StringComparison.Ordinal);
-        server.Backends.Webhook = null; // what it says now is no JSON
+        server.Backends.Webhook = null; // the webhook now answers with invalid JSON
         (await server.Send("DELETE", Maps, "", Alice)).Is(403);
         Assert.Contains(server.Log.Lines, static l => l.Contains("the authorizer default cannot be asked", StringComparison.Ordinal));
     }
 
     [Fact]
-    public async Task The_file_puts_authorizers_in_order_and_is_followed()
+    public async Task The_file_orders_authorizers_and_is_reloaded()
     {
         string file = TestKubeconfig.Write(_folder);
         await WriteAsync($$"""
@@ -130,7 +130,7 @@ public sealed class AccessWebhookTests : IDisposable
             static a => Task.FromResult(a.Code == 200));
         Assert.Equal(0, asked);
 
-        // A no is final, although a role says yes.
+        // An explicit deny is final, even though RBAC would allow the request.
         Assert.Contains("closed today", (await server.Get(Maps, Alice)).Is(403).Message, StringComparison.Ordinal);
         JsonNode review = (await server.Post("/apis/authorization.k8s.io/v1/subjectaccessreviews", """
             {"spec":{"user":"alice","resourceAttributes":{"namespace":"default","verb":"get","resource":"pods"}}}
@@ -139,7 +139,7 @@ public sealed class AccessWebhookTests : IDisposable
         server.Backends.Webhook = null;
         Assert.Contains("the authorizer guard failed", (await server.Get(Maps + "/x", Alice)).Is(403).Message, StringComparison.Ordinal);
 
-        // Expressions of policies ask it too.
+        // CEL expressions of admission policies consult the webhook too.
         status = "allowed";
         server.Backends.Webhook = _ => new JsonObject { ["status"] = new JsonObject { [status] = true } };
         (await server.Post("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies", """
@@ -164,7 +164,7 @@ public sealed class AccessWebhookTests : IDisposable
     }
 
     [Fact]
-    public async Task A_webhook_that_closes_a_kept_connection_is_asked_again()
+    public async Task A_webhook_that_closes_a_keep_alive_connection_is_asked_again()
     {
         RemoteServer server = RemoteServer.FromKubeconfig("f", TestKubeconfig.Write(_folder),
             new FakeBackends { CutsSecondRequests = true, Webhook = static q => q }, TimeProvider.System);
@@ -204,7 +204,7 @@ public sealed class AccessWebhookTests : IDisposable
     [InlineData("config file not passed", "--authorization-mode=RBAC,Webhook")]
     [InlineData("without mode Webhook", "--authorization-webhook-config-file=f")]
     [InlineData("invalid argument \"v2\"", "--authentication-token-webhook-version=v2")]
-    public void Flags_that_cannot_be_are_refused(string why, params string[] flags)
+    public void Invalid_flags_are_refused(string why, params string[] flags)
     {
         ApiServerFlags all = new();
         Assert.Contains(why, Assert.Throws<FlagException>(() =>

@@ -7,16 +7,17 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Webhooks and policies are asked about every write, whatever route it takes.</summary>
+/// <summary>Tests that every write passes admission webhooks and policies, on every route.</summary>
 public sealed class AdmissionRoutesTests
 {
     private const string Registration = "/apis/admissionregistration.k8s.io/v1/";
 
-    /// <summary>Connections, which another test covers, and reads.</summary>
+    /// <summary>Subresources to skip: connect requests, which another test covers, and reads.</summary>
     private static readonly string[] Others = ["exec", "attach", "portforward", "proxy", "log"];
 
     /// <summary>
-    /// Groups of questions, which write nothing, and the settings of admission itself, so that nobody is locked out of them.
+    /// Groups exempt from admission: reviews and metrics, which store nothing, and the admission configuration, so that it can always be
+    /// repaired.
     /// </summary>
     private static readonly string[] Exempt = ["authentication.k8s.io", "authorization.k8s.io", "admissionregistration.k8s.io",
         "metrics.k8s.io"];
@@ -69,7 +70,7 @@ public sealed class AdmissionRoutesTests
                 TestAnswer answer = await WriteAsync(server, verb, target);
                 if (answer.Code is 404 or 409)
                 {
-                    // A controller of the server has changed or deleted the object, whose fields make no sense.
+                    // A controller inside the server has changed or deleted the invalid object: store it again and retry.
                     await PutAsync(server, group, name[0]);
                     answer = await WriteAsync(server, verb, target);
                 }
@@ -84,9 +85,9 @@ public sealed class AdmissionRoutesTests
         Assert.True(forgotten.Count == 0, string.Join('\n', forgotten));
     }
 
-    /// <summary>The two groups of events serve the same objects.</summary>
+    /// <summary>The core group and events.k8s.io serve the same Event objects.</summary>
     [Fact]
-    public async Task A_policy_on_events_is_about_both_groups()
+    public async Task A_policy_on_events_applies_to_both_groups()
     {
         await using TestServer server = await TestServer.StartAsync();
         await AddPolicyAsync(server, "events", "CREATE", "object.message != 'bad'");
@@ -167,7 +168,7 @@ public sealed class AdmissionRoutesTests
         return routes;
     }
 
-    /// <summary>Puts an object named x into the store, as no validation would let it pass with so few fields.</summary>
+    /// <summary>Writes an object named x directly to the store, because it has too few fields to pass validation.</summary>
     private static async Task PutAsync(TestServer server, string group, string plural)
     {
         if (BuiltinResources.All.FirstOrDefault(d => d.Group == group && d.Plural == plural) is not { } definition)

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Groups that another server in the cluster serves.</summary>
+/// <summary>Tests API groups that an aggregated API server serves.</summary>
 public sealed class AggregationTests
 {
     private const string Resources = """
@@ -11,7 +11,7 @@ public sealed class AggregationTests
         """;
 
     [Fact]
-    public async Task Whoever_reaches_the_other_server_finds_it_in_discovery()
+    public async Task An_aggregated_group_is_listed_in_discovery_once_its_server_is_reachable()
     {
         await using TestServer server = await TestServer.StartAsync();
         server.Backends.Answer = Answer("503 Service Unavailable", "{}");

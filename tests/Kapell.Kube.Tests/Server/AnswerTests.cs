@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Answers that clients compare with upstream's.</summary>
+/// <summary>Tests responses that clients expect to equal upstream's.</summary>
 public class AnswerTests
 {
     private const string Job =
@@ -56,7 +56,7 @@ public class AnswerTests
     }
 
     [Fact]
-    public async Task An_object_that_nobody_can_read_fails_its_own_request_and_no_other()
+    public async Task An_unreadable_object_fails_only_its_own_request()
     {
         await using TestServer server = await TestServer.StartAsync();
         const string Maps = "/api/v1/namespaces/default/configmaps";

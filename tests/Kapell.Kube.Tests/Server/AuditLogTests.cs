@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>The file of audit records when it is full, and when the disk does not keep up.</summary>
+/// <summary>Tests rotation of the audit log, and its behavior when the disk is too slow.</summary>
 public sealed class AuditLogTests : IDisposable
 {
     private const int Megabyte = 1 << 20;
@@ -33,7 +33,7 @@ public sealed class AuditLogTests : IDisposable
     [InlineData(1, 0, Rotated)]
     [InlineData(0, 1, "audit-1.log " + Rotated)]
     [InlineData(0, 2, "audit-0.log audit-1.log " + Rotated)]
-    public async Task A_full_file_is_set_aside_and_old_ones_go(int files, int days, string kept)
+    public async Task A_full_file_is_rotated_and_old_ones_are_deleted(int files, int days, string kept)
     {
         foreach ((string name, int age) in ((string, int)[])[("audit-0.log", 2), ("audit-1.log", 1), ("other.log", 9)])
         {

@@ -23,7 +23,7 @@ public sealed class AuditTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task What_the_policy_names_is_written_down_with_who_did_it_and_no_secret_is()
+    public async Task Requests_that_the_policy_names_are_logged_with_their_user_and_without_secret_data()
     {
         await using TestServer server = await StartAsync();
         (await server.Post("/api/v1/namespaces/default/secrets", """{"metadata":{"name":"s"},"data":{"k":"aGlkZGVu"}}""")).Is(201);
@@ -46,7 +46,7 @@ public sealed class AuditTests : IDisposable
     }
 
     [Fact]
-    public async Task What_breaks_the_level_of_its_namespace_is_noted_whether_it_is_refused_or_not()
+    public async Task Pod_security_violations_are_annotated_whether_or_not_the_pod_is_refused()
     {
         await using TestServer server = await StartAsync();
         (await server.Post("/api/v1/namespaces", """
@@ -64,13 +64,13 @@ public sealed class AuditTests : IDisposable
             Assert.StartsWith(
                 "would violate PodSecurity \"restricted:latest\": ",
                 notes["pod-security.kubernetes.io/audit-violations"]!.GetValue<string>(), StringComparison.Ordinal);
-            // The caller has the right: it is the pod that is wrong.
+            // Authorization allowed the request; admission rejected the pod.
             Assert.Equal("allow", notes["authorization.k8s.io/decision"]!.GetValue<string>());
         }
     }
 
     [Fact]
-    public async Task A_policy_notes_what_it_is_told_to()
+    public async Task A_policy_adds_its_audit_annotations()
     {
         await using TestServer server = await StartAsync();
         const string Registration = "/apis/admissionregistration.k8s.io/v1/";

@@ -6,17 +6,17 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Audit records that go to another server.</summary>
+/// <summary>Tests the audit webhook backend.</summary>
 public sealed class AuditWebhookTests : IDisposable
 {
     private const string Maps = "/api/v1/namespaces/default/configmaps";
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-audit-");
-    private readonly List<string[]> _batches = []; // under itself
+    private readonly List<string[]> _batches = []; // also serves as its own lock
 
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task Batches_go_when_they_are_full_or_old_enough_and_the_rest_when_the_server_stops()
+    public async Task Batches_are_sent_when_full_or_old_enough_and_the_rest_when_the_server_stops()
     {
         await using (TestServer server = await StartAsync("--audit-webhook-batch-max-size=3", "--audit-webhook-truncate-enabled",
             "--audit-webhook-truncate-max-event-size=2000"))
@@ -28,7 +28,7 @@ public sealed class AuditWebhookTests : IDisposable
             }
 
             await server.Until(() => server.Get("/livez"), _ => Task.FromResult(Batches() >= 2));
-            Assert.Equal(["c0 False", "c1 True", "c2 True"], _batches[0]); // the large one came without its objects
+            Assert.Equal(["c0 False", "c1 True", "c2 True"], _batches[0]); // the large event was sent without its objects
             Assert.Equal(["c3 True"], _batches[1]);
             (await server.Post(Maps, """{"metadata":{"name":"last"}}""")).Is(201);
             Assert.Equal(2, Batches());
@@ -40,7 +40,7 @@ public sealed class AuditWebhookTests : IDisposable
     [Theory]
     [InlineData("blocking", 201)]
     [InlineData("blocking-strict", 500)]
-    public async Task A_record_may_come_before_its_answer_and_strictly_without_it_there_is_none(string mode, int code)
+    public async Task Blocking_modes_send_the_event_before_the_response_and_the_strict_one_fails_without_it(string mode, int code)
     {
         await using TestServer server = await StartAsync("--audit-webhook-mode=" + mode);
         (await server.Post(Maps, """{"metadata":{"name":"a"}}""")).Is(201);
@@ -59,7 +59,7 @@ public sealed class AuditWebhookTests : IDisposable
     [InlineData("--audit-webhook-batch-max-size must be a positive number", "--audit-webhook-config-file=f",
         "--audit-webhook-batch-max-size=0")]
     [InlineData("must be greater than", "--audit-webhook-config-file=f", "--audit-webhook-truncate-max-batch-size=1")]
-    public void Flags_that_cannot_be_are_refused(string why, params string[] flags) =>
+    public void Invalid_flags_are_refused(string why, params string[] flags) =>
         Assert.Contains(why, Assert.Throws<FlagException>(() => Read(flags)).Message, StringComparison.Ordinal);
 
     private static AuditWebhookOptions? Read(params string[] flags)

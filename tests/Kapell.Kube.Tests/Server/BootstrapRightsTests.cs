@@ -4,14 +4,14 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>The roles and bindings that the API server makes at its start, beside those of upstream.</summary>
+/// <summary>Compares the API server's bootstrap roles and bindings with upstream's.</summary>
 public sealed class BootstrapRightsTests
 {
     /// <summary>Upstream makes this role only with a feature gate; here the controller that needs it always runs.</summary>
     private const string OnlyHere = "system:controller:storage-version-migrator-controller";
 
     [Fact]
-    public void Roles_give_what_upstreams_give()
+    public void Roles_grant_the_same_rights_as_upstreams()
     {
         using Stream data = typeof(BootstrapRightsTests).Assembly.GetManifestResourceStream("bootstrap-rights.txt")!;
         using StreamReader reader = new(data);

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>More requests at a time than the server wants to serve.</summary>
+/// <summary>Tests the API server with more concurrent requests than its limit.</summary>
 public sealed class BusyServerTests
 {
     private const string Reviews = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
@@ -12,7 +12,7 @@ public sealed class BusyServerTests
     private static readonly (string, string) Alice = ("Authorization", "Bearer alice");
 
     [Fact]
-    public async Task With_priorities_the_next_request_waits_for_its_turn()
+    public async Task With_priority_and_fairness_an_excess_request_is_queued()
     {
         await using TestServer server =
             await TestServer.StartAsync(static o => o with { MaxRequestsInflight = 1, MaxMutatingRequestsInflight = 1 });
@@ -24,7 +24,7 @@ public sealed class BusyServerTests
         Task<TestAnswer> second = server.Send("POST", Reviews, Question, Alice);
         for (int i = 0; i < 5; i++)
         {
-            // An administrator never waits.
+            // Requests of system:masters are exempt from queuing.
             (await server.Post("/api/v1/namespaces/default/configmaps", $$$"""{"metadata":{"name":"c{{{i}}}"}}""")).Is(201);
         }
 
@@ -36,7 +36,7 @@ public sealed class BusyServerTests
     }
 
     [Fact]
-    public async Task Without_them_it_is_refused_unless_an_administrator_sends_it()
+    public async Task Without_priority_and_fairness_an_excess_request_is_refused_except_for_administrators()
     {
         await using TestServer server =
             await TestServer.StartAsync(static o => o with { PriorityAndFairness = false, MaxMutatingRequestsInflight = 1 });
@@ -51,13 +51,13 @@ public sealed class BusyServerTests
     }
 
     [Fact]
-    public async Task A_server_that_says_it_is_ready_knows_who_may_do_what()
+    public async Task A_ready_server_has_loaded_its_rbac_rules()
     {
         await using TestServer server = await TestServer.StartAsync(store: new MemoryEtcd { WatchLag = TimeSpan.FromMilliseconds(50) });
         (await server.Send("POST", Reviews, Question, Alice)).Is(201);
     }
 
-    /// <summary>A request that has its turn, and whose body does not come yet.</summary>
+    /// <summary>Starts a request that occupies a seat because its body has not arrived yet.</summary>
     private static async Task<(Task<TestAnswer> Answer, DuplexStream Body)> BeginAsync(TestServer server)
     {
         (DuplexStream here, DuplexStream there) = DuplexStream.Pair();

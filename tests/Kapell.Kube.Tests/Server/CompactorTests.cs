@@ -10,7 +10,7 @@ public sealed class CompactorTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Revisions_are_kept_for_an_interval_and_then_forgotten()
+    public async Task Revisions_are_kept_for_an_interval_and_then_compacted()
     {
         await using MemoryEtcd store = new();
         Compactor compactor = New(store);

@@ -3,14 +3,14 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What <c>kubectl get cs</c> shows.</summary>
+/// <summary>Tests ComponentStatus, which <c>kubectl get cs</c> shows.</summary>
 public sealed class ComponentStatusTests
 {
     private const string Path = "/api/v1/componentstatuses";
     private const string Table = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
 
     [Fact]
-    public async Task Components_are_as_their_ports_say_and_the_kind_is_called_deprecated()
+    public async Task Component_status_follows_the_health_ports_and_the_kind_is_deprecated()
     {
         await using TestServer server = await TestServer.StartAsync();
         server.Backends.Answer = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok";

@@ -2,14 +2,14 @@ using System.IO.Pipelines;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>One end of a connection in memory.</summary>
+/// <summary>One end of an in-memory connection.</summary>
 internal sealed class DuplexStream(PipeReader incoming, PipeWriter outgoing) : Stream
 {
     private readonly Stream _in = incoming.AsStream();
     private readonly Stream _out = outgoing.AsStream();
     private readonly TaskCompletionSource _read = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Done when somebody has begun to read at this end.</summary>
+    /// <summary>Completes when the first read at this end has begun.</summary>
     public Task IsRead => _read.Task;
 
     public override bool CanRead => true;
@@ -45,7 +45,7 @@ internal sealed class DuplexStream(PipeReader incoming, PipeWriter outgoing) : S
 
     public override void Flush()
     {
-        // Each write is on its way already.
+        // Nothing to flush: each write is passed on at once.
     }
 
     public override int Read(byte[] buffer, int offset, int count) => _in.Read(buffer, offset, count);

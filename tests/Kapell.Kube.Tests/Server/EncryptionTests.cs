@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What lies in the store when the API server encrypts.</summary>
+/// <summary>Tests encryption at rest by inspecting the stored values.</summary>
 public sealed class EncryptionTests : IDisposable
 {
     private const string Secrets = "/api/v1/namespaces/default/secrets";
@@ -17,7 +17,7 @@ public sealed class EncryptionTests : IDisposable
     public void Dispose() => File.Delete(_file);
 
     [Fact]
-    public async Task Keys_are_exchanged_without_losing_a_secret()
+    public async Task Keys_are_rotated_without_losing_a_secret()
     {
         MemoryEtcd store = new();
         await using (TestServer server = await StartAsync(store, Clear))
@@ -37,7 +37,7 @@ public sealed class EncryptionTests : IDisposable
 
         await using (TestServer server = await StartAsync(store, Two, One, Clear))
         {
-            // The documented way to use the new key everywhere: write each object as it is.
+            // The documented way to re-encrypt with the new key: write each object back unchanged.
             foreach (string name in (string[])["old", "new"])
             {
                 string same = (await server.Get($"{Secrets}/{name}")).Is(200).Text;
@@ -46,7 +46,7 @@ public sealed class EncryptionTests : IDisposable
                 string version = (await server.Get($"{Secrets}/{name}")).Is(200).Json["metadata"]!["resourceVersion"]!.GetValue<string>();
                 (await server.Send("PUT", $"{Secrets}/{name}",
                     same.Replace("\"resourceVersion\":", "\"x\":", StringComparison.Ordinal))).Is(200);
-                // Once is enough.
+                // A second unchanged write is a no-op.
                 Assert.Equal(version, (await server.Get($"{Secrets}/{name}")).Json["metadata"]!["resourceVersion"]!.GetValue<string>());
             }
         }
@@ -65,7 +65,7 @@ public sealed class EncryptionTests : IDisposable
     }
 
     [Fact]
-    public async Task A_plugin_keeps_the_keys_and_what_others_have_encrypted_stays_readable()
+    public async Task A_KMS_plugin_encrypts_new_data_and_data_of_other_providers_stays_readable()
     {
         string socket = Path.Combine(Path.GetTempPath(), $"kapell-kms-{Environment.ProcessId}.sock");
         string kms = $"{{kms: {{apiVersion: v2, name: vault, endpoint: 'unix://{socket}', timeout: 2s}}}}";
@@ -83,9 +83,9 @@ public sealed class EncryptionTests : IDisposable
             Assert.DoesNotContain("aGlkZGVu", Stored(store, "new"), StringComparison.Ordinal);
             Assert.Equal(2, (await server.Get(Secrets)).Is(200).Json["items"]!.AsArray().Count);
             Assert.Contains("[+]kms-providers ok", (await server.Get("/livez?verbose")).Is(200).Text, StringComparison.Ordinal);
-            Assert.Equal(0, plugin.Decrypted); // it knows what it made itself
+            Assert.Equal(0, plugin.Decrypted); // the server has cached the key that it generated
 
-            // The plugin's new key counts for the next write of an object that is otherwise the same.
+            // After the plugin rotates its key, the next write re-encrypts an otherwise unchanged object.
             plugin.Key = 2;
             server.Time.Advance(TimeSpan.FromSeconds(61));
             await server.Until(() => server.Post(Secrets, """{"metadata":{"generateName":"next-"}}"""), a => Task.FromResult(

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Accounts with few rights that try to get more through what the server does for them.</summary>
+/// <summary>Tests that unprivileged users cannot escalate their rights through the server.</summary>
 public sealed class EscalationTests
 {
     private const string Rbac = "/apis/rbac.authorization.k8s.io/v1/";
@@ -22,8 +22,8 @@ public sealed class EscalationTests
     [InlineData("clusterrolebindings/cluster-admin", """{"metadata":{"labels":{"a":"b"}}}""", 403)]
     [InlineData("clusterroles/cluster-admin", """{"metadata":{"finalizers":["example.com/a"]}}""", 200)]
     [InlineData("clusterrolebindings/cluster-admin", """{"metadata":{"finalizers":["example.com/a"]}}""", 200)]
-    [InlineData("clusterroles/system:discovery", """{"metadata":{"labels":{"a":"b"}}}""", 200)] // alice has its rights
-    public async Task Roles_change_in_the_hands_of_those_who_hold_their_rights(string path, string patch, int code)
+    [InlineData("clusterroles/system:discovery", """{"metadata":{"labels":{"a":"b"}}}""", 200)] // alice already has this role's rights
+    public async Task A_role_can_be_changed_only_by_a_user_who_has_its_rights(string path, string patch, int code)
     {
         await using TestServer server = await TestServer.StartAsync();
         await GrantAsync(server, "alice", """{"apiGroups":["rbac.authorization.k8s.io"],"resources":["*"],"verbs":["get","patch"]}""");
@@ -35,7 +35,7 @@ public sealed class EscalationTests
     }
 
     [Fact]
-    public async Task Policies_are_written_by_those_who_may_read_their_parameters()
+    public async Task Writing_a_policy_requires_read_access_to_its_parameters()
     {
         await using TestServer server = await TestServer.StartAsync();
         await GrantAsync(server, "alice", """{"apiGroups":["admissionregistration.k8s.io"],"resources":["*"],"verbs":["*"]}""");
@@ -52,7 +52,7 @@ public sealed class EscalationTests
             (await server.Post(Registration + "validatingadmissionpolicybindings", Binding, Alice)).Is(422).Message,
             StringComparison.Ordinal);
 
-        // The same parameters with another message are another way to print them.
+        // Changing the message expression could leak the same parameters, so it needs the same permission.
         (await PatchAsync(server, Registration + "validatingadmissionpolicies/p",
             """{"spec":{"validations":[{"expression":"false","messageExpression":"params.type"}]}}""")).Is(422);
         (await PatchAsync(server, Registration + "validatingadmissionpolicies/p", """{"metadata":{"labels":{"a":"b"}}}""")).Is(200);
@@ -78,7 +78,7 @@ public sealed class EscalationTests
     }
 
     [Fact]
-    public async Task A_token_whose_secret_was_marked_invalid_is_nobody()
+    public async Task A_token_whose_secret_was_marked_invalid_is_rejected()
     {
         using TestTokenKey key = new();
         await using TestServer server = await TestServer.StartAsync(key.Use);
@@ -95,11 +95,11 @@ public sealed class EscalationTests
         Assert.Contains("system:serviceaccount:default:default", (await Ask()).Is(201).Text, StringComparison.Ordinal);
         (await server.Patch("/api/v1/namespaces/default/secrets/old", Merge,
             """{"metadata":{"labels":{"kubernetes.io/legacy-token-invalid-since":"2026-01-01"}}}""")).Is(200);
-        server.Time.Advance(TimeSpan.FromSeconds(11)); // verdicts are kept for ten
+        server.Time.Advance(TimeSpan.FromSeconds(11)); // authentication results are cached for ten seconds
         (await Ask()).Is(401);
     }
 
-    /// <summary>Gives the user alice a rule, and returns when the server judges by it.</summary>
+    /// <summary>Grants the user alice a rule and waits until the authorizer applies it.</summary>
     private static async Task GrantAsync(TestServer server, string name, string rule)
     {
         (await server.Post(Rbac + "clusterroles", $$$"""{"metadata":{"name":"{{{name}}}"},"rules":[{{{rule}}}]}""")).Is(201);

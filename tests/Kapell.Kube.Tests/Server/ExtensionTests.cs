@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What users add to the server: webhooks, policies and kinds of their own.</summary>
+/// <summary>Tests the server's extension points: webhooks, admission policies and custom resources.</summary>
 public sealed class ExtensionTests
 {
     private const string Maps = "/api/v1/namespaces/default/configmaps";
@@ -48,7 +48,7 @@ public sealed class ExtensionTests
         Assert.Equal("admission webhook \"hook.example.com\" denied the request: no bad ones",
             (await server.Post(Maps, """{"metadata":{"name":"b"},"data":{"bad":"1"}}""")).Is(403).Message);
 
-        // A webhook that is broken stops the writes it is asked about, unless it may fail.
+        // A broken webhook blocks the writes that it matches, unless its failurePolicy is Ignore.
         server.Backends.Webhook = _ => [];
         Assert.Contains("failed calling webhook \"hook.example.com\"",
             (await server.Post(Maps, """{"metadata":{"name":"c"}}""")).Is(500).Message, StringComparison.Ordinal);
@@ -57,9 +57,9 @@ public sealed class ExtensionTests
         await server.Until(() => server.Post(Maps, """{"metadata":{"generateName":"c-"}}"""), a => Task.FromResult(a.Code == 201));
     }
 
-    /// <summary>Operators install such ones, and write the rules when they run.</summary>
+    /// <summary>Some operators install a webhook without rules, and add them at run time.</summary>
     [Fact]
-    public async Task A_webhook_without_rules_is_asked_about_nothing()
+    public async Task A_webhook_without_rules_is_never_called()
     {
         await using TestServer server = await TestServer.StartAsync();
         await AddHookServiceAsync(server, _ => throw new InvalidOperationException("nobody should ask"));
@@ -74,7 +74,7 @@ public sealed class ExtensionTests
     }
 
     [Fact]
-    public async Task A_webhook_is_asked_before_somebody_is_connected_to_a_pod()
+    public async Task A_webhook_is_called_before_a_connection_to_a_pod()
     {
         await using TestServer server = await TestServer.StartAsync();
         await AddHookServiceAsync(server,
@@ -90,7 +90,7 @@ public sealed class ExtensionTests
         Assert.Equal("admission webhook \"hook.example.com\" denied the request without explanation", refused.Is(400).Message);
     }
 
-    /// <summary>A rule that names another version of a resource is about it too, unless it says Exact.</summary>
+    /// <summary>A rule also matches other versions of its resource, unless the matchPolicy is Exact.</summary>
     [Fact]
     public async Task A_webhook_sees_objects_in_the_version_that_its_rules_name()
     {
@@ -117,12 +117,12 @@ public sealed class ExtensionTests
         (await server.Patch(Registration + "mutatingwebhookconfigurations/hook", "application/json-patch+json",
             """[{"op":"replace","path":"/webhooks/0/matchPolicy","value":"Exact"}]""")).Is(200);
         await server.Until(() => server.Post("/apis/autoscaling/v1/namespaces/default/horizontalpodautoscalers",
-            // The default.
+            // Wait for the default target of 80 %, which shows that the server has stopped calling the webhook.
             """{"metadata":{"generateName":"b-"},"spec":{"maxReplicas":3,"scaleTargetRef":{"apiVersion":"apps/v1","kind":"Deployment","name":"d"}}}"""), a => Task.FromResult((int?)a.Is(201).Json["spec"]!["targetCPUUtilizationPercentage"] == 80));
     }
 
     [Fact]
-    public async Task A_policy_refuses_what_its_expressions_do_not_hold_for()
+    public async Task A_policy_refuses_objects_that_fail_its_expressions()
     {
         await using TestServer server = await TestServer.StartAsync();
         (await server.Post(Registration + "validatingadmissionpolicies", """
@@ -140,9 +140,9 @@ public sealed class ExtensionTests
         (await Create(5)).Is(201);
     }
 
-    /// <summary>So migrations to a new version work: they write each object as it is.</summary>
+    /// <summary>Storage version migration relies on this: it writes each object back unchanged.</summary>
     [Fact]
-    public async Task An_update_that_changes_nothing_writes_the_version_that_is_stored_now()
+    public async Task An_unchanged_update_rewrites_the_object_in_the_current_storage_version()
     {
         await using TestServer server = await TestServer.StartAsync();
         static string Version(string name, bool storage) =>
@@ -201,7 +201,7 @@ public sealed class ExtensionTests
             (await server.Post(V2, """{"apiVersion":"example.com/v2","kind":"Thing","metadata":{"name":"c"},"host":"x"}""")).Is(
                 422).Message, StringComparison.Ordinal);
 
-        // An update reads the watch cache, where nobody has asked for this version yet.
+        // An update reads from the watch cache, which has not converted the object to this version yet.
         for (int port = 3; port < 8; port++)
         {
             await server.Until(() => server.Get(V1 + "?resourceVersion=0"),
@@ -209,7 +209,7 @@ public sealed class ExtensionTests
             (await server.Patch(V2 + "/a", "application/merge-patch+json", $$"""{"port":"{{port}}"}""")).Is(200);
         }
 
-        // A list asks once for all, and not again for what is known.
+        // A list converts all its objects in one webhook call, and cached conversions need none.
         questions = 0;
         Assert.Equal(["h", "i"], (await server.Get(V2)).Is(200).Json["items"]!.AsArray().Select(i => i!["host"]!.GetValue<string>()));
         Assert.InRange(questions, 0, 1);

@@ -11,29 +11,29 @@ using Kapell.ApiServer.Subresources;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>One request as a kubelet or a pod got it.</summary>
+/// <summary>A request that a fake kubelet or pod has received.</summary>
 internal sealed record BackendRequest(IPAddress Address, int Port, string Line, string[] Headers);
 
-/// <summary>Kubelets and pods in memory: each notes what it is asked and answers with one text. Ports from 10000 on speak TLS.</summary>
+/// <summary>In-memory kubelets and pods that record requests and send a fixed response. Ports from 10000 on speak TLS.</summary>
 internal sealed class FakeBackends : IBackendNetwork
 {
     private static readonly X509Certificate2 Certificate = Make();
 
     public ConcurrentQueue<BackendRequest> Requests { get; } = new();
 
-    /// <summary>What each one answers: the whole head and body.</summary>
+    /// <summary>The raw HTTP response of every back end, with headers and body.</summary>
     public string Answer { get; set; } = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 3\r\n\r\nok\n";
 
-    /// <summary>When set, a webhook: gets the body of each POST and gives the answer's.</summary>
+    /// <summary>If set, acts as a webhook: maps the body of each POST to the response body.</summary>
     public Func<JsonObject, JsonObject>? Webhook { get; set; }
 
-    /// <summary>Connections stay open after an answer, and end when the next request comes.</summary>
+    /// <summary>True if connections stay open after a response and are closed when the next request arrives.</summary>
     public bool CutsSecondRequests { get; set; }
 
-    /// <summary>What is there to GET, by path; any other path gets <see cref="Answer"/>.</summary>
+    /// <summary>The documents served to GET, by path. Any other path gets <see cref="Answer"/>.</summary>
     public ConcurrentDictionary<string, JsonObject> Documents { get; } = new();
 
-    /// <summary>For a caBundle. The certificate is good for <c>hook.default.svc</c>.</summary>
+    /// <summary>The CA as a base64 caBundle. The certificate is valid for <c>hook.default.svc</c>.</summary>
     public static string Bundle => Convert.ToBase64String(Encoding.ASCII.GetBytes(Authority));
 
     public static string Authority => Certificate.ExportCertificatePem();

@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A store member on a port of the loopback that is whole, or cut off from the others as etcd behaves then.</summary>
+/// <summary>A fake etcd member on a loopback port, which is healthy or behaves as if partitioned from its peers.</summary>
 internal sealed class FakeMember : IAsyncDisposable
 {
     private readonly WebApplication _app;

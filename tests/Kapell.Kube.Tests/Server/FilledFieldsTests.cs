@@ -14,7 +14,7 @@ public sealed class FilledFieldsTests
     [InlineData("dataSourceRef", Snapshot)]
     [InlineData("dataSource", """{"apiGroup":null,"kind":"PersistentVolumeClaim","name":"a"}""")]
     [InlineData("dataSourceRef", """{"apiGroup":"a.b","kind":"Backup","name":"a"}""")]
-    public async Task The_source_of_a_claim_stands_in_both_fields(string field, string source)
+    public async Task The_data_source_of_a_claim_is_mirrored_in_both_fields(string field, string source)
     {
         await using TestServer server = await TestServer.StartAsync();
         JsonNode wanted = JsonNode.Parse(source)!;
@@ -22,7 +22,7 @@ public sealed class FilledFieldsTests
         Assert.True(JsonNode.DeepEquals(wanted, made["dataSource"]) && JsonNode.DeepEquals(wanted, made["dataSourceRef"]),
             made.ToJsonString());
 
-        // A client that knows only one of the fields sends the other back as absent.
+        // A client that knows only one of the two fields omits the other in its update.
         JsonNode kept = (await server.Patch(Claims + "/x", "application/merge-patch+json",
             """{"metadata":{"labels":{"a":"b"}},"spec":{"dataSourceRef":null}}""")).Is(200).Json["spec"]!;
         Assert.True(JsonNode.DeepEquals(wanted, kept["dataSourceRef"]), kept.ToJsonString());
@@ -83,7 +83,7 @@ public sealed class FilledFieldsTests
     }
 
     [Fact]
-    public async Task A_class_of_attributes_is_held_while_it_is_used()
+    public async Task A_volume_attributes_class_gets_a_protection_finalizer()
     {
         await using TestServer server = await TestServer.StartAsync();
         TestAnswer made = await server.Post("/apis/storage.k8s.io/v1/volumeattributesclasses",
@@ -104,6 +104,7 @@ public sealed class FilledFieldsTests
         Assert.Contains($"\"kind\":\"{kind}\"", (await server.Get("/openapi/v2")).Is(200).Text, StringComparison.Ordinal);
     }
 
+    /// <summary>Returns a claim as JSON.</summary>
     /// <param name="more">Further fields of the spec, without the first quotation mark.</param>
     private static string Claim(string more) => $$$"""
         {"metadata":{"name":"x"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}},"{{{more}}}}}

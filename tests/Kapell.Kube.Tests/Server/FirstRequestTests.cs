@@ -6,9 +6,9 @@ namespace Kapell.Kube.Tests.Server;
 
 public sealed class FirstRequestTests
 {
-    /// <summary>The scheduler's rights stand in roles, which the server makes and reads while it starts.</summary>
+    /// <summary>The scheduler's permissions come from roles, which the server creates and loads during its start.</summary>
     [Fact]
-    public async Task Who_connects_as_soon_as_the_port_is_open_has_his_rights()
+    public async Task A_client_that_connects_as_soon_as_the_port_opens_is_authorized()
     {
         await using TestPort server = await TestPort.StartAsync();
         using X509Certificate2 scheduler = server.Authority.Sign("CN=system:kube-scheduler", TestAuthority.ForClients);

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What servers behind the API server hear of the caller: who it is, and none of its credentials.</summary>
+/// <summary>Tests that back ends get the caller's identity but none of its credentials.</summary>
 public sealed class ForwardedIdentityTests
 {
     private const string Flunders = "/apis/wardle.example.com/v1alpha1/flunders";
@@ -11,7 +11,7 @@ public sealed class ForwardedIdentityTests
     private static readonly (string, string) Masters = ("Impersonate-Group", "system:masters");
 
     [Fact]
-    public async Task An_aggregated_server_hears_names_unchanged_or_not_at_all()
+    public async Task An_aggregated_server_gets_names_unchanged_or_not_at_all()
     {
         await using TestServer server = await StartAsync();
         await server.Get(Flunders, ("Impersonate-User", "ｓystem:ädmin"), Masters, ("X-Remote-Group", "eve"));
@@ -30,7 +30,7 @@ public sealed class ForwardedIdentityTests
     [InlineData("/api/v1/namespaces/default/pods/p/proxy/x")]
     [InlineData("/api/v1/nodes/n/proxy/x")]
     [InlineData("/api/v1/namespaces/default/pods/p/exec?command=a")]
-    public async Task Credentials_end_at_the_API_server(string path)
+    public async Task Credentials_are_not_forwarded_to_back_ends(string path)
     {
         await using TestServer server = await StartAsync();
         await server.AddPodOnNode("p");
@@ -42,7 +42,7 @@ public sealed class ForwardedIdentityTests
             : [];
         await server.Get(path, [("X-Remote-User", "root"), ("X-Remote-Extra-A", "b"),
             ("Sec-WebSocket-Protocol", Token + ", v5.channel.k8s.io"), .. upgrade]);
-        // The server itself also asks now and then whether the API behind the service is there.
+        // Skip the server's own periodic availability checks of the APIService.
         BackendRequest request = server.Backends.Requests.Last(static r => !r.Headers.Contains("X-Remote-User: system:apiserver"));
         Assert.Contains(request.Headers, static h => h is "Sec-WebSocket-Protocol: v5.channel.k8s.io");
         Assert.DoesNotContain(request.Headers,
@@ -56,7 +56,7 @@ public sealed class ForwardedIdentityTests
 
     private static string Latin1(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
 
-    /// <summary>With a group that another server serves.</summary>
+    /// <summary>Starts a server with an aggregated API group.</summary>
     private static async Task<TestServer> StartAsync()
     {
         TestServer server = await TestServer.StartAsync();

@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What the API server asks the keeper of the history, and what it makes of the answers.</summary>
+/// <summary>Tests the API server's requests to the history keeper, and how it serves the responses.</summary>
 public sealed class HistoryTests : IAuthorizer, IDisposable
 {
     private const string Objects = """
@@ -65,7 +65,7 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
     }
 
     [Fact]
-    public async Task A_caller_hears_only_of_writes_to_what_it_may_list()
+    public async Task A_caller_sees_only_writes_to_objects_that_it_may_list()
     {
         await using WebApplication keeper = await StartKeeperAsync();
         _answer = (200, Writes);
@@ -80,13 +80,13 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
     }
 
     [Fact]
-    public async Task A_keeper_that_is_away_gives_503() =>
+    public async Task An_unreachable_keeper_gives_503() =>
         Assert.StartsWith("503 the history does not answer: ", await ReadAsync("nodes", ""), StringComparison.Ordinal);
 
     private static DefaultHttpContext NewContext(string query, Stream body) =>
         new() { Request = { QueryString = new QueryString(query) }, Response = { Body = body } };
 
-    /// <summary>Gets an object, or lists without a name. Returns the code, and the revision and names or the refusal.</summary>
+    /// <summary>Gets an object, or a list if the name is empty. Returns the code with the revision and names, or with the error.</summary>
     private async Task<string> ReadAsync(string plural, string name, string query = "", long at = 2000)
     {
         using MemoryStream body = new();

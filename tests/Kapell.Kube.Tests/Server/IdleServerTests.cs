@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A server that has nothing more to do asks its store no more than before.</summary>
+/// <summary>Tests that an idle server's load on its store does not grow.</summary>
 public sealed class IdleServerTests
 {
     private const string Definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
@@ -30,7 +30,7 @@ public sealed class IdleServerTests
             {
                 string path = $"{Definitions}/t{i}s.example.com";
                 (await server.Send("DELETE", path, "")).Is(200);
-                // Each change of a definition that is being deleted is an event too.
+                // Updates of a terminating CRD cause events too.
                 (await server.Patch(path, "application/merge-patch+json", """{"metadata":{"labels":{"a":"b"}}}""")).Is(200);
                 await server.Until(() => server.Patch(path, "application/merge-patch+json",
                     """{"metadata":{"finalizers":["customresourcecleanup.apiextensions.k8s.io"]}}"""),
@@ -59,7 +59,7 @@ public sealed class IdleServerTests
             static a => Task.FromResult(a.Code == 201));
         await server.Until(() => server.Get(Things + "?resourceVersion=0"), static a => Task.FromResult(a.Text.Contains("\"a\"")));
 
-        // Served from the cache without a wait, so both are open when the calls return.
+        // The two watches are served from the cache without waiting, so they are open when the calls return.
         Task<TestAnswer> watch = server.Get(Things + "?watch=true&resourceVersion=0");
         Task<TestAnswer> other = server.Get("/api/v1/configmaps?watch=true&resourceVersion=0");
         (await server.Send(method, Definitions + "/things.example.com", body,
@@ -71,7 +71,7 @@ public sealed class IdleServerTests
         Assert.False(other.IsCompleted);
     }
 
-    /// <summary>How often the store is asked in a minute of the server's clock.</summary>
+    /// <summary>Counts the store requests during one minute of the server's clock.</summary>
     private static async Task<long> MinuteAsync(TestServer server)
     {
         long before = server.Store.Requests;
@@ -79,7 +79,7 @@ public sealed class IdleServerTests
         {
             server.Time.Advance(TimeSpan.FromMilliseconds(500));
             (await server.Get("/livez")).Is(200);
-            await Task.Delay(1, TestContext.Current.CancellationToken); // leaves the processor to the server
+            await Task.Delay(1, TestContext.Current.CancellationToken); // yield the CPU to the server
         }
 
         return server.Store.Requests - before;

@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>How long the server trusts a key management plugin, and what it says when the plugin is not well.</summary>
+/// <summary>Tests how long the server keeps using a KMS plugin's key, and its errors when the plugin is unhealthy.</summary>
 public sealed class KmsTests : IDisposable
 {
     private const string Trouble = "the KMS provider vault has not given its key";
@@ -25,7 +25,7 @@ public sealed class KmsTests : IDisposable
     }
 
     [Fact]
-    public async Task A_key_serves_for_three_minutes_after_the_plugin_was_last_well()
+    public async Task A_key_is_used_for_three_minutes_after_the_plugin_was_last_healthy()
     {
         await using TestKms plugin = await TestKms.StartAsync(Socket);
         KmsSeal seal = NewSeal();
@@ -43,7 +43,7 @@ public sealed class KmsTests : IDisposable
         Assert.Equal("the KMS provider vault is not well: got unexpected healthz status: closed", Assert.Single(_log.Lines));
 
         plugin.Health = "ok";
-        await PassAsync(seal, 0); // it is asked once a second
+        await PassAsync(seal, 0); // the plugin is polled once a second
         Assert.NotNull(seal.Fault);
         await PassAsync(seal, 1);
         byte[] second = Close(seal);

@@ -36,7 +36,7 @@ public class ListTests
     }
 
     [Fact]
-    public async Task A_list_at_a_revision_shows_what_was_then()
+    public async Task A_list_at_a_revision_shows_the_state_at_that_revision()
     {
         await using TestServer server = await TestServer.StartAsync();
         const string List = "/api/v1/namespaces/default/configmaps";
@@ -57,7 +57,7 @@ public class ListTests
     }
 
     [Fact]
-    public async Task Events_are_shown_as_the_group_asked_has_them()
+    public async Task Events_are_converted_to_the_requested_group()
     {
         await using TestServer server = await TestServer.StartAsync();
         (await server.Post("/api/v1/namespaces/default/events", """
@@ -73,9 +73,9 @@ public class ListTests
         }
     }
 
-    /// <summary>Somebody else's keys raise the store's revision, and no event tells this server.</summary>
+    /// <summary>Writes to unrelated keys raise the store's revision without a watch event for this server.</summary>
     [Fact]
-    public async Task A_list_after_a_write_of_others_asks_the_store_for_progress()
+    public async Task A_list_after_an_unrelated_write_requests_a_progress_notification()
     {
         MemoryEtcd store = new() { TellsOnRequest = true };
         await using TestServer server = await TestServer.StartAsync(store: store);
@@ -87,13 +87,13 @@ public class ListTests
         Task<TestAnswer> list = server.Get(Maps);
         while (!list.IsCompleted)
         {
-            // Leaves the processor to the server, whose patience ends after 250 of these.
+            // Yield the CPU to the server. It stops waiting for progress after 250 ms, which is 250 of these steps.
             await Task.Delay(1, TestContext.Current.CancellationToken);
             server.Time.Advance(TimeSpan.FromMilliseconds(1));
         }
 
         (await list).Is(200);
-        // Without progress it waits for 250, then reads the store.
+        // The server would wait 250 ms and then read from the store if no progress notification came.
         Assert.InRange((server.Time.GetUtcNow() - began).TotalMilliseconds, 0, 100);
     }
 }

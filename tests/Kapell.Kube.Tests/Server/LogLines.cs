@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Keeps what a program logs.</summary>
+/// <summary>A logger that collects its lines.</summary>
 internal sealed class LogLines : ILoggerProvider, ILogger
 {
     public ConcurrentQueue<string> Lines { get; } = new();
@@ -21,6 +21,6 @@ internal sealed class LogLines : ILoggerProvider, ILogger
 
     public void Dispose()
     {
-        // The lines stay readable.
+        // Keep the lines, so that tests can read them after disposal.
     }
 }

@@ -4,7 +4,7 @@ using Kapell.Etcd.Client;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>An etcd store in memory: revisions, transactions, watches, compaction. Leases never end.</summary>
+/// <summary>An in-memory etcd with revisions, transactions, watches and compaction. Leases never expire.</summary>
 internal sealed class MemoryEtcd : IEtcdClient
 {
     // Guards everything below.
@@ -18,13 +18,13 @@ internal sealed class MemoryEtcd : IEtcdClient
     private long _renewals;
     private long _requests;
 
-    /// <summary>How often a lease was kept alive.</summary>
+    /// <summary>The number of lease keep-alives.</summary>
     public long Renewals => Interlocked.Read(ref _renewals);
 
-    /// <summary>Watchers hear of writes to other keys only when they ask for progress, as with a real store.</summary>
+    /// <summary>True if watchers learn of writes to other keys only through a progress request, as with real etcd.</summary>
     public bool TellsOnRequest { get; init; }
 
-    /// <summary>How often somebody read or wrote.</summary>
+    /// <summary>The number of read and write requests.</summary>
     public long Requests => Interlocked.Read(ref _requests);
 
     /// <summary>The revision of the last compaction.</summary>
@@ -39,10 +39,12 @@ internal sealed class MemoryEtcd : IEtcdClient
         }
     }
 
-    /// <summary>How long a watcher waits for each change.</summary>
+    /// <summary>The delay before each change reaches a watcher.</summary>
     public TimeSpan WatchLag { get; init; }
 
-    /// <summary>Called with <c>read:KEY</c> or <c>write:KEY</c> before each call. It may throw, or write to the store itself.</summary>
+    /// <summary>
+    /// A hook that is called with <c>read:KEY</c> or <c>write:KEY</c> before each call. It may throw, or write to the store.
+    /// </summary>
     public Action<string>? Before { get; set; }
 
     public Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)
@@ -93,7 +95,7 @@ internal sealed class MemoryEtcd : IEtcdClient
         return Task.FromResult(result);
     }
 
-    /// <summary>What is stored now, for <see cref="RestoreAsync"/>.</summary>
+    /// <summary>Returns the current content, for <see cref="RestoreAsync"/>.</summary>
     public IReadOnlyDictionary<string, EtcdEntry> Content()
     {
         lock (_lock)
@@ -102,7 +104,7 @@ internal sealed class MemoryEtcd : IEtcdClient
         }
     }
 
-    /// <summary>Writes what it takes to have an earlier content again; watchers hear of it.</summary>
+    /// <summary>Restores an earlier content with ordinary writes, which watchers see.</summary>
     public Task RestoreAsync(IReadOnlyDictionary<string, EtcdEntry> content)
     {
         IReadOnlyDictionary<string, EtcdEntry> now = Content();
@@ -155,7 +157,7 @@ internal sealed class MemoryEtcd : IEtcdClient
         };
     }
 
-    /// <summary>Does one write under the next revision.</summary>
+    /// <summary>Applies one write at the next revision.</summary>
     private EtcdEvent? Write(EtcdOp op)
     {
         long revision = _revision + 1;

@@ -8,7 +8,7 @@ public class MemoryReleaseTests
     private const long Mb = 1 << 20;
 
     [Fact]
-    public void Memory_is_given_back_when_a_burst_is_over()
+    public void Memory_is_released_when_a_burst_is_over()
     {
         MemoryRelease release = new(TimeProvider.System, static () => 0);
         Assert.False(release.IsDue(allocated: 500 * Mb, resident: 400 * Mb, forgotten: 0));
@@ -25,7 +25,7 @@ public class MemoryReleaseTests
         MemoryRelease release = new(TimeProvider.System, static () => 0);
         release.Released(300 * Mb);
         Assert.False(release.IsDue(allocated: 200 * Mb, resident: 300 * Mb, forgotten: 0));
-        Assert.False(release.IsDue(allocated: 210 * Mb, resident: 300 * Mb, forgotten: 0)); // not as much as there is
+        Assert.False(release.IsDue(allocated: 210 * Mb, resident: 300 * Mb, forgotten: 0)); // less was allocated than is resident
         Assert.False(release.IsDue(allocated: 400 * Mb, resident: 300 * Mb, forgotten: 0));
         Assert.True(release.IsDue(allocated: 410 * Mb, resident: 300 * Mb, forgotten: 0));
         release.Released(200 * Mb);
@@ -33,7 +33,7 @@ public class MemoryReleaseTests
     }
 
     [Fact]
-    public void A_large_server_is_not_stopped_for_a_little()
+    public void A_large_server_is_not_paused_for_a_small_gain()
     {
         MemoryRelease release = new(TimeProvider.System, static () => 0);
         release.Released(4000 * Mb);

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Policies that change objects, which are served on request only.</summary>
+/// <summary>Tests MutatingAdmissionPolicy, which is served only if <c>--runtime-config</c> enables it.</summary>
 public sealed class MutatingPolicyTests
 {
     private const string Registration = "/apis/admissionregistration.k8s.io/v1beta1/";
@@ -17,7 +17,7 @@ public sealed class MutatingPolicyTests
     [InlineData(404, "api/beta=true", "admissionregistration.k8s.io/v1beta1=false")]
     [InlineData(200, "api/all=true")]
     [InlineData(200, "admissionregistration.k8s.io/v1beta1")]
-    public async Task They_are_there_when_the_runtime_config_says_so(int code, params string[] config)
+    public async Task Mutating_policies_are_served_when_the_runtime_config_enables_them(int code, params string[] config)
     {
         await using TestServer server = await TestServer.StartAsync(o => o with { RuntimeConfig = new(config) });
         (await server.Get(Registration + "mutatingadmissionpolicies")).Is(code);
@@ -46,7 +46,7 @@ public sealed class MutatingPolicyTests
     }
 
     [Fact]
-    public async Task A_json_patch_uses_parameters_and_an_earlier_policy_runs_again_when_it_wants_to()
+    public async Task A_json_patch_uses_parameters_and_an_earlier_policy_is_reinvoked_if_it_asks_to_be()
     {
         await using TestServer server = await StartAsync();
         (await server.Post(Maps, """{"metadata":{"name":"settings"},"data":{"team":"blue"}}""")).Is(201);
@@ -73,7 +73,7 @@ public sealed class MutatingPolicyTests
     [InlineData("Fail", "Object{spec: Object.spec{nodeNme: 'a'}}", "unknown field \\\"spec.nodeNme\\\"")]
     [InlineData("Fail", "Object{spec: Object.spec{nodeName: object.spec.none}}", "no such key: none")]
     [InlineData("Ignore", "Object{spec: Object.spec{nodeName: object.spec.none}}", "")]
-    public async Task What_fails_refuses_the_object_unless_it_may_fail(string policy, string expression, string why)
+    public async Task A_failed_mutation_refuses_the_object_unless_the_failure_policy_is_Ignore(string policy, string expression, string why)
     {
         await using TestServer server = await StartAsync();
         await AddAsync(server, "bad", "pods", """

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Annotations of a namespace that say where its pods go.</summary>
+/// <summary>Tests the namespace annotations that set node selectors and tolerations of pods.</summary>
 public sealed class NamespacePlacementTests
 {
     [Fact]

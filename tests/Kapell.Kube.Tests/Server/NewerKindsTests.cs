@@ -3,9 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>
-/// What the conformance list since 1.24 asks of the kinds that have come since then: each can be made, found, changed and deleted.
-/// </summary>
+/// <summary>Tests that each kind added since 1.24 can be created, listed, updated and deleted, as the conformance suite requires.</summary>
 public sealed class NewerKindsTests
 {
     [Theory]
@@ -33,7 +31,7 @@ public sealed class NewerKindsTests
         """{"metadata":{"name":"f"},"spec":{"matchingPrecedence":500,"priorityLevelConfiguration":{"name":"global-default"}}}""")]
     [InlineData("admissionregistration.k8s.io/v1/validatingadmissionpolicies",
         """{"metadata":{"name":"p"},"spec":{"matchConstraints":{"resourceRules":[{"apiGroups":["apps"],"apiVersions":["v1"],"operations":["CREATE"],"resources":["deployments"]}]},"validations":[{"expression":"true"}]}}""")]
-    public async Task Can_be_made_found_changed_and_deleted(string place, string body)
+    public async Task Each_kind_can_be_created_listed_updated_and_deleted(string place, string body)
     {
         await using TestServer server = await TestServer.StartAsync();
         string path = "/apis/" + place;
@@ -65,7 +63,7 @@ public sealed class NewerKindsTests
         await GoneAsync(server, one);
     }
 
-    /// <summary>Waits until the object is gone. No controller runs here that takes the finalizers of unused objects away.</summary>
+    /// <summary>Removes an object's finalizers, because no controller runs here, and waits until the object is deleted.</summary>
     private static async Task GoneAsync(TestServer server, string path)
     {
         await server.Patch(path, "application/merge-patch+json", """{"metadata":{"finalizers":null}}""");
@@ -75,7 +73,7 @@ public sealed class NewerKindsTests
     [Fact]
     public async Task Services_get_addresses_of_further_ranges_and_leave_those_of_others_alone()
     {
-        // One address beside that of the API server.
+        // The range has one free address besides the API server's.
         await using TestServer server = await TestServer.StartAsync(static o => o with { ServiceClusterIpRange = "10.0.0.0/30" });
         const string Services = "/api/v1/namespaces/default/services", Addresses = "/apis/networking.k8s.io/v1/ipaddresses";
         string first = Address((await server.Post(Services, Service("a"))).Is(201));
@@ -88,7 +86,7 @@ public sealed class NewerKindsTests
         TestAnswer second = await server.Until(() => server.Post(Services, Service("b")), static a => Task.FromResult(a.Code == 201));
         Assert.StartsWith("10.1.0.", Address(second), StringComparison.Ordinal);
 
-        // The range stays while a service needs it, as soon as its controller has seen it.
+        // Wait for the controller's finalizer, which keeps the ServiceCIDR while a Service uses it.
         await server.Until(() => server.Get("/apis/networking.k8s.io/v1/servicecidrs/more"),
             static a => Task.FromResult(a.Json["metadata"]!["finalizers"] is not null));
         (await server.Send("DELETE", "/apis/networking.k8s.io/v1/servicecidrs/more", "")).Is(200);
@@ -101,7 +99,7 @@ public sealed class NewerKindsTests
     }
 
     [Fact]
-    public async Task An_old_client_sets_a_target_for_the_cpu_and_loses_nothing_of_the_rest()
+    public async Task A_v1_client_sets_the_cpu_target_without_losing_the_other_metrics()
     {
         await using TestServer server = await TestServer.StartAsync();
         const string V1 = "/apis/autoscaling/v1/namespaces/default/horizontalpodautoscalers",

@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What a kubelet's certificate reads and writes: the objects of its own node.</summary>
+/// <summary>Tests that a kubelet's certificate gives access only to the objects of its own node.</summary>
 public sealed class NodeAccessTests
 {
     private const string Slices = "/apis/resource.k8s.io/v1/resourceslices";
@@ -19,7 +19,7 @@ public sealed class NodeAccessTests
     public async Task A_node_reads_what_belongs_to_it(string path)
     {
         await using TestServer server = await StartAsync();
-        // The server's own lists follow a moment later.
+        // Retry until the server's caches have the objects.
         await server.Until(() => server.Get(path, Node), static a => Task.FromResult(a.Code == 200));
         (await server.Get(path, Other)).Is(403);
     }
@@ -29,7 +29,7 @@ public sealed class NodeAccessTests
     [InlineData("/apis/storage.k8s.io/v1/volumeattachments")]
     [InlineData("/apis/storage.k8s.io/v1/csinodes")]
     [InlineData(Slices)]
-    public async Task No_node_lists_those_of_all(string path)
+    public async Task A_node_cannot_list_the_objects_of_all_nodes(string path)
     {
         await using TestServer server = await StartAsync();
         (await server.Get(path, Node)).Is(403);
@@ -48,7 +48,7 @@ public sealed class NodeAccessTests
         await server.Until(() => server.Send("DELETE", Slices + "/y", "", Node), static a => Task.FromResult(a.Code == 200));
     }
 
-    /// <summary>A pod on the node n with a claim, its volume with a secret, and one object of each other kind.</summary>
+    /// <summary>Starts a server with a pod on node n, its claim, a volume with a secret, and one object of each other kind.</summary>
     private static async Task<TestServer> StartAsync()
     {
         TestServer server = await TestServer.StartAsync(static o => o with { EnableAdmissionPlugins = ["NodeRestriction"] });

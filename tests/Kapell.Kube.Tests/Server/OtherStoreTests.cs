@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>The flag <c>--etcd-servers-overrides</c>. The two stores' revisions are far apart, so that a mix-up shows.</summary>
+/// <summary>Tests <c>--etcd-servers-overrides</c>. The two stores' revisions are far apart, so that a mix-up shows.</summary>
 public sealed class OtherStoreTests
 {
     private const string Events = "/api/v1/namespaces/default/events";
@@ -28,7 +28,7 @@ public sealed class OtherStoreTests
             Assert.Equal((version, 1), (list["metadata"]!["resourceVersion"]!.ToString(), list["items"]!.AsArray().Count));
         }
 
-        // The newer group keeps its events under the same keys.
+        // The group events.k8s.io stores its events under the same keys.
         (await server.Get("/apis/events.k8s.io/v1/namespaces/default/events/a")).Is(200);
         (await server.Patch(Events + "/a", "application/merge-patch+json", """{"count":2}""")).Is(200);
         (await server.Send("DELETE", Events + "/a", "")).Is(200);
@@ -37,10 +37,10 @@ public sealed class OtherStoreTests
     }
 
     [Fact]
-    public async Task A_watch_goes_on_from_a_revision_of_the_other_store()
+    public async Task A_watch_resumes_from_a_revision_of_the_other_store()
     {
         await using TestServer server = await StartAsync();
-        long next = long.Parse(await CreateAsync(server, "a"), CultureInfo.InvariantCulture) + 1; // no cache can have reached it
+        long next = long.Parse(await CreateAsync(server, "a"), CultureInfo.InvariantCulture) + 1; // a revision that no cache has reached
         await using TestSocket watch = await server.OpenSocket($"{Events}?watch=1&resourceVersion={next}");
         await CreateAsync(server, "b");
         await CreateAsync(server, "c");

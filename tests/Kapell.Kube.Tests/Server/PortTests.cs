@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What a client meets before any request is read: certificates, headers, encodings.</summary>
+/// <summary>Tests the TLS and HTTP layer of the API server's port: certificates, headers and encodings.</summary>
 public class PortTests
 {
     private const string Review = """{"apiVersion":"authentication.k8s.io/v1","kind":"SelfSubjectReview"}""";
@@ -56,7 +56,7 @@ public class PortTests
     {
         await using TestPort port = await TestPort.StartAsync();
         using HttpClient client = port.Client(null, Version.Parse(version));
-        await Until(async () => await Ask("/healthz", 10) == HttpStatusCode.OK); // 500 until all that belongs to the start is done
+        await Until(async () => await Ask("/healthz", 10) == HttpStatusCode.OK); // /healthz is 500 until startup has finished
         Assert.Equal(HttpStatusCode.OK, await Ask("/healthz", 900_000));
         Assert.Equal(HttpStatusCode.OK, await Ask("/healthz?x=" + new string('a', 60_000), 10));
         if (version == "1.1")
@@ -65,7 +65,7 @@ public class PortTests
         }
         else
         {
-            // HTTP/2 tells clients the limit, and they do not even send more.
+            // HTTP/2 announces the header limit, so the client refuses to send more.
             Assert.Contains("1048576", (await Assert.ThrowsAsync<HttpRequestException>(() => Ask("/healthz", 1_100_000))).Message,
                 StringComparison.Ordinal);
         }
@@ -97,7 +97,7 @@ public class PortTests
     [InlineData("VersionTLS10", "TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "Tls12, Tls13", "")]
     [InlineData("1.3", "", "", "unknown tls version \"1.3\"")]
     [InlineData("", "AES", "", "Cipher suite AES not supported or doesn't exist")]
-    public void An_operator_may_choose_others(string version, string suites, string protocols, string why)
+    public void An_operator_may_choose_tls_versions_and_ciphers(string version, string suites, string protocols, string why)
     {
         string[] names = suites.Split(',', StringSplitOptions.RemoveEmptyEntries);
         if (why.Length > 0)
@@ -112,7 +112,7 @@ public class PortTests
     }
 
     [Fact]
-    public async Task A_warning_in_any_language_reaches_the_client_and_the_object_is_there()
+    public async Task A_non_ascii_warning_reaches_the_client_and_the_object_is_created()
     {
         await using TestPort port = await TestPort.StartAsync();
         using HttpClient client = port.Client(null);
@@ -143,7 +143,7 @@ public class PortTests
             client.DefaultRequestHeaders.Add(name, value);
         }
 
-        // Until the roles are there nobody may ask.
+        // Retry until the bootstrap roles exist: the request is forbidden before that.
         while (true)
         {
             using HttpResponseMessage response = await client.PostAsync(

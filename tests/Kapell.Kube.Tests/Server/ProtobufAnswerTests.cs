@@ -9,16 +9,16 @@ using static Kapell.Kube.Tests.Machinery.WireBytes;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Answers to clients that accept nothing but protobuf.</summary>
+/// <summary>Tests responses to clients that accept only protobuf.</summary>
 public class ProtobufAnswerTests
 {
     private const string Maps = "/api/v1/namespaces/default/configmaps";
     private static readonly (string, string) Protobuf = ("Accept", ProtobufEnvelope.MediaType);
 
     [Fact]
-    public void An_object_has_the_bytes_of_its_field_numbers()
+    public void An_object_is_encoded_with_its_field_numbers()
     {
-        string name = new('n', 200); // its length takes two bytes
+        string name = new('n', 200); // the length needs a two-byte varint
         byte[] json = Encoding.UTF8.GetBytes(
             $$$"""{"kind":"Scale","apiVersion":"autoscaling/v1","metadata":{"name":"{{{name}}}"},"spec":{"replicas":-1}}""");
         Assert.Equal(Enveloped("autoscaling/v1", "Scale", [.. Bytes(1, Text(1, name)), .. Bytes(2, Number(1, -1))]),
@@ -42,7 +42,7 @@ public class ProtobufAnswerTests
     }
 
     [Fact]
-    public async Task A_watch_sends_each_event_behind_its_length()
+    public async Task A_watch_sends_each_event_with_a_length_prefix()
     {
         await using TestServer server = await TestServer.StartAsync();
         TestAnswer created = (await server.Post(Maps, """{"metadata":{"name":"a"}}""", Protobuf)).Is(201);

@@ -10,7 +10,7 @@ public class ProxyTests
     private const string Pod = "/api/v1/namespaces/default/pods/p";
 
     [Fact]
-    public async Task A_path_without_a_final_slash_is_sent_to_the_one_with_it()
+    public async Task A_path_without_a_final_slash_is_redirected()
     {
         await using TestServer server = await Start("10.1.2.3");
         TestAnswer answer = (await server.Get(Pod + ":8080/proxy?a=b")).Is(301);
@@ -47,7 +47,7 @@ public class ProxyTests
     [InlineData("224.0.0.1")]
     [InlineData("::1")]
     [InlineData("")]
-    public async Task Nobody_reaches_into_a_machine_through_a_pods_address(string address)
+    public async Task The_proxy_refuses_a_pod_address_that_leads_to_the_local_machine(string address)
     {
         await using TestServer server = await Start(address, hostNetwork: true);
         Assert.Equal("address not allowed", (await server.Get(Pod + ":8080/proxy/")).Is(400).Message);
@@ -65,7 +65,7 @@ public class ProxyTests
     }
 
     [Fact]
-    public async Task Nor_through_a_nodes_name()
+    public async Task The_proxy_refuses_a_node_name_that_leads_to_the_local_machine()
     {
         await using TestServer server = await Start("10.1.2.3");
         server.Backends.Names["evil"] = [IPAddress.Parse("10.0.0.9"), IPAddress.Loopback];
@@ -75,7 +75,7 @@ public class ProxyTests
     }
 
     [Fact]
-    public async Task Nor_through_a_service()
+    public async Task The_proxy_refuses_a_service_endpoint_that_leads_to_the_local_machine()
     {
         await using TestServer server = await Start("10.1.2.3");
         (await server.Post("/api/v1/namespaces/default/services", """{"metadata":{"name":"s"},"spec":{"ports":[{"port":80}]}}""")).Is(201);
@@ -87,7 +87,7 @@ public class ProxyTests
                 (await server.Post("/api/v1/namespaces/default/endpoints", body)).Is(422).Message, StringComparison.Ordinal);
         }
 
-        // Valid for endpoints, yet nobody's own.
+        // The broadcast address passes validation, but the proxy refuses it.
         (await server.Post("/api/v1/namespaces/default/endpoints", Endpoints.Replace("@", "255.255.255.255", StringComparison.Ordinal))).Is(
             201);
         Assert.Equal("address not allowed", (await server.Get("/api/v1/namespaces/default/services/s/proxy/")).Is(400).Message);
@@ -102,11 +102,11 @@ public class ProxyTests
     [InlineData("::ffff:127.0.0.1", false)]
     [InlineData("ff02::1", false)]
     [InlineData("255.255.255.255", false)]
-    public void Only_addresses_of_others_are_proxied(string address, bool may) =>
+    public void Only_global_unicast_addresses_are_proxied(string address, bool may) =>
     Assert.Equal(may, ReachableAddresses.IsGlobalUnicast(IPAddress.Parse(address)));
 
     [Fact]
-    public async Task A_kubelet_that_fails_without_a_word_is_quoted_with_its_code()
+    public async Task A_kubelet_error_without_a_body_is_reported_with_its_code()
     {
         await using TestServer server = await Start("10.1.2.3");
         server.Backends.Answer = "HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n";

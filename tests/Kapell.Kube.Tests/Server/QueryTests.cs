@@ -2,11 +2,11 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A query parameter may stand twice in a URL, as many clients send it.</summary>
+/// <summary>Tests repeated query parameters, which many clients send.</summary>
 public class QueryTests
 {
     [Fact]
-    public async Task Of_repeated_parameters_the_first_counts_and_lists_keep_all()
+    public async Task The_first_of_repeated_parameters_wins_and_list_parameters_keep_all()
     {
         await using TestServer server = await TestServer.StartAsync();
         await server.AddPodOnNode("p", "two");
@@ -32,7 +32,7 @@ public class QueryTests
     [InlineData("watch=false&watch=true")]
     [InlineData("resourceVersion=0&resourceVersion=x")]
     [InlineData("pretty=true&pretty=false")]
-    public async Task A_list_reads_the_first_of_each(string query)
+    public async Task A_list_request_uses_the_first_value_of_each_parameter(string query)
     {
         await using TestServer server = await TestServer.StartAsync();
         TestAnswer answer = await server.Get("/api/v1/configmaps?" + query);
@@ -40,7 +40,7 @@ public class QueryTests
     }
 
     [Fact]
-    public async Task An_unknown_dry_run_directive_is_refused_wherever_it_stands()
+    public async Task An_unknown_dry_run_directive_is_refused_in_any_position()
     {
         await using TestServer server = await TestServer.StartAsync();
         await server.AddPodOnNode("p");

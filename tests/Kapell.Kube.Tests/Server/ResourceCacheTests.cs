@@ -5,13 +5,13 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>How long the API server remembers what has changed.</summary>
+/// <summary>Tests how long the API server's watch cache keeps events.</summary>
 public sealed class ResourceCacheTests
 {
     private readonly FakeTimeProvider _time = new();
 
     [Fact]
-    public void Who_comes_back_within_a_minute_misses_nothing_of_a_busy_cluster()
+    public void A_watch_that_resumes_within_a_minute_misses_nothing_in_a_busy_cluster()
     {
         ResourceCache cache = new(_time, 0);
         Write(cache, 1, 60_000, TimeSpan.FromMilliseconds(1));
@@ -22,7 +22,7 @@ public sealed class ResourceCacheTests
     }
 
     [Fact]
-    public void A_cluster_that_has_become_quiet_gives_the_memory_back()
+    public void A_cluster_that_has_become_quiet_releases_the_memory()
     {
         ResourceCache cache = new(_time, 0);
         Write(cache, 1, 10_000, TimeSpan.FromMilliseconds(1));
@@ -35,7 +35,7 @@ public sealed class ResourceCacheTests
     }
 
     [Fact]
-    public void Without_any_change_old_ones_are_forgotten_too()
+    public void Old_events_are_trimmed_even_without_new_ones()
     {
         ResourceCache cache = new(_time, 0);
         Write(cache, 1, 10_000, TimeSpan.FromMilliseconds(1));

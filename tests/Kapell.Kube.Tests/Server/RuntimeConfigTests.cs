@@ -21,7 +21,7 @@ public sealed class RuntimeConfigTests
     [InlineData("/api/v1/pods", 200, "api/all=false")]
     [InlineData("/apis/resource.k8s.io/v1beta2/deviceclasses", 404)]
     [InlineData("/apis/resource.k8s.io/v1beta2/deviceclasses", 200, "api/beta=true")]
-    public async Task It_names_versions_resources_and_stages(string path, int code, params string[] config)
+    public async Task The_runtime_config_selects_versions_resources_and_stages(string path, int code, params string[] config)
     {
         await using TestServer server = await TestServer.StartAsync(o => o with { RuntimeConfig = new(config) });
         (await server.Get(path)).Is(code);
@@ -30,16 +30,16 @@ public sealed class RuntimeConfigTests
     [Theory]
     [InlineData("v1=false", "cannot switch off v1")]
     [InlineData("apps/v1=maybe", "must be true or false")]
-    public void It_refuses_what_cannot_be(string word, string message) =>
+    public void An_invalid_runtime_config_is_refused(string word, string message) =>
         Assert.Contains(message, Assert.Throws<FlagException>(() => new RuntimeConfig([word])).Message, StringComparison.Ordinal);
 
     [Fact]
-    public void It_names_what_nobody_serves() =>
+    public void Entries_for_unserved_APIs_are_reported() =>
         Assert.Equal(["batch/v2alpha1"],
             new RuntimeConfig(["batch/v2alpha1=true", "v1=true", "apps/v1/deployments=true"]).Unknown(BuiltinResources.All));
 
     [Fact]
-    public async Task Roles_count_also_when_nobody_can_read_them()
+    public async Task Roles_apply_also_when_the_rbac_API_is_disabled()
     {
         await using TestServer server =
             await TestServer.StartAsync(static o => o with { RuntimeConfig = new(["rbac.authorization.k8s.io/v1=false"]) });
@@ -61,7 +61,7 @@ public sealed class RuntimeConfigTests
     }
 
     [Fact]
-    public async Task A_migration_ends_once_and_for_all()
+    public async Task A_finished_migration_cannot_be_reopened()
     {
         await using TestServer server =
             await TestServer.StartAsync(static o => o with { RuntimeConfig = new(["storagemigration.k8s.io/v1beta1"]) });

@@ -11,7 +11,7 @@ public sealed class ServerAddressTests
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task All_servers_that_live_are_endpoints()
+    public async Task All_live_servers_are_endpoints()
     {
         MemoryEtcd store = new();
         await using TestServer first = await TestServer.StartAsync(store: store);
@@ -20,7 +20,7 @@ public sealed class ServerAddressTests
         {
             Assert.Equal("192.0.2.1 192.0.2.2", await AddressesAsync(second));
             long before = store.Renewals;
-            first.Time.Advance(TimeSpan.FromSeconds(30)); // the first one looks again, and leaves the second one in
+            first.Time.Advance(TimeSpan.FromSeconds(30)); // the first server reconciles and keeps the second
             await first.Until(() => first.Get("/livez"), _ => Task.FromResult(store.Renewals > before));
             await store.TxnAsync(new EtcdTxn([], [new EtcdDelete("/registry/masterleases/192.0.2.1"u8.ToArray())], []), None);
             await first.Until(() => first.Get("/livez"),
@@ -48,7 +48,7 @@ public sealed class ServerAddressTests
     [Theory]
     [InlineData("--goaway-chance=0.5", "greater than 0.02")]
     [InlineData("--endpoint-reconciler-type=some", "invalid value \"some\"")]
-    public void Values_that_cannot_be_are_refused(string flag, string why)
+    public void Invalid_values_are_refused(string flag, string why)
     {
         ApiServer.Server.ApiServerFlags flags = new();
         Assert.Contains(why, Assert.Throws<FlagException>(() =>

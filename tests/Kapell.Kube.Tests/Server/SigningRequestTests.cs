@@ -10,7 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>CertificateSigningRequests, from the question to the certificate.</summary>
+/// <summary>Tests CertificateSigningRequests, from creation to the issued certificate.</summary>
 public sealed class SigningRequestTests
 {
     private const string Path = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
@@ -22,7 +22,7 @@ public sealed class SigningRequestTests
         JsonObject made = (await server.Post(Path, Body("example.com/mine", "CN=a"))).Is(201).Json;
         Assert.Equal("admin", made["spec"]!["username"]!.GetValue<string>());
 
-        // The object itself changes in its metadata only.
+        // An update of the main resource changes only metadata.
         JsonObject approved = made.DeepClone().AsObject();
         approved["status"] = new JsonObject { ["conditions"] = new JsonArray(
             new JsonObject { ["type"] = "Approved", ["status"] = "True", ["reason"] = "R" }) };
@@ -33,7 +33,7 @@ public sealed class SigningRequestTests
             (await server.Patch(Path + "/r/approval", "application/merge-patch+json", """{"status":{"conditions":null}}""")).Is(
                 422).Message, StringComparison.Ordinal);
 
-        // An approval says nothing about the certificate.
+        // The approval subresource cannot set the certificate.
         Assert.Null((await server.Patch(Path + "/r/approval", "application/merge-patch+json", """{"status":{"certificate":"YQ=="}}""")).Is(
             200).Json["status"]!["certificate"]);
         Assert.Contains("must contain at least one CERTIFICATE PEM block",
@@ -42,7 +42,7 @@ public sealed class SigningRequestTests
     }
 
     [Fact]
-    public async Task Nobody_asks_for_the_group_that_may_do_everything()
+    public async Task A_request_for_system_masters_is_refused()
     {
         await using TestServer server = await TestServer.StartAsync();
         Assert.Contains("with system:masters group is not allowed",

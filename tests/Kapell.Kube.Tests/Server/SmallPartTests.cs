@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Parts of the API server whose edges no request of reasonable size reaches.</summary>
+/// <summary>Unit tests of API server parts whose edge cases no request of reasonable size reaches.</summary>
 public sealed class SmallPartTests
 {
     [Theory]
@@ -35,7 +35,7 @@ public sealed class SmallPartTests
     [Theory]
     [InlineData("223.0.0.1 240.0.0.1 169.253.0.1 168.254.0.1 ::ffff:10.0.0.1", true)]
     [InlineData("224.0.0.1 239.0.0.1 169.254.0.1 127.0.0.2 :: ::1 ::ffff:224.0.0.1", false)]
-    public void Addresses_of_other_machines_are_told_from_the_rest(string addresses, bool expected) =>
+    public void Global_unicast_addresses_are_recognized(string addresses, bool expected) =>
         Assert.All(addresses.Split(' '), a => Assert.Equal(expected, ReachableAddresses.IsGlobalUnicast(IPAddress.Parse(a))));
 
     [Theory]
@@ -50,7 +50,7 @@ public sealed class SmallPartTests
     [InlineData("Object{a: 'b", """{"a": 'b""")]
     public void Only_type_names_of_a_mutation_become_maps(string text, string maps) => Assert.Equal(maps, MutationText.ToMaps(text));
 
-#pragma warning disable CS0618 // programs that were built with these types still use them
+#pragma warning disable CS0618 // programs built against these obsolete types still use them
     [Fact]
     public void The_old_registry_of_metrics_still_writes_its_series()
     {

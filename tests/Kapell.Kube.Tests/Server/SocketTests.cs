@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Browsers read logs and watches over WebSocket.</summary>
+/// <summary>Tests logs and watches over WebSocket, as browsers read them.</summary>
 public class SocketTests
 {
     [Theory]

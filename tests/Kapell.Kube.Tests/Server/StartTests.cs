@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>What the command says when it cannot serve, and the certificates of its port.</summary>
+/// <summary>Tests the API server command's startup errors and the certificates of its port.</summary>
 public sealed class StartTests : IDisposable
 {
     private const string NoAuthority = "this server was started without an authority for such certificates";
@@ -28,7 +28,7 @@ public sealed class StartTests : IDisposable
     [Fact]
     public async Task The_command_says_why_it_cannot_serve()
     {
-        // The test holds the port, so the command can neither listen nor reach anybody else's store.
+        // The test holds the port, so the command can neither listen nor reach another process's store.
         using TcpListener holder = new(IPAddress.Loopback, 0);
         holder.Start();
         string port = ((IPEndPoint)holder.LocalEndpoint).Port.ToString(CultureInfo.InvariantCulture), certs = PathOf("certs");

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A store of several members, one of them cut off from the rest.</summary>
+/// <summary>Tests the store client when one of several members is partitioned from the rest.</summary>
 public class StoreMemberTests
 {
     private static readonly EtcdRange Range = new("a"u8.ToArray());

@@ -7,13 +7,13 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Objects that an older server took stay usable when a newer one refuses their like.</summary>
+/// <summary>Tests that objects accepted by an older server stay usable when a newer server's validation would reject them.</summary>
 public sealed class StoredFaultsTests
 {
     private const string Ingresses = "/apis/networking.k8s.io/v1/namespaces/default/ingresses";
 
     [Fact]
-    public async Task An_object_with_an_old_fault_can_be_changed_and_deleted()
+    public async Task An_object_with_an_old_validation_error_can_be_changed_and_deleted()
     {
         MemoryEtcd store = new();
         await using (TestServer server = await TestServer.StartAsync(store: store))
@@ -30,7 +30,7 @@ public sealed class StoredFaultsTests
         (await newer.Patch(Ingresses + "/x", "application/merge-patch+json",
             """{"metadata":{"labels":{"a":"b"}},"spec":{"rules":[{"host":"b"}]}}""")).Is(200);
 
-        // A new fault beside the old one is refused, and only that one is named.
+        // A new validation error is refused, and the old one is not reported with it.
         TestAnswer refused = await newer.Patch(Ingresses + "/x", "application/merge-patch+json",
             """{"spec":{"tls":[{"secretName":"a_b"},{"secretName":"c_d"}]}}""");
         Assert.Contains("spec.tls[1].secretName", refused.Is(422).Message, StringComparison.Ordinal);
@@ -41,7 +41,7 @@ public sealed class StoredFaultsTests
         (await newer.Get(Ingresses + "/x")).Is(404);
     }
 
-    /// <summary>Writes past the server, as an older one would have written.</summary>
+    /// <summary>Changes a stored value directly, to simulate a write by an older server.</summary>
     private static async Task ReplaceAsync(MemoryEtcd store, string key, string old, string made)
     {
         byte[] name = Encoding.UTF8.GetBytes(key);
@@ -53,7 +53,7 @@ public sealed class StoredFaultsTests
     }
 
     [Fact]
-    public void A_fault_keeps_its_name_when_its_item_moves()
+    public void An_old_error_is_recognized_when_its_list_item_moves()
     {
         static FieldError Bad(int index, string value) =>
             FieldError.Invalid(FieldPath.New("spec", "list").Index(index).Child("name"), value, "is bad");

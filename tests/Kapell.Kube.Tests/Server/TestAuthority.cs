@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A certificate authority of a test's own.</summary>
+/// <summary>A certificate authority for tests.</summary>
 internal sealed class TestAuthority : IDisposable
 {
     public const string ForServers = "1.3.6.1.5.5.7.3.1";
@@ -24,7 +24,7 @@ internal sealed class TestAuthority : IDisposable
 
     public string Pem => _certificate.ExportCertificatePem();
 
-    /// <summary>A certificate that is good until so many days from now; fewer than 0: it has expired.</summary>
+    /// <summary>Issues a certificate that expires in this many days. A negative number gives an expired one.</summary>
     public X509Certificate2 Sign(string subject, string usage, int days = 10)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -36,7 +36,7 @@ internal sealed class TestAuthority : IDisposable
         using X509Certificate2 plain = request.Create(_certificate, _now.AddDays(-50), _now.AddDays(days),
             RandomNumberGenerator.GetBytes(8));
         using X509Certificate2 whole = plain.CopyWithPrivateKey(key);
-        // The TLS stack wants a key that it can load on its own.
+        // Round trip through PKCS #12: the TLS stack needs a private key that it can load by itself.
         return X509CertificateLoader.LoadPkcs12(whole.Export(X509ContentType.Pkcs12), null, X509KeyStorageFlags.Exportable);
     }
 

@@ -6,7 +6,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>An OpenID issuer behind a test's server: its documents, and tokens that it signs.</summary>
+/// <summary>A fake OpenID issuer that serves its discovery documents to a test server and signs tokens.</summary>
 internal sealed class TestIssuer : IDisposable
 {
     public const string Url = "https://hook.default.svc:10443";
@@ -24,7 +24,7 @@ internal sealed class TestIssuer : IDisposable
         ChangeKey(_key);
     }
 
-    /// <summary>From now on it signs with another key, and shows only that one.</summary>
+    /// <summary>Rotates the signing key. Only the new key is published.</summary>
     public void ChangeKey(AsymmetricAlgorithm key)
     {
         _key = key;
@@ -43,10 +43,12 @@ internal sealed class TestIssuer : IDisposable
         }
 
         _server.Backends.Documents[_path + "/keys"] = new JsonObject { ["keys"] = new JsonArray((JsonNode)jwk) };
-        _server.Time.Advance(TimeSpan.FromSeconds(11)); // until it may be asked again
+        _server.Time.Advance(TimeSpan.FromSeconds(11)); // past the minimum interval between key fetches
     }
 
-    /// <summary>A header with a token for the client <c>kubectl</c>, good for an hour; the claims add to that or replace it.</summary>
+    /// <summary>
+    /// Returns an Authorization header with a one-hour token for the client <c>kubectl</c>. The claims extend or override these.
+    /// </summary>
     public (string, string) Token(string claims, string algorithm = "RS256")
     {
         JsonObject all = new()

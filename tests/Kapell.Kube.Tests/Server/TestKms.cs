@@ -11,7 +11,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A small key management plugin behind a real socket. Each of its keys turns the bytes by one number.</summary>
+/// <summary>A small KMS plugin on a real socket. Each key is a single byte that scrambles the data.</summary>
 internal sealed class TestKms : IAsyncDisposable
 {
     private readonly WebApplication _app;
@@ -25,12 +25,12 @@ internal sealed class TestKms : IAsyncDisposable
         _app.Run(AnswerAsync);
     }
 
-    /// <summary>The number of the key that it encrypts with.</summary>
+    /// <summary>The number of the current encryption key.</summary>
     public byte Key { get; set; } = 1;
 
     public string Health { get; set; } = "ok";
 
-    /// <summary>How often somebody wanted something decrypted.</summary>
+    /// <summary>The number of Decrypt calls.</summary>
     public int Decrypted { get; private set; }
 
     public static async Task<TestKms> StartAsync(string socket)
@@ -65,7 +65,7 @@ internal sealed class TestKms : IAsyncDisposable
         }
     }
 
-    /// <summary>One question, one answer, each behind five bytes: packed or not, and its length.</summary>
+    /// <summary>Serves a unary gRPC call. Each message has a five-byte prefix: the compression flag and the length.</summary>
     private async Task AnswerAsync(HttpContext context)
     {
         using MemoryStream body = new();

@@ -1,6 +1,6 @@
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>The file by which a server finds a webhook; <see cref="FakeBackends.Webhook"/> is what answers there.</summary>
+/// <summary>The kubeconfig that points a server to a webhook, which <see cref="FakeBackends.Webhook"/> answers.</summary>
 internal static class TestKubeconfig
 {
     public static string Write(DirectoryInfo folder)

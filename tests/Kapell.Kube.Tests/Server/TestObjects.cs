@@ -3,9 +3,7 @@ namespace Kapell.Kube.Tests.Server;
 /// <summary>Objects that several tests need in their server.</summary>
 internal static class TestObjects
 {
-    /// <summary>
-    /// A pod on the node <c>n</c>, whose kubelet listens on 10.0.0.1:10250. Without container names it has one, <c>c</c>.
-    /// </summary>
+    /// <summary>Adds a pod on node <c>n</c>, whose kubelet listens on 10.0.0.1:10250. The default container name is <c>c</c>.</summary>
     public static Task AddPodOnNode(this TestServer server, string name, params string[] containers) =>
         server.AddPodOnNode(name, false, containers);
 

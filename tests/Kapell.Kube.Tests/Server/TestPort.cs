@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>An API server on a port of the loopback, for what only TLS and HTTP themselves show.</summary>
+/// <summary>An API server on a loopback port, for tests that need real TLS and HTTP.</summary>
 internal sealed class TestPort : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
@@ -53,7 +53,7 @@ internal sealed class TestPort : IAsyncDisposable
         return port;
     }
 
-    /// <summary>A client that shows a certificate, or none.</summary>
+    /// <summary>Returns a client with this client certificate, or without one.</summary>
     public HttpClient Client(X509Certificate2? certificate, Version? version = null, Action<SslClientAuthenticationOptions>? change = null)
     {
         SocketsHttpHandler handler = new();

@@ -12,11 +12,11 @@ using Xunit;
 namespace Kapell.Kube.Tests.Server;
 
 /// <summary>
-/// A whole API server in this process, over a store in memory and without a port. Its clock moves only when a test moves it or waits.
+/// A complete in-process API server on an in-memory store, without a port. Its clock advances only when a test advances it or waits.
 /// </summary>
 internal sealed class TestServer : IAsyncDisposable
 {
-    private const int PassesMax = 10_000; // far above what a busy machine needs: a test that cannot go on says where it stands
+    private const int PassesMax = 10_000; // far more than a busy machine needs; a stuck test fails instead of hanging
     private const string Tokens = "admin,admin,1,\"system:masters\"\nalice,alice,2,\"staff\"\n";
     private readonly CancellationTokenSource _stopping = new();
     private readonly string _tokenFile = Path.GetTempFileName();
@@ -46,7 +46,7 @@ internal sealed class TestServer : IAsyncDisposable
     public FakeTimeProvider Time { get; } = new(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero));
 
     /// <summary>Starts a server and waits until it is ready; the namespace <c>default</c> then has its service account.</summary>
-    /// <param name="otherStore">Stands for the stores of <c>--etcd-servers-overrides</c>.</param>
+    /// <param name="otherStore">The store used for <c>--etcd-servers-overrides</c>.</param>
     public static async Task<TestServer> StartAsync(
         Func<ServerOptions, ServerOptions>? change = null, MemoryEtcd? store = null, MemoryEtcd? otherStore = null)
     {
@@ -71,14 +71,14 @@ internal sealed class TestServer : IAsyncDisposable
 
     public Task<TestAnswer> Patch(string path, string type, string body) => Send("PATCH", path, body, ("Content-Type", type));
 
-    /// <summary>Asks as a member of system:masters, unless a header says otherwise.</summary>
+    /// <summary>Sends a request as a member of system:masters, unless a header says otherwise.</summary>
     public Task<TestAnswer> Send(string method, string path, string body, params (string Name, string Value)[] headers) =>
         Send(method, path, Encoding.UTF8.GetBytes(body), headers);
 
     public Task<TestAnswer> Send(string method, string path, byte[] body, params (string Name, string Value)[] headers) =>
         Send(method, path, new MemoryStream(body), body.Length, headers);
 
-    /// <summary>With a body that may still be on its way.</summary>
+    /// <summary>Sends a request whose body is streamed.</summary>
     public async Task<TestAnswer> Send(string method, string path, Stream body, long length, params (string Name, string Value)[] headers)
     {
         DefaultHttpContext context = NewRequest(method, path, headers);
@@ -92,7 +92,7 @@ internal sealed class TestServer : IAsyncDisposable
             $"{method} {path}") { Bytes = answer.ToArray() };
     }
 
-    /// <summary>Opens a WebSocket; an answer instead of one is a failure of the test.</summary>
+    /// <summary>Opens a WebSocket. The test fails if the server answers without upgrading.</summary>
     public async Task<TestSocket> OpenSocket(string path, string protocol = "")
     {
         DefaultHttpContext context = NewRequest("GET", path,
@@ -112,7 +112,7 @@ internal sealed class TestServer : IAsyncDisposable
         return new TestSocket(socket, served);
     }
 
-    /// <summary>Asks again until the answer is the one waited for: the server's own lists follow its store a moment later.</summary>
+    /// <summary>Repeats a request until the response meets the condition, because the server's caches lag behind its store.</summary>
     public async Task<TestAnswer> Until(Func<Task<TestAnswer>> ask, Func<TestAnswer, Task<bool>> holds)
     {
         TestAnswer answer = await ask();
@@ -130,7 +130,7 @@ internal sealed class TestServer : IAsyncDisposable
         return answer;
     }
 
-    /// <summary>Leaves the processor to the server, and lets time pass for those of its parts that try again after a pause.</summary>
+    /// <summary>Yields the CPU to the server and advances its clock, so that retries after a back-off can run.</summary>
     private async Task PassAsync()
     {
         await Task.Delay(1, TestContext.Current.CancellationToken);
@@ -163,7 +163,7 @@ internal sealed class TestServer : IAsyncDisposable
     }
 }
 
-/// <summary>What the server answered.</summary>
+/// <summary>A response of the test server.</summary>
 internal sealed record TestAnswer(int Code, string Text, IHeaderDictionary Headers, string Request)
 {
     public byte[] Bytes { get; init; } = [];

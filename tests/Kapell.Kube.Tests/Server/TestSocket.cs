@@ -28,7 +28,7 @@ internal sealed class TestSocket(WebSocket socket, Task served) : IAsyncDisposab
         }
     }
 
-    /// <summary>Closes, and waits until the server has done with the request.</summary>
+    /// <summary>Closes the socket and waits until the server has finished the request.</summary>
     public async ValueTask DisposeAsync()
     {
         if (socket.State is WebSocketState.Open or WebSocketState.CloseReceived)
@@ -40,7 +40,7 @@ internal sealed class TestSocket(WebSocket socket, Task served) : IAsyncDisposab
         socket.Dispose();
     }
 
-    /// <summary>Stands for the connection of a request that can be upgraded.</summary>
+    /// <summary>A fake upgradable connection for a request.</summary>
     internal sealed class Upgrade : IHttpUpgradeFeature
     {
         private readonly TaskCompletionSource<Stream> _upgraded = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -13,13 +13,13 @@ internal sealed class TestTokenKey : IDisposable
 
     public TestTokenKey() => File.WriteAllText(_file, _key.ExportPkcs8PrivateKeyPem());
 
-    /// <summary>A server with this key issues tokens and accepts them.</summary>
+    /// <summary>Returns options with which a server issues and accepts tokens signed by this key.</summary>
     public ServerOptions Use(ServerOptions options) => options with
     {
         ServiceAccountKeyFiles = [_file], ServiceAccountSigningKeyFile = _file, ServiceAccountIssuers = ["https://kubernetes.default.svc"],
     };
 
-    /// <summary>Signs claims of a test's own.</summary>
+    /// <summary>Signs a token with the given claims.</summary>
     public string Sign(string claims)
     {
         string body = $"{Url("""{"alg":"RS256"}""")}.{Url(claims)}";

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Users who come with a token of somebody else's issuer.</summary>
+/// <summary>Tests authentication with JWTs of external OIDC issuers.</summary>
 public sealed class TokenIssuerTests : IDisposable
 {
     private const string Reviews = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
@@ -20,7 +20,7 @@ public sealed class TokenIssuerTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task The_flags_make_a_user_of_a_token_and_refuse_any_other()
+    public async Task The_oidc_flags_map_a_token_to_a_user_and_refuse_other_tokens()
     {
         await using TestServer server = await StartAsync("--oidc-groups-claim=groups", "--oidc-groups-prefix=oidc:",
             "--oidc-required-claim=team=blue", "--oidc-signing-algs=RS256,ES384,PS512");
@@ -35,7 +35,7 @@ public sealed class TokenIssuerTests : IDisposable
             (await server.Post(Reviews, "{}", issuer.Token(bad))).Is(401);
         }
 
-        // One letter of the claims changed.
+        // A token with tampered claims is refused.
         (string name, string token) = issuer.Token("""{"sub":"jane","team":"blue"}""");
         string[] parts = token.Split('.');
         (await server.Post(Reviews, "{}", (name, $"{parts[0]}.{parts[1].Replace('J', 'K')}.{parts[2]}"))).Is(401);
@@ -43,7 +43,7 @@ public sealed class TokenIssuerTests : IDisposable
     }
 
     [Fact]
-    public async Task Keys_that_the_issuer_exchanges_are_found_and_the_old_ones_are_worth_nothing()
+    public async Task Rotated_issuer_keys_are_fetched_and_the_old_ones_are_rejected()
     {
         await using TestServer server = await StartAsync("--oidc-username-claim=email", "--oidc-signing-algs=RS256,ES384,PS512");
         using TestIssuer issuer = new(server);
@@ -58,7 +58,7 @@ public sealed class TokenIssuerTests : IDisposable
     }
 
     [Fact]
-    public async Task Groups_may_lie_elsewhere_in_a_token_of_their_own()
+    public async Task Groups_may_come_from_a_distributed_claim()
     {
         await using TestServer server = await StartAsync("--oidc-groups-claim=groups");
         using TestIssuer issuer = new(server);
@@ -73,7 +73,7 @@ public sealed class TokenIssuerTests : IDisposable
     }
 
     [Fact]
-    public async Task A_token_review_says_for_whom_the_token_is_good()
+    public async Task A_token_review_returns_the_audiences_of_the_token()
     {
         await using TestServer server = await StartAsync("--api-audiences=api");
         using TestIssuer issuer = new(server);
@@ -86,7 +86,7 @@ public sealed class TokenIssuerTests : IDisposable
     }
 
     [Fact]
-    public async Task The_file_has_issuers_with_rules_of_their_own_and_is_followed()
+    public async Task The_file_has_issuers_with_their_own_rules_and_is_reloaded()
     {
         await File.WriteAllTextAsync(ConfigFile, Config("""
             - issuer: {url: @/one, audiences: [kubectl, web], audienceMatchPolicy: MatchAny, certificateAuthority: @CA}
@@ -118,7 +118,7 @@ public sealed class TokenIssuerTests : IDisposable
         (await server.Get("/livez", nobody)).Is(200);
         (await server.Get("/readyz", nobody)).Is(401);
 
-        // A wrong change keeps the old settings, and says so; a good one counts.
+        // An invalid file is reported and the old settings stay; a valid file takes effect.
         await File.WriteAllTextAsync(ConfigFile, Config("- issuer: {url: http://x}"), TestContext.Current.CancellationToken);
         await server.Until(() => server.Get("/livez", nobody),
             _ => Task.FromResult(server.Log.Lines.Any(static l => l.Contains("old settings stay in force", StringComparison.Ordinal)
@@ -165,7 +165,7 @@ public sealed class TokenIssuerTests : IDisposable
     [InlineData("mutually exclusive: write --oidc-client-id into the file", "--authentication-config=f", "--oidc-client-id=a")]
     [InlineData("unsupported signing alg: \"HS256\"", "--oidc-signing-algs=HS256")]
     [InlineData("must be CLAIM=VALUE", "--oidc-required-claim=a")]
-    public void Flags_that_cannot_be_are_refused(string why, params string[] flags) =>
+    public void Invalid_flags_are_refused(string why, params string[] flags) =>
         Assert.Contains(why, Assert.Throws<FlagException>(() => Options(flags)).Message, StringComparison.Ordinal);
 
     private static string Config(string issuers) =>
@@ -191,7 +191,7 @@ public sealed class TokenIssuerTests : IDisposable
 
     private static async Task<JsonObject> WhoAsync(TestServer server, (string, string) token)
     {
-        // The issuer is asked again after a pause.
+        // Retry, because the server fetches the issuer's keys again only after a pause.
         TestAnswer answer = await server.Until(() => server.Post(Reviews, "{}", token), static a => Task.FromResult(a.Code != 401));
         return answer.Is(201).Json["status"]!["userInfo"]!.AsObject();
     }

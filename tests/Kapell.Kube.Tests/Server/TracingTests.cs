@@ -11,7 +11,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>The spans of the API server. They end in a list; no collector is involved.</summary>
+/// <summary>Tests the API server's trace spans, which are exported to a list instead of a collector.</summary>
 public sealed class TracingTests
 {
     private const string Trace = "0af7651916cd43dd8448eb211c80319c";

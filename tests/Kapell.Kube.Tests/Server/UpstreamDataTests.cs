@@ -5,7 +5,7 @@ using static Kapell.Kube.Tests.Machinery.WireBytes;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>A store that upstream's API server has filled.</summary>
+/// <summary>Tests a store whose data upstream's API server has written.</summary>
 public sealed class UpstreamDataTests
 {
     private static readonly byte[] Map = [.. Bytes(1, [.. Text(1, "m"), .. Text(3, "default"), .. Text(5, "u")]),
@@ -21,7 +21,7 @@ public sealed class UpstreamDataTests
         """;
 
     [Fact]
-    public async Task Its_objects_are_read_in_protobuf_and_in_older_versions()
+    public async Task Upstreams_objects_are_read_in_protobuf_and_in_older_versions()
     {
         MemoryEtcd store = new();
         await PutAsync(store, "configmaps/default/m", Enveloped("v1", "ConfigMap", Map));
@@ -41,7 +41,7 @@ public sealed class UpstreamDataTests
         await server.Until(() => server.Get(Path), static a => Task.FromResult(a.Code == 200));
         (await server.Post(Path, """{"apiVersion":"example.com/v1","kind":"Thing","metadata":{"name":"t"},"size":"large"}""")).Is(422);
 
-        // A write keeps what was there, and is in our form.
+        // A write keeps the existing data and stores the object as JSON.
         (await server.Patch("/api/v1/namespaces/default/configmaps/m", "application/merge-patch+json", """{"data":{"b":"2"}}""")).Is(200);
         EtcdRangeResult now = await store.RangeAsync(new EtcdRange("/registry/configmaps/default/m"u8.ToArray()),
             TestContext.Current.CancellationToken);

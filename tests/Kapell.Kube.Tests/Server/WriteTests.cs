@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Writes as real clients send them.</summary>
+/// <summary>Tests write requests in the forms that real clients send.</summary>
 public class WriteTests
 {
     [Fact]

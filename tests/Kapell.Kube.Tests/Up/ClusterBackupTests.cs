@@ -15,7 +15,7 @@ public sealed class ClusterBackupTests
     [InlineData(5)]
     [InlineData(1 << 20)]
     [InlineData((3 << 20) + 17)]
-    public void A_sealed_file_gives_back_what_was_written(int length)
+    public void An_encrypted_backup_survives_a_round_trip(int length)
     {
         byte[] content = new byte[length];
         new Random(length).NextBytes(content);
@@ -35,8 +35,8 @@ public sealed class ClusterBackupTests
         Assert.Contains("recovery phrase", FaultOf(whole, Phrase.Replace('Z', '0')), StringComparison.Ordinal);
         Assert.Contains("cut off", FaultOf(whole[..(1 << 20)], Phrase), StringComparison.Ordinal);
         const int Head = 24, FirstPiece = 20 + (1 << 20);
-        Assert.Contains("cut off", FaultOf(whole[..(Head + FirstPiece)], Phrase), StringComparison.Ordinal); // after a whole piece
-        // Without the first.
+        Assert.Contains("cut off", FaultOf(whole[..(Head + FirstPiece)], Phrase), StringComparison.Ordinal); // cut at a chunk boundary
+        // A file without its first chunk is damaged.
         Assert.Contains("damaged", FaultOf([.. whole[..Head], .. whole[(Head + FirstPiece)..]], Phrase), StringComparison.Ordinal);
         whole[^1] ^= 1;
         Assert.Contains("damaged", FaultOf(whole, Phrase), StringComparison.Ordinal);
@@ -53,7 +53,7 @@ public sealed class ClusterBackupTests
     [InlineData("")]
     [InlineData("0123-4567")]
     [InlineData("U123-4567-89AB-CDEF-GHJK-MNPQ-RSTV-WXYZ")]
-    public void Other_texts_are_no_phrase(string text) => Assert.Null(BackupPhrase.Parse(text));
+    public void Other_texts_are_not_accepted_as_a_phrase(string text) => Assert.Null(BackupPhrase.Parse(text));
 
     [Fact]
     public void All_servers_share_the_phrase()

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Up;
 
-/// <summary>What differs between the machines that people have.</summary>
+/// <summary>Tests behavior that differs between Linux distributions.</summary>
 public sealed class DistributionTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("kapell-machine-").FullName;
@@ -29,7 +29,7 @@ public sealed class DistributionTests : IDisposable
     [InlineData("nameserver 192.0.2.1\n", false)]
     [InlineData("nameserver 127.0.0.53\nnameserver 192.0.2.1\n", false)]
     [InlineData("", false)]
-    public void Pods_get_the_servers_behind_systemds_own(string settings, bool behind)
+    public void Pods_get_the_upstream_servers_of_systemd_resolved(string settings, bool behind)
     {
         string file = Write("resolv.conf", settings), servers = Write("servers", "nameserver 192.0.2.1\n");
         Assert.Equal(behind ? servers : file, MachinePaths.ResolverFile(file, servers));

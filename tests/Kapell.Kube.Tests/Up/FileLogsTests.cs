@@ -7,20 +7,20 @@ namespace Kapell.Kube.Tests.Up;
 
 public sealed class FileLogsTests
 {
-    /// <summary>Linux has a file that is always full. An exception in a log line once ended the worker of a pod.</summary>
+    /// <summary>Writes to /dev/full always fail. An exception from logging would stop its caller, such as a pod worker.</summary>
     [Fact]
-    public void A_full_disk_does_not_reach_who_logs()
+    public void A_full_disk_does_not_make_logging_throw()
     {
         using FileLogs logs = new("/dev/full", LogLevel.Information, new FakeTimeProvider());
         logs.CreateLogger("kubelet").Log(LogLevel.Warning, "lost");
     }
 
     [Fact]
-    public void Once_there_is_space_the_log_says_what_it_lacks_and_why()
+    public void Once_there_is_space_the_log_reports_the_lost_lines_and_the_cause()
     {
         DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-logs-");
         string path = Path.Combine(folder.FullName, "kubelet.log");
-        Directory.CreateDirectory(path); // Nobody can write here either, and a test can repair it.
+        Directory.CreateDirectory(path); // A directory cannot be written as a file either, and the test can remove it.
         using FileLogs logs = new(path, LogLevel.Information, new FakeTimeProvider());
         ILogger log = logs.CreateLogger("kubelet");
         log.Log(LogLevel.Warning, "first");

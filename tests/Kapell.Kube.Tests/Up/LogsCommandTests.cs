@@ -20,24 +20,24 @@ public sealed class LogsCommandTests : IDisposable
     public void Dispose() => Directory.Delete(_layout.DataDir, recursive: true);
 
     [Fact]
-    public async Task All_parts_come_in_the_order_of_time() => Assert.Equal(
+    public async Task The_logs_of_all_components_are_merged_by_time() => Assert.Equal(
         "etcd               2026-01-31T12:00:00.000Z I store one\nkubelet            2026-01-31T12:00:01.000Z I pods two\n" +
         "etcd               2026-01-31T12:00:02.000Z E store three\netcd                  at its place\n", await RunAsync());
 
     [Fact]
-    public async Task One_part_is_shown_as_it_stands()
+    public async Task The_log_of_one_component_is_shown_unchanged()
     {
         Assert.Equal("time=\"2026-01-31T12:00:00Z\" level=info msg=other\n", await RunAsync("containerd"));
         Assert.Equal("   at its place\n", await RunAsync("etcd", "--tail", "1"));
     }
 
     [Fact]
-    public async Task An_unknown_part_is_refused_with_those_that_there_are() =>
+    public async Task An_unknown_component_is_refused_with_the_list_of_known_ones() =>
         Assert.Contains("containerd, etcd, kubelet", (await Assert.ThrowsAsync<UpException>(() => RunAsync("store"))).Message,
             StringComparison.Ordinal);
 
     [Fact]
-    public async Task New_lines_follow_until_somebody_stops_it()
+    public async Task New_lines_are_followed_until_cancellation()
     {
         using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         using StringWriter output = new() { NewLine = "\n" };

@@ -8,7 +8,7 @@ namespace Kapell.Kube.Tests.Up;
 public sealed class PodStoryTests
 {
     [Fact]
-    public void A_pod_without_a_node_says_who_refuses_it()
+    public void An_unscheduled_pod_shows_why_nodes_refuse_it()
     {
         KubeObject pod = YamlObject.Of("""
             metadata: {name: web, namespace: shop, creationTimestamp: "2026-01-01T10:00:00Z", ownerReferences: [{kind: ReplicaSet, name: web-1, controller: true}]}
@@ -28,7 +28,7 @@ public sealed class PodStoryTests
     }
 
     [Fact]
-    public void A_crashing_container_says_how_it_ended_and_where_its_words_are()
+    public void A_crashing_container_shows_how_it_exited_and_where_its_log_is()
     {
         KubeObject pod = YamlObject.Of("""
             metadata: {name: web, namespace: shop}

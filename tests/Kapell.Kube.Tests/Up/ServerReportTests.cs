@@ -6,7 +6,7 @@ namespace Kapell.Kube.Tests.Up;
 public sealed class ServerReportTests
 {
     [Fact]
-    public void One_server_is_told_what_more_would_bring() =>
+    public void The_report_for_one_server_recommends_three() =>
     Assert.Contains("With three servers any one may fail", Of("a*").Lines[^1], StringComparison.Ordinal);
 
     [Fact]
@@ -34,10 +34,11 @@ public sealed class ServerReportTests
     }
 
     [Fact]
-    public void Without_a_majority_the_way_out_is_named() =>
+    public void Without_a_majority_the_report_names_the_recovery_step() =>
     Assert.Contains("b, c do not answer, and 1 of 3 voters are no majority", Of("a", "b!", "c!").Lines[^1], StringComparison.Ordinal);
 
-    /// <param name="servers">A star: it leads; a minus: it has a copy; an exclamation mark: it is silent.</param>
+    /// <summary>Builds a report.</summary>
+    /// <param name="servers">One letter per server, with <c>*</c> for the leader, <c>-</c> for a learner, <c>!</c> if unreachable.</param>
     private static ServerReport Of(params string[] servers) =>
         new([.. servers.Select(static s => new ServerFacts(s[..1], !s.Contains('-', StringComparison.Ordinal),
             !s.Contains('!', StringComparison.Ordinal), s.Contains('*', StringComparison.Ordinal)))]);

@@ -15,12 +15,12 @@ public sealed class ServiceRangeTests : IDisposable
     [InlineData("192.0.2.0/24", "10.96.0.0/12")]
     [InlineData("10.104.0.0/24", "10.112.0.0/12")]
     [InlineData("10.104.0.2/32", "10.112.0.0/12")]
-    [InlineData("10.0.0.0/8", "172.20.0.0/16")] // a company's network behind a tunnel
+    [InlineData("10.0.0.0/8", "172.20.0.0/16")] // a corporate network behind a VPN
     public void A_new_cluster_takes_a_range_that_the_machine_does_not_use(string network, string chosen) =>
         Assert.Equal((chosen, ""), ServiceRange.Choose(_layout, "", [(IPNetwork.Parse(network), "eth0")]));
 
     [Fact]
-    public void The_range_is_kept_wherever_the_machine_goes()
+    public void The_range_is_kept_when_the_machine_changes_networks()
     {
         ServiceRange.Choose(_layout, "", []);
         (string range, string fault) = ServiceRange.Choose(_layout, "", [(IPNetwork.Parse("10.104.0.0/24"), "wlan0")]);
@@ -29,21 +29,21 @@ public sealed class ServiceRangeTests : IDisposable
     }
 
     [Fact]
-    public void A_cluster_from_before_there_was_a_choice_keeps_the_range_it_had()
+    public void A_cluster_of_an_older_release_keeps_the_former_default_range()
     {
         Directory.CreateDirectory(_layout.Etcd);
         Assert.Equal("10.96.0.0/12", ServiceRange.Choose(_layout, "", [(IPNetwork.Parse("10.104.0.0/24"), "eth0")]).Range);
     }
 
     [Fact]
-    public void What_the_user_names_counts_and_is_kept()
+    public void An_explicit_range_is_used_and_kept()
     {
         Assert.Equal("10.50.0.0/16", ServiceRange.Choose(_layout, "10.50.0.0/16", []).Range);
         Assert.Equal("10.50.0.0/16", ServiceRange.Choose(_layout, "", []).Range);
     }
 
     [Fact]
-    public void Routes_count_but_the_default_one_and_those_of_clusters() =>
+    public void Routes_are_considered_except_the_default_one_and_those_of_clusters() =>
     Assert.Equal([(IPNetwork.Parse("10.104.0.0/24"), "tun0")], ServiceRange.Routes(
         "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n" +
         "eth0\t00000000\t0102000A\t0003\t0\t0\t0\t00000000\t0\t0\t0\n" +

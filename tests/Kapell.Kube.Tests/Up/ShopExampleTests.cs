@@ -6,11 +6,11 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Up;
 
-/// <summary>The chart in <c>examples/shop</c> and the file for those without Helm say the same.</summary>
+/// <summary>Tests that the Helm chart in <c>examples/shop</c> and its pre-rendered manifest are equal.</summary>
 public sealed partial class ShopExampleTests
 {
     [Fact]
-    public void The_rendered_file_is_the_chart_with_its_usual_values()
+    public void The_rendered_file_is_the_chart_with_its_default_values()
     {
         DirectoryInfo root = new(AppContext.BaseDirectory);
         while (!File.Exists(Path.Combine(root.FullName, "Kapell.slnx")))

@@ -19,7 +19,7 @@ public partial class TourTests
         }
     }
 
-    /// <summary>A number that only one language shows would be missing in the other one.</summary>
+    /// <summary>A number that appears in only one language's text is missing from the translation.</summary>
     [Fact]
     public void Both_languages_show_the_same_numbers()
     {
