@@ -3,7 +3,7 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet;
 
-/// <summary>What the flags ask for, read once.</summary>
+/// <summary>The kubelet's settings, parsed once from flags and configuration files.</summary>
 internal sealed record KubeletOptions
 {
     public const int UsualHealthPort = 10248;
@@ -16,7 +16,7 @@ internal sealed record KubeletOptions
 
     public required string PodLogsDir { get; init; }
 
-    /// <summary>A link for each container's log, by its id, as log collectors look for them; empty: none.</summary>
+    /// <summary>The folder of per-container log symlinks that log collectors read; empty to create none.</summary>
     public string ContainerLinksDir { get; init; } = "";
 
     public required string RuntimeEndpoint { get; init; }
@@ -35,13 +35,13 @@ internal sealed record KubeletOptions
 
     public int MaxPods { get; init; } = 110;
 
-    /// <summary>Processes and threads that one pod may have; below 1: as many as the machine.</summary>
+    /// <summary>The PID limit of each pod (processes and threads); below 1 for no limit.</summary>
     public long PodPidsMax { get; init; } = -1;
 
-    /// <summary>Containers that name no seccomp profile get the runtime's, instead of none.</summary>
+    /// <summary>True if containers without a seccomp profile get RuntimeDefault instead of Unconfined.</summary>
     public bool SeccompDefault { get; init; }
 
-    /// <summary>exec, attach and port-forward end when nothing was sent for so long; 0: never.</summary>
+    /// <summary>The idle timeout of exec, attach and port-forward streams; 0 for none.</summary>
     public TimeSpan StreamIdleMax { get; init; } = TimeSpan.FromHours(4);
 
     public string TlsCertFile { get; init; } = "";
@@ -50,7 +50,7 @@ internal sealed record KubeletOptions
 
     public string ClientCaFile { get; init; } = "";
 
-    /// <summary>Versions and ciphers for clients.</summary>
+    /// <summary>The TLS versions and cipher suites that the server accepts.</summary>
     public ServerTlsRules Tls { get; init; } = ServerTlsRules.Usual;
 
     public bool AnonymousAuth { get; init; }
@@ -65,15 +65,15 @@ internal sealed record KubeletOptions
 
     public IReadOnlyDictionary<string, decimal> Reserved { get; init; } = new Dictionary<string, decimal>();
 
-    /// <summary>The cgroup of all pods is limited to what is not reserved.</summary>
+    /// <summary>True if the <c>kubepods</c> cgroup is limited to the node's capacity minus its reserved resources.</summary>
     public bool LimitsPods { get; init; } = true;
 
     public IReadOnlyList<ReservedCgroup> ReservedCgroups { get; init; } = [];
 
-    /// <summary>Cgroups are slices of systemd.</summary>
+    /// <summary>True for the systemd cgroup driver, false for cgroupfs.</summary>
     public bool SystemdCgroups { get; init; }
 
-    /// <summary>CPU limits are enforced.</summary>
+    /// <summary>True if CPU limits are enforced with a CFS quota.</summary>
     public bool CpuQuota { get; init; } = true;
 
     public EvictionSettings Eviction { get; init; } = new();
@@ -82,7 +82,7 @@ internal sealed record KubeletOptions
 
     public AllocationSettings Allocation { get; init; } = new();
 
-    /// <summary>Lowest priority first; empty: the kubelet does not delay a shutdown.</summary>
+    /// <summary>The stages of a graceful node shutdown, lowest priority first; empty if the feature is off.</summary>
     public IReadOnlyList<ShutdownStage> ShutdownStages { get; init; } = [];
 
     public ApiAccess Api { get; init; } = new();
@@ -97,12 +97,12 @@ internal sealed record KubeletOptions
 
     public TimeSpan StatusEvery { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>How often a status is sent that has not changed.</summary>
+    /// <summary>How often an unchanged node status is sent.</summary>
     public TimeSpan ReportEvery { get; init; } = TimeSpan.FromMinutes(5);
 
     public int StatusImagesMax { get; init; } = 50;
 
-    /// <summary>Empty: the runtime's socket serves images too.</summary>
+    /// <summary>The CRI image service's socket; empty to use the runtime's.</summary>
     public string ImageEndpoint { get; init; } = "";
 
     public TimeSpan RuntimeTimeout { get; init; } = TimeSpan.FromMinutes(2);
@@ -115,10 +115,10 @@ internal sealed record KubeletOptions
 
     public bool ChecksKernel { get; init; }
 
-    /// <summary>Null: the process keeps its score.</summary>
+    /// <summary>The kubelet's own oom_score_adj; null to leave it unchanged.</summary>
     public int? OomScore { get; init; }
 
-    /// <summary>0: no limit but <see cref="MaxPods"/>.</summary>
+    /// <summary>The maximum number of pods per CPU; 0 if only <see cref="MaxPods"/> applies.</summary>
     public int PodsPerCore { get; init; }
 
     public TimeSpan SyncEvery { get; init; } = TimeSpan.FromMinutes(1);
@@ -139,12 +139,15 @@ internal sealed record KubeletOptions
 
     public bool RotatesServerCertificate { get; init; }
 
-    /// <summary>0: none.</summary>
+    /// <summary>The unauthenticated read-only port; 0 disables it.</summary>
     public int ReadOnlyPort { get; init; }
 
     public string HealthAddress { get; init; } = "127.0.0.1";
 
-    /// <summary>0: none. Null: the usual one on a real machine and none on a simulated one, of which a process may have many.</summary>
+    /// <summary>
+    /// The /healthz port; 0 disables it. Null means the default port on a real machine and none on a simulated node, because one process
+    /// may run many of those.
+    /// </summary>
     public int? HealthPort { get; init; }
 
     public IReadOnlyList<string> AllowedUnsafeSysctls { get; init; } = [];
@@ -161,18 +164,19 @@ internal sealed record KubeletOptions
 
     public int RegistryPullMax { get; init; } = 4;
 
-    /// <summary>Folders with descriptions of devices (Container Device Interface).</summary>
+    /// <summary>The folders with Container Device Interface (CDI) spec files.</summary>
     public IReadOnlyList<string> DeviceDescriptions { get; init; } = ["/etc/cdi", "/var/run/cdi"];
 
-    /// <summary>A folder for each pod, by uid.</summary>
+    /// <summary>The parent of the per-pod folders, which are named by pod UID.</summary>
     public string PodsDir => Path.Combine(RootDir, "pods");
 
-    /// <summary>The same for what must not reach the disk.</summary>
+    /// <summary>Like <see cref="PodsDir"/>, but on tmpfs, for data that must not be written to disk.</summary>
     public string MemoryDir => Path.Combine(RootDir, "memory");
 
     public string PodDir(string uid) => Path.Combine(PodsDir, uid);
 
-    /// <summary>Upstream's name of a pod's log folder. // Kubernetes: kuberuntime BuildPodLogsDirectory</summary>
+    /// <summary>A pod's log folder, named as upstream names it.</summary>
+    /// <remarks>Kubernetes: pkg/kubelet/kuberuntime BuildPodLogsDirectory</remarks>
     public string PodLogDir(string ns, string name, string uid) => Path.Combine(PodLogsDir, $"{ns}_{name}_{uid}");
 
     public TimeSpan KeepTokens { get; init; } = TimeSpan.FromMinutes(2);
@@ -181,6 +185,6 @@ internal sealed record KubeletOptions
 
     public TimeSpan KeepDenied { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>The version that the node's status names.</summary>
+    /// <summary>The kubeletVersion reported in the node's status.</summary>
     public string Version { get; init; } = Client.KubernetesVersion.Reported;
 }

@@ -3,12 +3,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet;
 
-/// <summary>What the kubelet logs.</summary>
+/// <summary>The kubelet's log messages.</summary>
 internal static partial class Log
 {
-    /// <summary>
-    /// An error as the log shows it: in a line if it is one that the outside world causes, else with the place where it happened.
-    /// </summary>
+    /// <summary>Formats an exception for the log: one line for an expected external failure, otherwise with its stack trace.</summary>
     public static string Text(Exception error) => error is Grpc.Core.RpcException ? error.Message : ExceptionText.Of(error);
 
     [LoggerMessage(1, LogLevel.Information, "{Namespace}/{Pod}: {Type} {Reason}: {Message}")]
@@ -17,7 +15,7 @@ internal static partial class Log
     [LoggerMessage(2, LogLevel.Information, "node: {Type} {Reason}: {Message}")]
     public static partial void NodeEvent(ILogger log, string type, string reason, string message);
 
-    [LoggerMessage(3, LogLevel.Warning, "pod {Pod}: step failed, tried again in {Seconds} s: {Error}")]
+    [LoggerMessage(3, LogLevel.Warning, "pod {Pod}: sync failed, retrying in {Seconds} s: {Error}")]
     public static partial void StepFailed(ILogger log, string pod, double seconds, string error);
 
     [LoggerMessage(4, LogLevel.Warning, "{Task} failed: {Error}")]
@@ -27,7 +25,7 @@ internal static partial class Log
     public static partial void Serving(ILogger log, string address, int port, string node, string runtime, string version);
 
     [LoggerMessage(6, LogLevel.Information,
-        "pod {Namespace}/{Pod} ({Uid}) is unknown to the API server: stopping what the runtime still runs of it")]
+        "pod {Namespace}/{Pod} ({Uid}) is unknown to the API server: stopping its orphaned containers")]
     public static partial void Orphan(ILogger log, string @namespace, string pod, string uid);
 
     [LoggerMessage(7, LogLevel.Debug, "status of {Pod}: {Status}")]
@@ -54,6 +52,6 @@ internal static partial class Log
     [LoggerMessage(33, LogLevel.Information, "removed the unused image {Image} ({Bytes} bytes)")]
     public static partial void ImageRemoved(ILogger log, string image, ulong bytes);
 
-    [LoggerMessage(34, LogLevel.Warning, "the device plugin of {Resource} is gone, and its devices count as unhealthy: {Why}")]
+    [LoggerMessage(34, LogLevel.Warning, "the device plugin of {Resource} disconnected; its devices are marked unhealthy: {Why}")]
     public static partial void DevicePluginGone(ILogger log, string resource, string why);
 }

@@ -3,14 +3,14 @@ using System.Runtime.Versioning;
 
 namespace Kapell.Kubelet;
 
-/// <summary>The few system calls that .NET has no face for.</summary>
+/// <summary>The few system calls that .NET has no API for.</summary>
 [SupportedOSPlatform("linux")]
 internal static partial class Native
 {
-    /// <summary>rmdir(2), for cgroups: the library's recursive delete would try to unlink the kernel's files.</summary>
+    /// <summary>Calls rmdir(2), for cgroups: .NET's recursive delete would try to unlink the kernel's control files.</summary>
     public static bool RemoveFolder(string path) => RmDir(path) == 0;
 
-    /// <summary>The type bits of a file's mode (S_IFMT), links followed; 0 when there is nothing.</summary>
+    /// <summary>The type bits of a file's mode (S_IFMT), following symlinks; 0 if the file does not exist.</summary>
     public static int FileType(string path)
     {
         const int TypeMask = 0xF000;
@@ -21,7 +21,9 @@ internal static partial class Native
 
     public static bool IsSocket(string path) => FileType(path) == 0xC000;
 
-    /// <summary>What an ordinary user may still write where a folder lies; null when it cannot be seen.</summary>
+    /// <summary>
+    /// Calls statvfs(3) for a folder's file system; null if that fails. The free counts are those of an unprivileged user.
+    /// </summary>
     public static (ulong BytesFree, ulong Bytes, ulong FilesFree, ulong Files, ulong BytesUsed)? Room(string folder)
     {
         ulong[] buffer = new ulong[32]; // struct statvfs of 64-bit systems: bsize, frsize, blocks, bfree, bavail, files, ffree, favail, ...

@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Allocation;
 
-/// <summary>A pod cannot get its CPUs, memory or devices; reason and message are those that the refused pod shows.</summary>
+/// <summary>CPUs, memory or devices cannot be allocated to a pod. The reason and message go into the rejected pod's status.</summary>
 internal sealed class AllocationException(string reason, string message) : Exception(message), IExpectedFailure
 {
     public string Reason => reason;

@@ -6,18 +6,18 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Allocation;
 
 /// <summary>
-/// Decides which CPUs, NUMA nodes and devices the containers of one pod get. It changes nothing: the caller keeps the result.
-/// // Kubernetes: pkg/kubelet/cm: the static policies of cpumanager and memorymanager, devicemanager
+/// Decides which CPUs, NUMA nodes and devices the containers of one pod get. Has no side effects: the caller stores the result.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm (cpumanager, memorymanager, devicemanager)</remarks>
 /// <param name="devices">The healthy devices by resource.</param>
-/// <param name="others">What the containers of other pods hold.</param>
-/// <param name="prefer">Asks a resource's plugin which devices it would choose.</param>
+/// <param name="others">The allocations of other pods' containers.</param>
+/// <param name="prefer">Asks a resource's device plugin for its preferred allocation.</param>
 internal sealed class AllocationPlanner(
     NodeInventory node, IReadOnlyDictionary<string, IReadOnlyList<PluginDevice>> devices, IReadOnlyList<ContainerShare> others,
     Func<string, DeviceChoice, Task<IReadOnlyList<string>>> prefer)
 {
-    /// <returns>A share for each container that gets anything; the edits of its devices are still empty.</returns>
-    /// <exception cref="AllocationException">Something is short, or cannot be aligned.</exception>
+    /// <returns>One allocation for each container that gets exclusive resources; the device edits are still empty.</returns>
+    /// <exception cref="AllocationException">A resource is insufficient, or cannot be NUMA-aligned.</exception>
     public async Task<List<ContainerShare>> PlanAsync(Pod pod)
     {
         ContainerSpec[] sidecars = [.. pod.InitContainers.Where(static c => c.IsSidecar)];
@@ -26,7 +26,7 @@ internal sealed class AllocationPlanner(
             lasting.Sum(c => Wanted(pod, c, name)),
             sidecars.Sum(c => Wanted(pod, c, name)) + passing.Select(c => Wanted(pod, c, name)).DefaultIfEmpty().Max()), others);
 
-        // An init container runs beside the sidecars only, and borrows what the containers after it will have.
+        // An init container runs only alongside sidecars, so it reuses the resources allocated to the regular containers.
         List<ContainerShare> own = [];
         foreach (ContainerSpec container in lasting.Concat(passing))
         {
@@ -52,7 +52,8 @@ internal sealed class AllocationPlanner(
     }
 
     /// <summary>
-    /// How much of a resource the container gets for itself: CPUs and memory only in Guaranteed pods, and CPUs only whole.
+    /// The amount of a resource that the container gets exclusively. CPUs and memory are exclusive only in Guaranteed pods, and CPUs only
+    /// for an integer limit.
     /// </summary>
     private decimal Wanted(Pod pod, ContainerSpec container, string name)
     {
@@ -101,7 +102,7 @@ internal sealed class AllocationPlanner(
                 $"SMT Alignment Error: requested {wanted} cpus not multiple cpus per core = {node.Topology.ThreadsPerCore}");
         }
 
-        // Containers without CPUs of their own must keep at least one, which the reserved ones are unless they are kept from them too.
+        // The shared pool must keep at least one CPU. Reserved CPUs ensure that, except with strict-cpu-reservation.
         LogicalCpu[] free = [.. node.FreeCpus(held)];
         int most = Math.Min(free.Length, node.SharedCpus(held).Count() - 1);
         if (wanted > most)

@@ -5,12 +5,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Allocation;
 
-/// <summary>Devices of one resource, and what their plugin says a container needs to use them.</summary>
+/// <summary>The allocated devices of one resource, and the container edits from their plugin's Allocate response.</summary>
 internal sealed record DeviceShare(string Resource, IReadOnlyList<string> Ids, ContainerAllocateResponse Edits);
 
-/// <summary>What one container has for itself.</summary>
-/// <param name="MemoryNodes">Empty: its memory may lie anywhere.</param>
-/// <param name="MemoryBytes">What it holds of these nodes.</param>
+/// <summary>The CPUs, memory and devices allocated exclusively to one container.</summary>
+/// <param name="MemoryNodes">The NUMA nodes that the memory is pinned to; empty if it is not pinned.</param>
+/// <param name="MemoryBytes">The memory allocated on those NUMA nodes.</param>
 internal sealed record ContainerShare(
     string Container, IReadOnlyList<int> Cpus, IReadOnlyList<int> MemoryNodes, long MemoryBytes, IReadOnlyList<DeviceShare> Devices)
 {

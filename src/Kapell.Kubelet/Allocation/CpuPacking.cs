@@ -2,12 +2,13 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Allocation;
 
-/// <summary>
-/// Chooses CPUs that lie close together, and leaves large pieces free. // Kubernetes: cpumanager takeByTopologyNUMAPacked
-/// </summary>
+/// <summary>Chooses CPUs that are close in the topology, and keeps fragmentation low.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/cpumanager takeByTopologyNUMAPacked</remarks>
 internal static class CpuPacking
 {
-    /// <summary>Takes whole NUMA nodes and sockets, then whole cores, then single threads, each from where the fewest are free.</summary>
+    /// <summary>
+    /// Picks whole NUMA nodes and sockets, then whole cores, then single threads, preferring those with the fewest free CPUs.
+    /// </summary>
     /// <returns>Fewer than <paramref name="count"/> when no more are free.</returns>
     public static List<LogicalCpu> Take(MachineTopology topology, IEnumerable<LogicalCpu> available, int count)
     {

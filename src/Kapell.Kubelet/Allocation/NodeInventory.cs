@@ -2,7 +2,7 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Allocation;
 
-/// <summary>The CPUs and memory that the static policies may hand out.</summary>
+/// <summary>The CPUs and memory that the static CPU and memory manager policies can allocate.</summary>
 internal sealed class NodeInventory
 {
     private readonly HashSet<int> _reserved;
@@ -28,7 +28,7 @@ internal sealed class NodeInventory
 
     public MachineTopology Topology { get; }
 
-    /// <summary>The CPUs that a container can get for itself.</summary>
+    /// <summary>The CPUs still available for exclusive allocation.</summary>
     public IEnumerable<LogicalCpu> FreeCpus(IEnumerable<ContainerShare> held)
     {
         HashSet<int> taken = [.. _reserved, .. held.SelectMany(static s => s.Cpus)];
@@ -38,15 +38,15 @@ internal sealed class NodeInventory
             : Topology.Cpus.Where(c => !taken.Contains(c.Id));
     }
 
-    /// <summary>The CPUs of all containers that have none of their own.</summary>
+    /// <summary>The shared pool: the CPUs of all containers without exclusive CPUs.</summary>
     public IEnumerable<int> SharedCpus(IEnumerable<ContainerShare> held) => Topology.Cpus.Select(static c => c.Id)
         .Except(held.SelectMany(static s => s.Cpus)).Except(Settings.StrictReservation ? _reserved : []);
 
     public decimal Memory(int[] nodes) => nodes.Sum(n => Topology.Memory[n] - Settings.ReservedMemory.GetValueOrDefault(n));
 
     /// <summary>
-    /// The memory that a container can get of a set of NUMA nodes. The kernel spreads a container's pages over its set at will, so sets in
-    /// use must be equal or disjoint; otherwise nobody knows what is left on one node.
+    /// The memory still allocatable on a set of NUMA nodes. The kernel spreads a container's pages freely over its set, so sets in use must
+    /// be equal or disjoint; otherwise the free memory of a single node would be unknown.
     /// </summary>
     public decimal FreeMemory(int[] nodes, IEnumerable<ContainerShare> held)
     {

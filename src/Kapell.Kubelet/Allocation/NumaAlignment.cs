@@ -1,14 +1,15 @@
 namespace Kapell.Kubelet.Allocation;
 
-/// <summary>An amount of one resource that should come from few NUMA nodes.</summary>
-/// <param name="Free">What is free on a set of nodes.</param>
-/// <param name="Total">What a set of nodes has when nothing is taken.</param>
+/// <summary>A request for one resource that should be satisfied from as few NUMA nodes as possible.</summary>
+/// <param name="Free">Returns the free amount on a set of NUMA nodes.</param>
+/// <param name="Total">Returns the total amount on a set of NUMA nodes.</param>
 internal sealed record NumaDemand(decimal Wanted, Func<int[], decimal> Free, Func<int[], decimal> Total);
 
-/// <summary>The topology manager's decision. A function of its arguments. // Kubernetes: pkg/kubelet/cm/topologymanager</summary>
+/// <summary>The topology manager's choice of NUMA nodes, as a pure function.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/topologymanager</remarks>
 internal static class NumaAlignment
 {
-    /// <summary>All sets of the nodes: the smallest first, and among those the one with the lowest numbers.</summary>
+    /// <summary>All non-empty subsets of the NUMA nodes, ordered by size and then by lowest node numbers.</summary>
     public static int[][] Sets(IEnumerable<int> nodes)
     {
         int[] all = [.. nodes.Order()];
@@ -16,9 +17,12 @@ internal static class NumaAlignment
             .OrderBy(static set => set.Length)];
     }
 
-    /// <summary>A set is preferred when no demand could do with fewer nodes, not even on an empty machine.</summary>
-    /// <returns>The nodes to take resources from; null when any will do.</returns>
-    /// <exception cref="AllocationException">The policy refuses the best set there is.</exception>
+    /// <summary>
+    /// Chooses the smallest set of NUMA nodes that satisfies all demands. The set is "preferred" if no demand would fit on fewer nodes,
+    /// even on an empty machine.
+    /// </summary>
+    /// <returns>The NUMA nodes to allocate from; null for no affinity.</returns>
+    /// <exception cref="AllocationException">The topology policy rejects the best available set.</exception>
     public static int[]? Choose(string policy, IEnumerable<int> nodes, IReadOnlyList<NumaDemand> demands)
     {
         if (policy == "none" || demands.Count == 0)

@@ -16,15 +16,15 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Allocation;
 
 /// <summary>
-/// Gives pods exclusive CPUs, memory of certain NUMA nodes, and devices of plugins. A file in each pod's folder is the only record of what
-/// the pod holds, so a kubelet that starts anew knows it too.
+/// Allocates exclusive CPUs, NUMA-pinned memory and plugin devices to pods. A checkpoint file in each pod's folder is the only record of
+/// the allocation, so it survives a kubelet restart.
 /// </summary>
 internal sealed class PodAllocations(KubeletOptions options, NodeInventory node, DevicePluginSet plugins, CriClient cri, ILogger log)
 {
-    private readonly SemaphoreSlim _turn = new(1); // around reading what is free and writing what is taken
+    private readonly SemaphoreSlim _turn = new(1); // makes finding free resources and recording the allocation atomic
 
-    /// <summary>Safe to repeat: a pod keeps what it has.</summary>
-    /// <exception cref="AllocationException">The pod cannot have what it asks for.</exception>
+    /// <summary>Allocates the pod's exclusive resources. Idempotent: an existing allocation is kept.</summary>
+    /// <exception cref="AllocationException">The pod's requests cannot be satisfied.</exception>
     public async Task EnsureAsync(Pod pod, CancellationToken cancellation)
     {
         bool mayWant = node.Settings.StaticCpus || node.Settings.StaticMemory || pod.AllContainers.Any(
@@ -60,7 +60,7 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
         }
     }
 
-    /// <summary>The pod has CPUs or memory for itself, and so cannot be resized.</summary>
+    /// <summary>True if the pod has exclusive CPUs or pinned memory, and so cannot be resized.</summary>
     public bool IsPinned(string uid) => Read(uid).Any(static s => s.Cpus.Count + s.MemoryNodes.Count > 0);
 
     public void Release(string uid)
@@ -71,9 +71,9 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
         }
     }
 
-    /// <summary>Writes a container's share into its configuration.</summary>
-    /// <returns>Its devices by the names of the Container Device Interface.</returns>
-    /// <exception cref="RpcException">A plugin is away, or cannot prepare its devices.</exception>
+    /// <summary>Writes a container's allocation into its CRI configuration.</summary>
+    /// <returns>The CDI (Container Device Interface) names of the container's devices.</returns>
+    /// <exception cref="RpcException">A device plugin is unavailable or cannot prepare its devices.</exception>
     public async Task<IReadOnlyList<string>> ApplyAsync(string uid, ContainerConfig config, CancellationToken cancellation)
     {
         ContainerShare? share = Read(uid).FirstOrDefault(s => s.Container == config.Metadata.Name);
@@ -88,7 +88,9 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
         return [.. (share?.Devices ?? []).SelectMany(static d => d.Edits.CdiDevices).Select(static d => d.Name)];
     }
 
-    /// <summary>Keeps running containers on their CPUs: the shared pool changes as pods with CPUs of their own come and go.</summary>
+    /// <summary>
+    /// Periodically updates the cpusets of running containers: the shared pool changes as pods with exclusive CPUs start and end.
+    /// </summary>
     public async Task RunAsync(TimeProvider time, CancellationToken cancellation)
     {
         while (true)
@@ -105,7 +107,7 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
         }
     }
 
-    // The container's own variables and mounts count before a plugin's.
+    // The container's own environment variables and mounts take precedence over the device plugin's.
     private static void Edit(ContainerConfig config, ContainerAllocateResponse edits)
     {
         config.Envs.AddRange([.. edits.Envs.Where(v => config.Envs.All(e => e.Key != v.Key))
@@ -141,7 +143,7 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
             }
             catch (RpcException e) when (!cancellation.IsCancellationRequested)
             {
-                Log.TaskFailed(log, "assigning CPUs to container " + container.Id, e.Message); // The others still get theirs.
+                Log.TaskFailed(log, "assigning CPUs to container " + container.Id, e.Message); // Continue with the rest.
             }
         }
     }

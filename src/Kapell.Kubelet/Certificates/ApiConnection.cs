@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Certificates;
 
 /// <summary>
-/// The kubelet's connection to the API server, with TLS bootstrap and rotation of the client certificate. Clients can be made before the
-/// first certificate is there, so static pods run meanwhile: on a control plane they are the API server that signs it.
+/// The kubelet's connection to the API server, with TLS bootstrap and client certificate rotation. Clients can be created before the first
+/// certificate exists, so static pods run meanwhile: on a control plane node, they include the API server that issues it.
 /// </summary>
 internal sealed class ApiConnection : IDisposable
 {
@@ -25,12 +25,12 @@ internal sealed class ApiConnection : IDisposable
     private readonly CertificateStore _store;
     private readonly CertificateRotation? _rotation;
     private readonly SwitchingHandler _handler = new();
-    private readonly RestConfig _anonymous; // the server and its authorities
-    private readonly RestConfig _shared; // for all clients: headers, but no certificate
+    private readonly RestConfig _anonymous; // the server's address and CAs, without credentials
+    private readonly RestConfig _shared; // the configuration of all clients; the certificate comes from _handler
     private RestConfig? _own; // null until the bootstrap is done; only RunAsync changes it
     private bool _lacksKubeconfig;
 
-    /// <param name="open">Opens the connections of a configuration.</param>
+    /// <param name="open">Creates the HTTP handler for a client configuration.</param>
     /// <exception cref="KubeconfigException">Neither kubeconfig can be used.</exception>
     public ApiConnection(
         ApiAccess access, string nodeName, Func<RestConfig, HttpMessageHandler> open, TimeProvider time, Prng random, ILoggerFactory logs)
@@ -61,10 +61,10 @@ internal sealed class ApiConnection : IDisposable
         }
     }
 
-    /// <summary>Null when the certificate is not rotated.</summary>
+    /// <summary>The rotation of the client certificate; null if rotation is off.</summary>
     public CertificateRotation? Rotation => _access.RotatesCertificate ? _rotation : null;
 
-    /// <param name="limited">Keeps to <c>--kube-api-qps</c>; heartbeats must not queue behind other requests.</param>
+    /// <param name="limited">True to apply <c>--kube-api-qps</c>; false for heartbeats, which must not queue behind other requests.</param>
     public KubeClient NewClient(bool limited) =>
         new(limited ? _shared with { Qps = _access.Qps, Burst = _access.Burst } : _shared, _handler, _time, _logs);
 
@@ -83,7 +83,7 @@ internal sealed class ApiConnection : IDisposable
 
     private bool IsValid(X509Certificate2 certificate) => _time.GetUtcNow() < certificate.NotAfter;
 
-    // kubeadm always names a bootstrap kubeconfig, and deletes it after the join: it is read only when it is needed.
+    // kubeadm always passes a bootstrap kubeconfig but deletes it after the join, so the file is read only when needed.
     private RestConfig? LoadOwn(ILogger log)
     {
         bool canBootstrap = File.Exists(_access.BootstrapKubeconfig);
@@ -125,7 +125,7 @@ internal sealed class ApiConnection : IDisposable
         _handler.Use(_open(_own));
     }
 
-    // The names of cluster, user and context are upstream's.
+    // The cluster, user and context have the same names as in upstream's generated kubeconfig.
     private string KubeconfigText()
     {
         static string Quoted(string text) => JsonValue.Create(text).ToJsonString();

@@ -6,15 +6,16 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Certificates;
 
 /// <summary>
-/// Gets a certificate when the store has none, and a new one when 70 to 90 % of its lifetime are over, so that the nodes of a cluster do
-/// not all ask at once. // client-go: util/certificate/certificate_manager.go
+/// Requests a certificate if the store has none, and renews it at a random point between 70 and 90 % of its lifetime, so that the nodes of
+/// a cluster do not all renew at once.
 /// </summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/client-go/util/certificate/certificate_manager.go</remarks>
 internal sealed class CertificateRotation(CertificateStore store, TimeProvider time, Prng random, ILogger log)
 {
     private static readonly TimeSpan RetryMin = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(16);
 
-    // Timers stand still while a machine sleeps, and certificates do not: the date is looked at again this often.
+    // Timers pause while the machine is suspended but certificates keep ageing, so the wall clock is rechecked at this interval.
     private static readonly TimeSpan LookEvery = TimeSpan.FromMinutes(5);
 
     private volatile X509Certificate2? _current = store.Load();
@@ -24,8 +25,8 @@ internal sealed class CertificateRotation(CertificateStore store, TimeProvider t
     /// <summary>How many requests have failed.</summary>
     public int Failures { get; private set; }
 
-    /// <param name="request">Gives a new certificate and its key as PEM.</param>
-    /// <param name="use">Gets each new certificate after it was stored.</param>
+    /// <param name="request">Returns a new certificate and its key as PEM.</param>
+    /// <param name="use">Called with each new certificate after it is stored.</param>
     /// <param name="once">Return after the first new certificate.</param>
     public async Task RunAsync(
         Func<CancellationToken, Task<(string Certificate, string Key)>> request, Action<X509Certificate2> use, bool once,
@@ -52,7 +53,7 @@ internal sealed class CertificateRotation(CertificateStore store, TimeProvider t
                     return;
                 }
 
-                // A signer whose own certificate ends soon gives ones that are due at once.
+                // A signer whose own certificate expires soon issues certificates that are due for renewal at once: do not loop on them.
                 DateTimeOffset earliest = time.GetUtcNow() + RetryMax;
                 (due, retry) = (DueOf(renewed) is var next && next > earliest ? next : earliest, RetryMin);
             }

@@ -8,14 +8,14 @@ using Kapell.Kubelet.Files;
 namespace Kapell.Kubelet.Certificates;
 
 /// <summary>
-/// Keeps a certificate with its key in upstream's layout, which kubeadm looks for: a dated file, and the link <c>PREFIX-current.pem</c>.
+/// Stores a certificate and its key in upstream's layout, which kubeadm expects: a dated file, and the symlink <c>PREFIX-current.pem</c>.
 /// </summary>
 /// <param name="prefix"><c>kubelet-client</c> or <c>kubelet-server</c>.</param>
 internal sealed class CertificateStore(string folder, string prefix)
 {
     public string CurrentFile => Path.Combine(folder, prefix + "-current.pem");
 
-    /// <returns>Null when there is none.</returns>
+    /// <returns>The current certificate, or null if none is stored.</returns>
     /// <exception cref="KubeletStartException">The file is damaged.</exception>
     public X509Certificate2? Load()
     {
@@ -34,7 +34,7 @@ internal sealed class CertificateStore(string folder, string prefix)
         }
     }
 
-    /// <exception cref="CryptographicException">The certificate is not that of the key.</exception>
+    /// <exception cref="CryptographicException">The certificate does not match the key.</exception>
     public X509Certificate2 Save(string certificatePem, string keyPem, DateTimeOffset now)
     {
         X509Certificate2 certificate = TlsCertificate.FromPem(certificatePem, keyPem);

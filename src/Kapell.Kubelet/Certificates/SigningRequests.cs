@@ -10,15 +10,15 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Certificates;
 
 /// <summary>Obtains a node's certificate through a CertificateSigningRequest.</summary>
-/// <param name="serverNames">Names and addresses of a serving certificate; none for a client certificate.</param>
+/// <param name="serverNames">The subject alternative names of a serving certificate; empty for a client certificate.</param>
 internal sealed class SigningRequests(string nodeName, IReadOnlyList<string> serverNames, TimeProvider time)
 {
     private static readonly TimeSpan LookMin = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LookMax = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(15);
 
-    /// <summary>Makes a key, and waits until its request is approved and signed.</summary>
-    /// <returns>Both as PEM.</returns>
+    /// <summary>Generates a key, submits a CSR for it, and waits until the CSR is approved and signed.</summary>
+    /// <returns>The certificate and its key as PEM.</returns>
     /// <exception cref="IOException">The request was denied, failed, or was not approved in time.</exception>
     public async Task<(string Certificate, string Key)> RequestAsync(KubeClient client, CancellationToken cancellation)
     {
@@ -36,7 +36,7 @@ internal sealed class SigningRequests(string nodeName, IReadOnlyList<string> ser
 
             if (time.GetElapsedTime(begun) > Patience)
             {
-                throw new IOException($"nobody signed {request.Name} within 15 minutes; see kubectl get csr, and kubectl certificate "
+                throw new IOException($"CSR {request.Name} was not signed within 15 minutes; see kubectl get csr, and kubectl certificate "
                     + $"approve");
             }
 

@@ -1,11 +1,11 @@
 namespace Kapell.Kubelet.Certificates;
 
-/// <summary>Sends requests over connections that can be exchanged while clients use them, as a new client certificate needs.</summary>
+/// <summary>An HTTP handler whose inner handler can be replaced while in use, for client certificate rotation.</summary>
 internal sealed class SwitchingHandler : HttpMessageHandler
 {
     private HttpMessageInvoker? _inner;
 
-    /// <summary>New requests use the handler; watches that are open go on over their old connection until they end.</summary>
+    /// <summary>Sends new requests through the given handler. Open watches continue on their old connection until they end.</summary>
     public void Use(HttpMessageHandler handler) => Interlocked.Exchange(ref _inner, new HttpMessageInvoker(handler))?.Dispose();
 
     protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)

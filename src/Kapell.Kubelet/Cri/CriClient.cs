@@ -4,12 +4,12 @@ using Kapell.Kubelet.Cri.V1;
 
 namespace Kapell.Kubelet.Cri;
 
-/// <summary>The two services of the container runtime interface, over whatever carries the calls.</summary>
+/// <summary>Clients for the CRI runtime service and image service, over any gRPC call invoker.</summary>
 internal sealed class CriClient : IDisposable
 {
     private readonly IDisposable[] _owned = [];
 
-    /// <param name="address">How messages name the runtime.</param>
+    /// <param name="address">The runtime's address as shown in error messages.</param>
     public CriClient(CallInvoker runtime, string address, TimeProvider time)
         : this(runtime, runtime, address, TimeLimits.Usual, time)
     {
@@ -28,7 +28,7 @@ internal sealed class CriClient : IDisposable
 
     public string Address { get; }
 
-    /// <summary>Hears of each call: its method, its time, and whether it failed.</summary>
+    /// <summary>Called after each CRI call with the method name, the duration, and whether the call failed.</summary>
     public Action<string, TimeSpan, bool>? Observer { get; set; }
 
     public RuntimeService.RuntimeServiceClient Runtime { get; }
@@ -37,7 +37,7 @@ internal sealed class CriClient : IDisposable
 
     /// <summary>A client of the runtime behind a unix socket.</summary>
     /// <param name="endpoint"><c>unix:///run/containerd/containerd.sock</c> or a bare path.</param>
-    /// <param name="imageEndpoint">Empty: the same socket serves images.</param>
+    /// <param name="imageEndpoint">The image service's socket; empty to use the runtime's.</param>
     public static CriClient Open(string endpoint, TimeProvider time, string imageEndpoint = "", TimeSpan? timeout = null)
     {
         GrpcChannel channel = UnixChannel.Open(endpoint);
@@ -45,7 +45,7 @@ internal sealed class CriClient : IDisposable
             timeout ?? TimeLimits.Usual, time);
     }
 
-    /// <summary>The text an event or status shows: the runtime's words, prefixed as Go's gRPC client prints them.</summary>
+    /// <summary>Formats a CRI error for events and statuses, the way Go's gRPC client prints it.</summary>
     public static string Text(RpcException error) => $"rpc error: code = {error.StatusCode} desc = {error.Status.Detail}";
 
     public void Dispose() => Array.ForEach(_owned, static channel => channel.Dispose());

@@ -4,17 +4,15 @@ using Kapell.Kubelet.Cri.V1;
 
 namespace Kapell.Kubelet.Cri;
 
-/// <summary>
-/// Gives every call to the runtime a time limit, so that a runtime that stops answering holds nobody forever.
-/// // Kubernetes: pkg/kubelet/cri/remote/remote_runtime.go, remote_image.go
-/// </summary>
+/// <summary>Applies a timeout to CRI calls, so that an unresponsive runtime cannot block the kubelet forever.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/cri/remote/remote_runtime.go, remote_image.go</remarks>
 internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, Action<string, TimeSpan, bool> observe, TimeProvider time)
     : UnaryInvoker
 {
     /// <summary>Upstream's default of <c>--runtime-request-timeout</c>.</summary>
     public static readonly TimeSpan Usual = TimeSpan.FromMinutes(2);
 
-    /// <summary>Null: this call may take as long as it needs.</summary>
+    /// <summary>The timeout for a request; null for no timeout.</summary>
     private TimeSpan? For(object request) => request switch
     {
         PullImageRequest => null,
@@ -65,6 +63,6 @@ internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, Action<strin
         }
     }
 
-    // A pod may ask for any number of seconds; a timer cannot wait longer than some weeks.
+    // A pod's spec may hold any number of seconds, but a .NET timer allows at most 49 days.
     private static TimeSpan Seconds(long seconds) => TimeSpan.FromSeconds(Math.Clamp(seconds, 0, (long)TimeSpan.FromDays(40).TotalSeconds));
 }

@@ -2,13 +2,11 @@ using Grpc.Core;
 
 namespace Kapell.Kubelet.Cri;
 
-/// <summary>
-/// The base of everything that answers or passes on the calls of the runtime interface: these all are one question, one answer.
-/// </summary>
+/// <summary>Base class for call invokers that implement or forward CRI calls. Supports only asynchronous unary calls.</summary>
 internal abstract class UnaryInvoker : CallInvoker
 {
     /// <param name="method">The method's name without its service, such as <c>RunPodSandbox</c>.</param>
-    /// <exception cref="RpcException">What the runtime answers when it does not do it.</exception>
+    /// <exception cref="RpcException">The runtime returned an error.</exception>
     protected abstract Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
         TRequest request)
         where TRequest : class
@@ -32,5 +30,5 @@ internal abstract class UnaryInvoker : CallInvoker
         Method<TRequest, TResponse> method, string? host, CallOptions options) => throw Unused(method.Name);
 
     private static NotSupportedException Unused(string method) =>
-        new($"{method}: the runtime interface is only called asynchronously, one answer a call");
+        new($"{method}: only asynchronous unary CRI calls are supported");
 }

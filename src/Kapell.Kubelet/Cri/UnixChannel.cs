@@ -4,7 +4,7 @@ using Kapell.Component.Ports;
 
 namespace Kapell.Kubelet.Cri;
 
-/// <summary>gRPC over a socket of this machine.</summary>
+/// <summary>Opens gRPC channels over Unix domain sockets.</summary>
 internal static class UnixChannel
 {
     private const int MessageBytesMax = 16 * 1024 * 1024;

@@ -4,7 +4,7 @@ using Ability = Kapell.Kubelet.Csi.V1.NodeServiceCapability.Types.RPC.Types.Type
 
 namespace Kapell.Kubelet.Csi;
 
-/// <summary>A storage driver that has made itself known on this node.</summary>
+/// <summary>A CSI driver that is registered on this node.</summary>
 internal sealed class CsiDriver : IDisposable
 {
     private readonly GrpcChannel _channel;
@@ -22,16 +22,16 @@ internal sealed class CsiDriver : IDisposable
 
     public NodeGetInfoResponse Info { get; }
 
-    /// <summary>A volume is brought to the node once, and then shown to each pod.</summary>
+    /// <summary>True if the driver stages a volume once per node before publishing it to each pod (STAGE_UNSTAGE_VOLUME).</summary>
     public bool Stages => _abilities.Contains(Ability.StageUnstageVolume);
 
     public bool Expands => _abilities.Contains(Ability.ExpandVolume);
 
-    /// <summary>It gives the files to the pod's group itself.</summary>
+    /// <summary>True if the driver applies the pod's fsGroup itself (VOLUME_MOUNT_GROUP).</summary>
     public bool SetsGroup => _abilities.Contains(Ability.VolumeMountGroup);
 
-    /// <param name="channel">The driver owns it from now on; a failure disposes it.</param>
-    /// <exception cref="Grpc.Core.RpcException">It does not answer.</exception>
+    /// <param name="channel">Owned by the returned driver; disposed if connecting fails.</param>
+    /// <exception cref="Grpc.Core.RpcException">The driver does not respond.</exception>
     public static async Task<CsiDriver> ConnectAsync(string name, GrpcChannel channel, CancellationToken cancellation)
     {
         try

@@ -8,7 +8,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Csi;
 
-/// <summary>The storage drivers of this node. The cluster finds them in the node's CSINode (pkg/volume/csi/nodeinfomanager).</summary>
+/// <summary>Tracks the CSI drivers of this node and publishes them in its CSINode object.</summary>
+/// <remarks>Kubernetes: pkg/volume/csi/nodeinfomanager</remarks>
 /// <param name="client">Null without an API server.</param>
 internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Func<string, GrpcChannel> connect, TimeProvider time)
     : IPluginKind
@@ -17,7 +18,7 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Fun
     private const string NodeIds = "csi.volume.kubernetes.io/nodeid";
     private static readonly GroupVersionResource CsiNodes = new("storage.k8s.io", "v1", "csinodes");
     private readonly ConcurrentDictionary<string, CsiDriver> _drivers = new(StringComparer.Ordinal);
-    private long? _comparedAt; // null: drivers came or went
+    private long? _comparedAt; // null after a driver was added or removed
 
     public string Type => "CSIPlugin";
 

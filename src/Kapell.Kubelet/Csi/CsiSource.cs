@@ -8,9 +8,9 @@ using AccessMode = Kapell.Kubelet.Csi.V1.VolumeCapability.Types.AccessMode.Types
 
 namespace Kapell.Kubelet.Csi;
 
-/// <summary>One volume of a storage driver, as a PersistentVolume or the pod itself describes it.</summary>
-/// <param name="Name">Of the folder on the host: the volume's, or the pod's word for it.</param>
-/// <param name="Claim">Null for a volume that lives and dies with its pod.</param>
+/// <summary>A CSI volume, as described by a PersistentVolume or inline in a pod.</summary>
+/// <param name="Name">The folder name on the host: the PersistentVolume's name, or the volume's name in the pod.</param>
+/// <param name="Claim">Null for an inline ephemeral volume.</param>
 internal sealed record CsiSource(string Name, string Driver, string Handle, JsonElement Spec, IReadOnlyList<string> AccessModes,
     IReadOnlyList<string> MountOptions, KubeObject? Volume,
     KubeObject? Claim)

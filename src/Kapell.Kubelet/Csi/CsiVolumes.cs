@@ -15,18 +15,19 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Csi;
 
-/// <summary>Has storage drivers show their volumes to pods, and take them away again (pkg/volume/csi).</summary>
+/// <summary>Stages and publishes CSI volumes for pods, and unpublishes and unstages them afterwards.</summary>
+/// <remarks>Kubernetes: pkg/volume/csi</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IObjectSource objects, TokenCache tokens,
     VolumeOwnership ownership, KubeClient? client)
 {
-    private const string DataFile = "vol_data.json"; // upstream's name: a kubelet that takes the node over finds them
+    private const string DataFile = "vol_data.json"; // upstream's file name, so that its kubelet can take over the node
     private static readonly GroupVersionResource DriverObjects = new("storage.k8s.io", "v1", "csidrivers");
     private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _published = new(StringComparer.Ordinal);
 
-    /// <returns>The folder on the host.</returns>
-    /// <exception cref="VolumeException">The driver is missing or refuses; it is tried again.</exception>
+    /// <returns>The volume's mount path on the host.</returns>
+    /// <exception cref="VolumeException">The driver is not registered or returned an error; the caller retries.</exception>
     public async Task<string> SetUpAsync(Pod pod, CsiSource source, CancellationToken cancellation)
     {
         CsiDriver driver = drivers.Find(source.Driver)
@@ -58,7 +59,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         }
     }
 
-    /// <summary>A volume that has grown is of use only when its file system grows too.</summary>
+    /// <summary>Expands the file system (NodeExpandVolume) if the claim has the condition FileSystemResizePending.</summary>
     private async Task GrowAsync(CsiSource source, CsiDriver driver, string target, CancellationToken cancellation)
     {
         const string Pending = "FileSystemResizePending";
@@ -77,7 +78,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             VolumeCapability = source.Capability(""),
         }, cancellationToken: cancellation);
         JsonObject json = claim.ToNode();
-        JsonObject status = json["status"]!.AsObject(); // It has the condition.
+        JsonObject status = json["status"]!.AsObject(); // not null: the status holds the condition checked above
         status["capacity"] = new JsonObject { ["storage"] = size.ToString() };
         status["conditions"] = new JsonArray(
             [.. status["conditions"]!.AsArray().Where(static c => c.Text("type") is not (Pending or "Resizing"))
@@ -85,8 +86,10 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         await client.UpdateStatusAsync(Resources.PersistentVolumeClaims, claim.Key, json, cancellation);
     }
 
-    /// <summary>Takes away all volumes of a pod whose containers have ended.</summary>
-    /// <exception cref="VolumeException">A driver is away or refuses: the volume stays, and so does the pod.</exception>
+    /// <summary>Unpublishes all CSI volumes of a terminated pod, and unstages those that no other pod uses.</summary>
+    /// <exception cref="VolumeException">
+    /// A driver is unavailable or returned an error: the volume stays mounted, and the pod is not deleted.
+    /// </exception>
     public async Task TearDownAsync(string uid, CancellationToken cancellation)
     {
         foreach (string folder in Folders(uid))
@@ -118,7 +121,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         }
     }
 
-    /// <summary>Driver and handle of each volume that pods of this node have.</summary>
+    /// <summary>The driver name and volume handle of each persistent CSI volume in use on this node.</summary>
     public IReadOnlyList<(string Driver, string Handle)> InUse() => !Directory.Exists(options.PodsDir) ? [] :
     [
         .. Directory.EnumerateDirectories(options.PodsDir).SelectMany(p => Folders(Path.GetFileName(p))).Select(Read)
@@ -155,7 +158,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         JsonElement attached = source.IsEphemeral || (rules.ValueKind == JsonValueKind.Object && !rules.Bool("attachRequired")) ? default
             : await AttachedAsync(source, attachment, cancellation);
         Directory.CreateDirectory(folder);
-        // Written first, so that whatever happens next is taken down again.
+        // Record the volume before calling the driver, so that teardown also finds a partly mounted one.
         await File.WriteAllBytesAsync(Path.Combine(folder, DataFile), JsonBytes.Of(new JsonObject
         {
             ["attachmentID"] = attachment, ["driverName"] = source.Driver, ["nodeName"] = options.NodeName, ["specVolID"] = source.Name,
@@ -200,7 +203,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     private static bool NeedsGroup(string policy, CsiSource source) =>
         policy == "File" || (policy != "None" && source.FileSystem.Length > 0 && source.AccessModes.Contains("ReadWriteOnce"));
 
-    /// <summary>What the driver said when it attached the volume to this node.</summary>
+    /// <summary>Returns the publish context (attachmentMetadata) from the volume's VolumeAttachment.</summary>
     private async Task<JsonElement> AttachedAsync(CsiSource source, string attachment, CancellationToken cancellation)
     {
         KubeObject? found = await objects.GetAsync(Attachments, "", attachment, cancellation);

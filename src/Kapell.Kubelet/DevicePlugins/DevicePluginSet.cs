@@ -12,25 +12,27 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.DevicePlugins;
 
-/// <summary>The device plugins of this node and the devices that they offer, by resource name. // Kubernetes: cm/devicemanager</summary>
-/// <param name="changed">Raised when the numbers of devices may have changed.</param>
+/// <summary>The device plugins of this node and the devices that they advertise, by resource name.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/devicemanager</remarks>
+/// <param name="changed">Raised when device capacity or health may have changed.</param>
 internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> connect, ChangeSignal changed, TimeProvider time,
     ILogger log)
     : IPluginKind, IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    // The devices of a plugin that is gone count as unhealthy for so long, and then not at all.
+    // After a plugin disconnects, its devices are reported as unhealthy for this long, and then removed from the node's capacity.
     private static readonly TimeSpan GoneAfter = TimeSpan.FromMinutes(5);
 
     private readonly ConcurrentDictionary<string, Plugin> _plugins = new(StringComparer.Ordinal);
-    private readonly Lock _lock = new(); // around registrations and the file of names
+    private readonly Lock _lock = new(); // guards registrations and NamesFile
 
     public string Type => "DevicePlugin";
 
     public string Folder => Path.Combine(rootDir, "device-plugins");
 
-    // Each resource that a plugin ever offered. After a restart a pod must not run without its device because the plugin is late.
+    // Lists every resource that a plugin has ever registered, so that after a restart no pod starts without its device while the plugin is
+    // still registering.
     private string NamesFile => Path.Combine(Folder, "kapell_resources");
 
     /// <summary>The healthy devices of each resource that belongs to a plugin.</summary>
@@ -39,7 +41,7 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
         _plugins.TryGetValue(n, out Plugin? plugin) && plugin.EndedAt is null ? [.. plugin.Devices.Where(static d => d.Health == "Healthy")]
             : []);
 
-    /// <summary>The numbers for the node's status.</summary>
+    /// <summary>The capacity and allocatable count of each resource, for the node's status.</summary>
     public IEnumerable<(string Resource, int Capacity, int Allocatable)> Counts() => Healthy().Select(h => (
         h.Key,
         _plugins.TryGetValue(h.Key, out Plugin? plugin) && !(time.GetUtcNow() - plugin.EndedAt > GoneAfter) ? plugin.Devices.Count : 0,
@@ -48,7 +50,7 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
     public Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation) =>
         AddAsync(info.Name, info.SupportedVersions, endpoint, cancellation);
 
-    /// <exception cref="PluginRefusedException">The version or the resource's name is wrong.</exception>
+    /// <exception cref="PluginRefusedException">The API version is unsupported or the resource name is invalid.</exception>
     /// <exception cref="RpcException">The plugin does not answer.</exception>
     public async Task AddAsync(string resource, IReadOnlyList<string> versions, string socket, CancellationToken cancellation)
     {
@@ -89,7 +91,7 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
 
     public Task SettleAsync(bool changed, CancellationToken cancellation) => Task.CompletedTask;
 
-    /// <summary>The devices that the plugin would choose; none if it has no opinion.</summary>
+    /// <summary>The plugin's preferred allocation; empty if it does not implement GetPreferredAllocation.</summary>
     public async Task<IReadOnlyList<string>> PreferAsync(string resource, DeviceChoice choice, CancellationToken cancellation) =>
         Find(resource) is { Options.GetPreferredAllocationAvailable: true } plugin
             ? (await CallAsync(plugin,
@@ -101,11 +103,12 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
     {
         AllocateRequest request = new() { ContainerRequests = { new DeviceIds { Ids = { ids } } } };
         AllocateResponse answer = await CallAsync(Find(resource), (p, c) => p.AllocateAsync(request, cancellationToken: c), cancellation);
-        return answer.ContainerResponses.FirstOrDefault() ?? throw Failure($"the plugin of {resource} gave an empty answer");
+        return answer.ContainerResponses.FirstOrDefault() ?? throw Failure($"the plugin of {resource} returned an empty Allocate response");
     }
 
     /// <summary>
-    /// Comes before each start of a container, and fails while the plugin is away: after a reboot its devices may be too.
+    /// Calls PreStartContainer before each container start, if the plugin requires it. Fails while the plugin is not registered, because
+    /// after a reboot its devices may be missing too.
     /// </summary>
     public async Task PreStartAsync(string resource, IReadOnlyList<string> ids, CancellationToken cancellation)
     {
@@ -138,10 +141,10 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
         return await call(new DevicePlugin.DevicePluginClient(plugin.Channel), either.Token);
     }
 
-    // Ends with the plugin, or when its channel is disposed.
+    // Follows the ListAndWatch stream until the plugin exits or its channel is disposed.
     private async Task WatchAsync(string resource, Plugin plugin)
     {
-        string why = "the plugin ended its list";
+        string why = "the plugin closed its ListAndWatch stream";
         try
         {
             using var call = new DevicePlugin.DevicePluginClient(plugin.Channel).ListAndWatch(new Empty());
@@ -171,6 +174,6 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
 
         public DateTimeOffset? EndedAt { get; set; }
 
-        public Task Watching { get; set; } = Task.CompletedTask; // held, so that somebody has it
+        public Task Watching { get; set; } = Task.CompletedTask; // keeps a reference to the background task
     }
 }

@@ -10,19 +10,19 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Kapell.Kubelet.DevicePlugins;
 
-/// <summary><c>kubelet.sock</c>: the one gRPC method by which a device plugin announces itself.</summary>
+/// <summary>Serves <c>kubelet.sock</c>, whose only gRPC method registers a device plugin.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string, Exception> failed) : IAsyncDisposable
 {
-    private const int HeadBytes = 5; // of a gRPC message: compressed or not, and the length
+    private const int HeadBytes = 5; // gRPC message prefix: compression flag and length
     private const int RequestBytesMax = 64 * 1024;
     private WebApplication? _app;
 
-    /// <exception cref="IOException">The socket cannot be made.</exception>
-    /// <exception cref="ArgumentException">Its path is too long.</exception>
+    /// <exception cref="IOException">The socket cannot be created.</exception>
+    /// <exception cref="ArgumentException">The socket's path is too long.</exception>
     public async Task StartAsync(CancellationToken cancellation)
     {
-        // Plugins watch their sockets, and register again when those are gone.
+        // Deleting the plugins' sockets makes them register again: each plugin watches its own.
         Directory.CreateDirectory(plugins.Folder);
         foreach (string socket in Directory.GetFiles(plugins.Folder).Where(static f => Native.IsSocket(f)))
         {

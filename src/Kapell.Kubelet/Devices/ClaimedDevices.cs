@@ -8,21 +8,20 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Devices;
 
-/// <summary>
-/// Has drivers make the devices of a pod's resource claims ready before it starts, and takes them back after it (pkg/kubelet/cm/dra).
-/// </summary>
+/// <summary>Has DRA drivers prepare a pod's ResourceClaims before the pod starts, and unprepare them after it ends.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/dra</remarks>
 internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func<ObjectKey, CancellationToken, Task<KubeObject?>> findClaim)
     : IDisposable
 {
     private const string DataFile = "devices.json";
-    // By the pod's uid.
+    // The prepared devices, by pod UID.
     private readonly ConcurrentDictionary<string, IReadOnlyList<PreparedDevice>> _prepared = new(StringComparer.Ordinal);
-    private readonly SemaphoreSlim _turn = new(1); // pods may share a claim: one gives it back while another takes it
+    private readonly SemaphoreSlim _turn = new(1); // serializes prepare and unprepare, because pods may share a claim
 
     public IEnumerable<PreparedDevice> Of(string podUid, JsonElement container) =>
         _prepared.GetValueOrDefault(podUid, []).Where(d => d.IsFor(container));
 
-    /// <summary>Safe to repeat, also after the kubelet has started again.</summary>
+    /// <summary>Prepares the pod's claims. Idempotent, also across kubelet restarts.</summary>
     /// <exception cref="DeviceException">A claim or a driver is not ready.</exception>
     public async Task PrepareAsync(KubeObject pod, CancellationToken cancellation)
     {
@@ -41,7 +40,7 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
         await _turn.WaitAsync(cancellation);
         try
         {
-            // Written first, so that whatever happens next is taken back again.
+            // Record the claims before calling the drivers, so that partly prepared ones are unprepared too.
             Directory.CreateDirectory(Path.Combine(podsDir, pod.Uid));
             await File.WriteAllBytesAsync(FileOf(pod.Uid),
                 JsonBytes.Of(new JsonArray([.. claims.Select(static c => (JsonNode)Describe(c.Claim))])), cancellation);
@@ -53,8 +52,10 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
         }
     }
 
-    /// <summary>Gives back what no other pod of this node uses.</summary>
-    /// <exception cref="DeviceException">A driver is away or refuses: the claim stays taken, and the pod stays.</exception>
+    /// <summary>Unprepares the pod's claims that no other pod of this node uses.</summary>
+    /// <exception cref="DeviceException">
+    /// A driver is unavailable or returned an error: the claim stays prepared, and the pod is not deleted.
+    /// </exception>
     public async Task TakeBackAsync(string uid, CancellationToken cancellation)
     {
         if (!File.Exists(FileOf(uid)))
@@ -69,7 +70,7 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
                 .SelectMany(Read).Select(static c => c.Text("uid"))];
             foreach (JsonObject claim in Read(uid).Where(c => !used.Contains(c.Text("uid"))))
             {
-                foreach (string driver in claim["drivers"]!.AsArray().Select(static d => d.AsText()!)) // written below
+                foreach (string driver in claim["drivers"]!.AsArray().Select(static d => d.AsText()!)) // not null: Describe writes both
                 {
                     await GiveBackAsync(driver, claim, cancellation);
                 }
@@ -122,7 +123,7 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
                 if (!answer.Claims.TryGetValue(claim.Uid, out NodePrepareResourceResponse? one) || one.Error.Length > 0)
                 {
                     throw new DeviceException(
-                        $"NodePrepareResources failed for ResourceClaim {claim.Name}: {one?.Error ?? "the driver did not mention it"}");
+                        $"NodePrepareResources failed for ResourceClaim {claim.Name}: {one?.Error ?? "missing from the response"}");
                 }
 
                 devices.AddRange(one.Devices.Select(d => new PreparedDevice(own.Name, [.. d.RequestNames], [.. d.CdiDeviceIds])));

@@ -11,22 +11,21 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Devices;
 
 /// <summary>
-/// The device drivers of this node. A driver itself publishes its devices as ResourceSlices. When it has gone for good, the kubelet deletes
-/// them, or the scheduler would still send pods (pkg/kubelet/cm/dra/plugin).
+/// The DRA drivers of this node. Each publishes its own ResourceSlices. When a driver stays unregistered, the kubelet deletes its slices,
+/// so that the scheduler stops assigning pods for its devices.
 /// </summary>
-/// <param name="nodeName">This node.</param>
+/// <remarks>Kubernetes: pkg/kubelet/cm/dra/plugin</remarks>
 /// <param name="client">Null without an API server.</param>
-/// <param name="time">Its clock.</param>
 internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<string, GrpcChannel> connect, TimeProvider time) : IPluginKind
 {
     private const string Version = "v1.DRAPlugin";
     private const string BetaVersion = "v1beta1.DRAPlugin";
     private static readonly GroupVersionResource Slices = new("resource.k8s.io", "v1", "resourceslices");
 
-    // Long enough for a driver to start again.
+    // How long a driver may stay unregistered before its ResourceSlices are deleted: enough for it to restart.
     private static readonly TimeSpan GoneAfter = TimeSpan.FromSeconds(30);
     private readonly ConcurrentDictionary<string, (GrpcChannel Channel, bool IsBeta)> _drivers = new(StringComparer.Ordinal);
-    private long? _changedAt = time.GetTimestamp(); // null: slices and drivers fit
+    private long? _changedAt = time.GetTimestamp(); // null once stale ResourceSlices have been deleted
 
     public string Type => "DRAPlugin";
 
@@ -76,7 +75,7 @@ internal sealed class DeviceDrivers(string nodeName, KubeClient? client, Func<st
         _changedAt = null;
     }
 
-    /// <summary>v1beta1 has the messages of v1 under another name of the service.</summary>
+    /// <summary>Redirects v1 calls to the v1beta1 service, which has the same messages under another name.</summary>
     private sealed class BetaCalls(CallInvoker inner) : UnaryInvoker
     {
         protected override async Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,

@@ -7,20 +7,20 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.Kubelet.Devices;
 
 /// <summary>
-/// Gives containers what the Container Device Interface says of their devices: variables, device files and mounts. containerd does this
-/// itself from version 2 on. Older ones ignore the devices without a word, so there the kubelet reads the descriptions
-/// (cncf-tags/container-device-interface).
+/// Applies Container Device Interface (CDI) edits to containers: environment variables, device nodes and mounts. containerd 2 does this
+/// itself. Older versions silently ignore CDI devices, so for those the kubelet reads the spec files.
 /// </summary>
-/// <param name="folders">With descriptions of devices.</param>
+/// <remarks>Specification: cncf-tags/container-device-interface</remarks>
+/// <param name="folders">The folders with CDI spec files.</param>
 internal sealed class DeviceEdits(IReadOnlyList<string> folders)
 {
-    // What only a runtime can do.
+    // CDI edits that the CRI cannot express: only the runtime can apply them.
     private static readonly string[] ForRuntimes = ["hooks", "intelRdt", "netDevices"];
 
-    /// <param name="config">Of the container.</param>
-    /// <param name="ids">Such as <c>example.com/gpu=gpu0</c>.</param>
-    /// <param name="runtimeDoesIt">The runtime reads the descriptions.</param>
-    /// <exception cref="DeviceException">A device has no description, or one that only a newer runtime can follow.</exception>
+    /// <param name="config">The container's configuration, which is edited in place.</param>
+    /// <param name="ids">CDI device names, such as <c>example.com/gpu=gpu0</c>.</param>
+    /// <param name="runtimeDoesIt">True if the runtime resolves CDI devices itself.</param>
+    /// <exception cref="DeviceException">A device has no CDI spec, or needs an edit that only a newer runtime can apply.</exception>
     public void Apply(ContainerConfig config, IEnumerable<string> ids, bool runtimeDoesIt)
     {
         string[] all = [.. ids.Distinct()];
@@ -44,7 +44,7 @@ internal sealed class DeviceEdits(IReadOnlyList<string> folders)
             JsonObject device = description?.Array("devices")?.OfType<JsonObject>()
                 .FirstOrDefault(d => d.Text("name") == id[(equals + 1)..])
                 ?? throw new DeviceException($"unresolvable CDI device {id}: no file in {string.Join(" or ", folders)} describes it");
-            if (general.Add(description!)) // it has the device
+            if (general.Add(description!)) // not null: the device was found in this spec
             {
                 Edit(config, description.Object("containerEdits"), id);
             }
@@ -53,7 +53,7 @@ internal sealed class DeviceEdits(IReadOnlyList<string> folders)
         }
     }
 
-    /// <summary>By device. A later folder counts before an earlier one. A file that cannot be read describes nothing.</summary>
+    /// <summary>The CDI specs by device name. A later folder overrides an earlier one; unreadable files are skipped.</summary>
     private Dictionary<string, JsonObject> Descriptions()
     {
         Dictionary<string, JsonObject> found = new(StringComparer.Ordinal);

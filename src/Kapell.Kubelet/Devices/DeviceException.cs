@@ -2,5 +2,5 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Devices;
 
-/// <summary>The devices of a pod cannot be made ready, or given back. It is tried again.</summary>
+/// <summary>A pod's devices cannot be prepared or unprepared. The pod worker retries.</summary>
 internal sealed class DeviceException(string message) : Exception(message), IExpectedFailure;

@@ -8,10 +8,11 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Eviction;
 
 /// <summary>
-/// Watches the node's signals and evicts pods, one at a time, until no threshold is crossed. <see cref="NodePressure"/> says when, and
-/// <see cref="EvictionRanking"/> which. // Kubernetes: pkg/kubelet/eviction/eviction_manager.go
+/// Monitors the eviction signals and evicts pods, one at a time, until no threshold is crossed. <see cref="NodePressure"/> decides when to
+/// evict, and <see cref="EvictionRanking"/> which pod.
 /// </summary>
-/// <param name="workers">The workers of the pods that were let in and may still run.</param>
+/// <remarks>Kubernetes: pkg/kubelet/eviction/eviction_manager.go</remarks>
+/// <param name="workers">The workers of admitted pods that may still be running.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class EvictionManager(PodServices services, UsageReader usage, GarbageCollector garbage,
     Func<IEnumerable<PodWorker>> workers)
@@ -52,7 +53,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         (IReadOnlySet<string> conditions, IReadOnlyList<Threshold> due) = services.Pressure.Look(signals);
         if (!conditions.SetEquals(_conditions))
         {
-            // The scheduler must learn of it at once: each pod that it sends meanwhile is refused and fails.
+            // Report changed conditions at once: every pod that is scheduled here in the meantime is rejected and fails.
             _conditions = conditions;
             services.NodeChanged.Raise();
         }
@@ -60,7 +61,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         if (_victim is (PodWorker victim, DateTimeOffset until, bool isSoft) && now < until
             && !(isSoft && due.Any(static t => t.Grace is null)))
         {
-            // The signals show what an eviction freed only one look after the pod's files are gone.
+            // Wait for the evicted pod's cleanup and one more poll: only then do the signals reflect the freed resources.
             _victim = victim.IsCleanedUp ? null : _victim;
             return;
         }
@@ -95,14 +96,14 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
         {
-            // A runtime on a full disk may fail to remove anything: then pods must go all the more.
+            // Removal can fail on a full disk. Carry on, because eviction is then the only way to free space.
             Log.TaskFailed(services.Logger, "removing unused images and containers", Log.Text(e));
         }
     }
 
     private async Task EvictAsync(Threshold threshold, NodeSignal left, bool ownImageDisk, CancellationToken cancellation)
     {
-        // A hard threshold may choose a pod again that a soft one has chosen, and shortens its grace period.
+        // A hard threshold may select a pod that is already being evicted for a soft one, which shortens its grace period.
         PodWorker[] candidates =
             [.. workers().Where(w => w.Termination is not { } end || (threshold.Grace is null && end.GraceSeconds > 0))];
         IReadOnlyList<PodConsumption> all = await MeasureAsync(candidates, threshold.Condition == "DiskPressure", cancellation);
@@ -124,7 +125,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         worker.Terminate(verdict);
     }
 
-    /// <returns>True when a pod was evicted for its own limit, which may end the node's pressure too.</returns>
+    /// <returns>True if a pod was evicted for exceeding its storage limit, which may also relieve the node's pressure.</returns>
     private async Task<bool> EnforceLimitsAsync(DateTimeOffset now, CancellationToken cancellation)
     {
         if (!_settings.StorageIsolation || now - _limitsAt < MeasureEvery)

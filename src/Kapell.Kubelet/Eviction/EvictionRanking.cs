@@ -8,18 +8,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Eviction;
 
-/// <summary>
-/// Chooses the pod to evict, and words the reason. A function of its arguments. // Kubernetes: pkg/kubelet/eviction/helpers.go
-/// </summary>
+/// <summary>Pure functions that rank pods for eviction and build the eviction message.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/eviction/helpers.go</remarks>
 internal static class EvictionRanking
 {
     private const string Storage = "ephemeral-storage";
 
     /// <summary>
-    /// Pods that use more than they requested come first, then those of lower priority, then those with the greater excess. The class of
-    /// service counts only through that: BestEffort pods request nothing, and Guaranteed pods cannot exceed their requests of memory.
+    /// Orders pods for eviction: first those whose usage exceeds their requests, then by lower priority, then by greater excess. The QoS
+    /// class matters only indirectly: BestEffort pods request nothing, and Guaranteed pods cannot exceed their memory requests.
     /// </summary>
-    /// <param name="ownImageDisk">Images and writable layers lie on another disk than logs and volumes.</param>
+    /// <param name="ownImageDisk">True if images and writable layers are on a separate file system (imagefs) from logs and volumes.</param>
     public static IEnumerable<PodConsumption> Rank(IEnumerable<PodConsumption> pods, string signal, bool ownImageDisk) => pods
         .Where(static p => !p.Pod.IsCritical).Select(p => (Use: p, Excess: Excess(p, signal, ownImageDisk)))
         .OrderBy(p => signal != EvictionThresholds.Pids && p.Excess <= 0).ThenBy(static p => p.Use.Pod.Priority)
@@ -84,7 +83,7 @@ internal static class EvictionRanking
         };
     }
 
-    // As a Quantity prints itself: with the largest binary suffix that leaves a whole number.
+    // Formats like a Quantity: with the largest binary suffix that leaves an integer.
     private static string Text(decimal amount)
     {
         long whole = ResourceAmounts.Whole(amount);

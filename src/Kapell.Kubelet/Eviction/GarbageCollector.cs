@@ -8,7 +8,7 @@ using Kapell.Kubelet.Runtime;
 
 namespace Kapell.Kubelet.Eviction;
 
-/// <summary>Removes unused images and earlier runs of containers: at intervals, and all of them before a pod is evicted for disk.</summary>
+/// <summary>Removes unused images and dead containers: periodically, and all at once before a pod is evicted for disk pressure.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class GarbageCollector(CriClient cri, PodServices services)
 {
@@ -17,7 +17,7 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
 
     private readonly GarbageSettings _settings = services.Options.Garbage;
     private readonly ImageLedger _ledger = new(services.Options.Garbage, services.Options.InfraImage);
-    private readonly SemaphoreSlim _turn = new(1); // around the ledger
+    private readonly SemaphoreSlim _turn = new(1); // guards _ledger
 
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -40,14 +40,14 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
         }
     }
 
-    /// <summary>Frees all that can be freed without touching a pod.</summary>
+    /// <summary>Frees all disk space that can be reclaimed without evicting a pod.</summary>
     public async Task ReclaimAsync(bool withImages, CancellationToken cancellation)
     {
         await RemoveContainersAsync(0, cancellation);
         await RemoveImagesAsync(withImages ? long.MaxValue : 0, cancellation);
     }
 
-    /// <summary>Above the high threshold of the image disk, removes images down to the low one.</summary>
+    /// <summary>If imagefs usage is above the high threshold, removes images until it reaches the low threshold.</summary>
     public async Task CollectImagesAsync(CancellationToken cancellation)
     {
         IReadOnlyDictionary<string, NodeSignal> signals = services.Signals();
@@ -97,7 +97,7 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
         ImageName.Repository(image) + (image.Split('@') is [_, string digest] ? "@" + digest : ":" + ImageName.TagOf(image)),
     ];
 
-    // The newest run of each container stays: the pod's status and its restart count are read from it.
+    // The newest instance of each container is kept: the pod's status and the restart count are read from it.
     private async Task RemoveContainersAsync(int keep, CancellationToken cancellation)
     {
         if (keep < 0)

@@ -3,16 +3,15 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Eviction;
 
-/// <summary>
-/// Remembers when each image was first seen and last used, and chooses those to remove. // Kubernetes: images/image_gc_manager.go
-/// </summary>
+/// <summary>Tracks when each image was first seen and last used, and chooses images for garbage collection.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/images/image_gc_manager.go</remarks>
 internal sealed class ImageLedger(GarbageSettings settings, string sandboxImage)
 {
     private Dictionary<string, (DateTimeOffset Seen, DateTimeOffset? Used)> _records = [];
 
     /// <param name="inUse">Ids and names of the images of all containers, and of pods that are yet to start.</param>
     /// <param name="bytesToFree">0 chooses only the images that are too old.</param>
-    /// <returns>The least recently used first.</returns>
+    /// <returns>The images to remove, least recently used first.</returns>
     public IReadOnlyList<Image> Choose(IReadOnlyList<Image> images, IReadOnlySet<string> inUse, decimal bytesToFree, DateTimeOffset now)
     {
         bool IsUsed(Image image) => image.RepoTags.Concat(image.RepoDigests).Append(image.Id).Any(inUse.Contains);
@@ -36,7 +35,7 @@ internal sealed class ImageLedger(GarbageSettings settings, string sandboxImage)
         return chosen;
     }
 
-    // An image with a name and without a registry's digest was imported, and could not be pulled again.
+    // A tagged image without a repo digest was imported locally and cannot be pulled again, so it is kept.
     private bool IsKept(Image image) => image.Pinned || (image.RepoDigests.Count == 0 && image.RepoTags.Count > 0)
         || image.RepoTags.Any(t => t == sandboxImage || t.Contains("/pause:", StringComparison.Ordinal));
 }

@@ -3,8 +3,8 @@ using Kapell.Kubelet.Usage;
 
 namespace Kapell.Kubelet.Eviction;
 
-/// <summary>What a pod uses of the resources that can run out.</summary>
-/// <param name="MemoryBytes">The working set of the whole pod, volumes in memory included.</param>
+/// <summary>A pod's usage of the resources that can trigger eviction.</summary>
+/// <param name="MemoryBytes">The working set of the whole pod, including tmpfs volumes.</param>
 /// <param name="ContainerMemory">The working set of each running container.</param>
 internal sealed record PodConsumption(
     Pod Pod, decimal MemoryBytes, IReadOnlyDictionary<string, decimal> ContainerMemory, long Processes, PodStorage Storage);

@@ -6,8 +6,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Kubelet.Files;
 
 /// <summary>
-/// System calls on files that name everything from an open folder and follow no link. Names are bytes ending in zero: a container may use
-/// any bytes in a name.
+/// File system calls (openat and its relatives) that work relative to a directory handle and never follow symlinks. Names are
+/// NUL-terminated byte arrays, because a container may use any bytes in a file name.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static partial class FileCalls
@@ -15,7 +15,7 @@ internal static partial class FileCalls
     public const int NotThere = 2; // ENOENT
     public const int Exists = 17; // EEXIST
     public const int NoFolder = 20; // ENOTDIR
-    public const int TooManyLinks = 40; // ELOOP: the last part is a link
+    public const int TooManyLinks = 40; // ELOOP: the last path component is a symlink
 
     private const int CloseOnExec = 0x80000;
     private const int NonBlocking = 0x800;
@@ -24,7 +24,7 @@ internal static partial class FileCalls
     private const int WriteOnly = 1;
     private const int RemoveFolder = 0x200;
     private const int EmptyPath = 0x1000;
-    private const int FolderNameAt = 19; // struct dirent64 of glibc and musl, 64 bits
+    private const int FolderNameAt = 19; // offset of d_name in struct dirent64 (64-bit glibc and musl)
     private static readonly bool Arm = RuntimeInformation.ProcessArchitecture == Architecture.Arm64;
     private static readonly int FolderOnly = Arm ? 0x4000 : 0x10000;
     private static readonly int NoFollow = Arm ? 0x8000 : 0x20000;
@@ -34,17 +34,17 @@ internal static partial class FileCalls
     /// <param name="path">A path that only the kubelet can change.</param>
     public static SafeFileHandle OpenFolder(string path) => Open(Name(path), FolderOnly | CloseOnExec, 0);
 
-    /// <summary>A folder, to read and to name things from; invalid when it is something else, or a link.</summary>
+    /// <summary>Opens a subdirectory. The handle is invalid if the name is a symlink or not a directory.</summary>
     public static SafeFileHandle OpenFolder(SafeFileHandle parent, byte[] name) =>
         OpenAt(parent, name, FolderOnly | NoFollow | CloseOnExec, 0);
 
-    /// <summary>Opens for reading what <see cref="OpenName"/> found, and nothing else that has its name by now.</summary>
+    /// <summary>Reopens a handle from <see cref="OpenName"/> for reading: the same inode, even if the name was replaced since.</summary>
     public static SafeFileHandle OpenAgain(SafeFileHandle name) => Open(Name(PathOf(name)), NonBlocking | CloseOnExec, 0);
 
-    /// <summary>A path that always leads to what is open, wherever it was moved to.</summary>
+    /// <summary>The /proc/self/fd path of an open file, which stays valid when the file is moved.</summary>
     public static string PathOf(SafeFileHandle open) => "/proc/self/fd/" + open.DangerousGetHandle();
 
-    /// <summary>Whatever has that name, a link too, only to name it or to ask about it.</summary>
+    /// <summary>Opens an entry with O_PATH, only to refer to it or stat it. A symlink is opened itself, not followed.</summary>
     public static SafeFileHandle OpenName(SafeFileHandle parent, byte[] name) => OpenAt(parent, name, PathOnly | NoFollow | CloseOnExec, 0);
 
     public static SafeFileHandle CreateFile(SafeFileHandle parent, byte[] name) =>
@@ -59,7 +59,7 @@ internal static partial class FileCalls
 
     public static bool MakeLink(string target, SafeFileHandle parent, byte[] name) => LinkAt(Name(target), parent, name) == 0;
 
-    /// <summary>Null when there is no link of that name.</summary>
+    /// <summary>Returns a symlink's target, or null if the name is missing or not a symlink.</summary>
     public static string? ReadLink(SafeFileHandle parent, byte[] name)
     {
         byte[] target = new byte[4096];
@@ -67,10 +67,10 @@ internal static partial class FileCalls
         return length < 0 ? null : Encoding.UTF8.GetString(target, 0, (int)length);
     }
 
-    /// <summary>Mode with the type bits, size in blocks of 512 bytes, and group; zeros when it cannot be said.</summary>
+    /// <summary>Returns a file's mode with the type bits, its size in 512-byte blocks, and its group; zeros if statx fails.</summary>
     public static (int Mode, long Blocks, int Group) Look(SafeFileHandle file)
     {
-        byte[] buffer = new byte[256]; // struct statx, the same everywhere: group at 24, mode at 28, blocks at 48
+        byte[] buffer = new byte[256]; // struct statx, same on all architectures: group at offset 24, mode at 28, blocks at 48
         return Statx(file, [0], EmptyPath, 0x412, buffer) == 0
             ? (BitConverter.ToUInt16(buffer, 28), BitConverter.ToInt64(buffer, 48), BitConverter.ToInt32(buffer, 24))
             : (0, 0, 0);
@@ -79,15 +79,15 @@ internal static partial class FileCalls
     /// <summary>The id of the user who owns the file.</summary>
     public static int UserOf(SafeFileHandle file)
     {
-        byte[] buffer = new byte[256]; // struct statx: the user at 20
+        byte[] buffer = new byte[256]; // struct statx: user ID at offset 20
         return Statx(file, [0], EmptyPath, 0x8, buffer) == 0 ? BitConverter.ToInt32(buffer, 20) : throw Error("reading a file's owner");
     }
 
-    /// <summary>The names in a folder, without <c>.</c> and <c>..</c>, each ending in zero.</summary>
+    /// <summary>The NUL-terminated names in a directory, without <c>.</c> and <c>..</c>.</summary>
     public static List<byte[]> List(SafeFileHandle folder)
     {
         List<byte[]> names = [];
-        int copy = OpenAtNumber(folder, Name("."), FolderOnly | CloseOnExec, 0); // The reading place belongs to this handle alone.
+        int copy = OpenAtNumber(folder, Name("."), FolderOnly | CloseOnExec, 0); // A new descriptor has its own read position.
         nint stream = copy < 0 ? 0 : FolderStream(copy);
         if (stream == 0)
         {
@@ -120,9 +120,9 @@ internal static partial class FileCalls
         return names;
     }
 
-    /// <param name="file">Open in any way; <see cref="OpenName"/> is enough.</param>
-    /// <param name="user">-1 leaves it as it is; the group likewise.</param>
-    /// <param name="group">The new group.</param>
+    /// <param name="file">Any open handle, including an O_PATH one from <see cref="OpenName"/>.</param>
+    /// <param name="user">The new owner; -1 keeps the current one.</param>
+    /// <param name="group">The new group; -1 keeps the current one.</param>
     public static void ChangeOwner(SafeFileHandle file, int user, int group)
     {
         if (ChangeOwnerAt(file, [0], user, group, EmptyPath) != 0)
@@ -131,7 +131,7 @@ internal static partial class FileCalls
         }
     }
 
-    /// <summary>Of the call that just failed.</summary>
+    /// <summary>Creates an exception from the errno of the last system call.</summary>
     public static IOException Error(string what) => new($"{what}: {Marshal.GetLastPInvokeErrorMessage()}");
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true)]

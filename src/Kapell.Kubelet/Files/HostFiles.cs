@@ -5,7 +5,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Files;
 
-/// <summary>The real machine's mounts and owners.</summary>
+/// <summary>Mounts file systems and changes file ownership on the real host.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed partial class HostFiles : IHostFiles
 {
@@ -17,7 +17,7 @@ internal sealed partial class HostFiles : IHostFiles
     {
         if (!Mounts().Contains(target) && Mount("tmpfs", target, "tmpfs", 0, options) != 0)
         {
-            throw FileCalls.Error($"mounting memory on {target}");
+            throw FileCalls.Error($"mounting a tmpfs on {target}");
         }
     }
 
@@ -50,7 +50,7 @@ internal sealed partial class HostFiles : IHostFiles
 
     public void UnmountAll(string path)
     {
-        // The deepest first. Several can lie on one another, so look again until nothing changes.
+        // Unmount the deepest first. Mounts can be stacked on one path, so repeat until none is left.
         string[] left = Below(path);
         while (left.Length > 0)
         {

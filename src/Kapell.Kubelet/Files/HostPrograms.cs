@@ -4,14 +4,14 @@ using Kapell.Client;
 
 namespace Kapell.Kubelet.Files;
 
-/// <summary>Runs programs of the machine: systemd's tools and credential providers.</summary>
-/// <param name="folder">Where the programs lie; empty: on the PATH.</param>
+/// <summary>Runs host executables: systemd's tools and credential provider plugins.</summary>
+/// <param name="folder">The folder of the executables; empty to search the PATH.</param>
 internal sealed class HostPrograms(string folder, TimeProvider time)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
-    /// <summary>Starts a program with pipes for all three streams.</summary>
-    /// <exception cref="IOException">It cannot be started.</exception>
+    /// <summary>Starts a program with stdin, stdout and stderr redirected.</summary>
+    /// <exception cref="IOException">The program cannot be started.</exception>
     public Process Start(string name, IEnumerable<string> arguments, IEnumerable<KeyValuePair<string, string>>? variables = null)
     {
         ProcessStartInfo start = new(Path.Combine(folder, name), arguments)
@@ -34,7 +34,7 @@ internal sealed class HostPrograms(string folder, TimeProvider time)
     }
 
     /// <returns>The program's standard output.</returns>
-    /// <exception cref="IOException">It cannot be started, fails, or takes more than a minute.</exception>
+    /// <exception cref="IOException">The program cannot be started, fails, or runs longer than a minute.</exception>
     public async Task<string> RunAsync(
         string name, IEnumerable<string> arguments, CancellationToken cancellation, string input = "",
         IEnumerable<KeyValuePair<string, string>>? variables = null)
@@ -49,11 +49,11 @@ internal sealed class HostPrograms(string folder, TimeProvider time)
             await FeedAsync(process, input, either.Token);
             await Task.WhenAll(output, errors, process.WaitForExitAsync(either.Token));
             return process.ExitCode == 0 ? await output
-                : throw new IOException($"{name} ended with {process.ExitCode}: {(await errors).Trim()}");
+                : throw new IOException($"{name} exited with code {process.ExitCode}: {(await errors).Trim()}");
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            throw new IOException($"{name} did not end within {Patience.TotalSeconds:0} s");
+            throw new IOException($"{name} did not exit within {Patience.TotalSeconds:0} s");
         }
         finally
         {
@@ -70,7 +70,7 @@ internal sealed class HostPrograms(string folder, TimeProvider time)
         }
         catch (IOException)
         {
-            // The program has ended without reading its input: its exit code and output tell the rest.
+            // The program exited without reading its input; the caller checks its exit code and output.
         }
     }
 }

@@ -2,23 +2,23 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Files;
 
-/// <summary>What the kubelet does to the machine's files that needs a superuser.</summary>
+/// <summary>The kubelet's file system operations that need root: mounts and ownership changes.</summary>
 internal interface IHostFiles
 {
-    /// <summary>A file system in memory, unless something is mounted there already.</summary>
+    /// <summary>Mounts a tmpfs, unless the target is already a mount point.</summary>
     void MountMemory(string target, string options);
 
-    /// <summary>A file system that the machine's own <c>mount</c> knows, unless something is mounted there already.</summary>
-    /// <exception cref="IOException">With its words.</exception>
+    /// <summary>Mounts a file system with the host's <c>mount</c> program, unless the target is already a mount point.</summary>
+    /// <exception cref="IOException">The mount failed; the message includes the program's stderr.</exception>
     Task MountAsync(string type, string source, string target, IReadOnlyList<string> options, CancellationToken cancellation);
 
-    /// <summary>Shows an open file or folder at the target too.</summary>
+    /// <summary>Bind-mounts an open file or directory at the target.</summary>
     void Bind(SafeFileHandle source, string target);
 
-    /// <summary>Takes away all that is mounted at the path and below it.</summary>
-    /// <exception cref="IOException">Something stays.</exception>
+    /// <summary>Unmounts everything at and below the path.</summary>
+    /// <exception cref="IOException">A mount cannot be removed.</exception>
     void UnmountAll(string path);
 
-    /// <param name="user">-1 leaves it as it is; the group likewise.</param>
+    /// <param name="user">The new owner; -1 keeps the current one. The same applies to the group.</param>
     void ChangeOwner(SafeFileHandle file, int user, int group);
 }

@@ -6,8 +6,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Kubelet.Files;
 
 /// <summary>
-/// A folder that a container may change at any moment. It is held open, and all in it is named from there, one part at a time: whatever
-/// links somebody plants, nothing outside is read, written or deleted.
+/// An open handle to a directory that a container may modify concurrently. Entries are resolved relative to the handle, one path component
+/// at a time, so a planted symlink cannot redirect a read, write or delete outside the directory.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class OpenFolder : IDisposable
@@ -16,7 +16,7 @@ internal sealed class OpenFolder : IDisposable
     private const int RegularFile = 0x8000;
     private const int SymbolicLink = 0xA000;
 
-    /// <summary>How many folders deep this goes at once; each holds a file descriptor.</summary>
+    /// <summary>The maximum recursion depth; each level holds a file descriptor.</summary>
     private const int DepthMax = 64;
 
     private OpenFolder(SafeFileHandle handle) => Handle = handle;
@@ -30,7 +30,7 @@ internal sealed class OpenFolder : IDisposable
         return handle.IsInvalid ? throw FileCalls.Error("opening " + path) : new OpenFolder(handle);
     }
 
-    /// <summary>Null when there is no folder of that name.</summary>
+    /// <summary>Opens a subdirectory; null if the name is missing or not a directory.</summary>
     public OpenFolder? Find(string name)
     {
         SafeFileHandle handle = FileCalls.OpenFolder(Handle, FileCalls.Name(name));
@@ -46,17 +46,17 @@ internal sealed class OpenFolder : IDisposable
             throw FileCalls.Error("making folder " + name);
         }
 
-        OpenFolder made = Find(name) ?? throw new IOException($"folder {name} was exchanged while it was made");
+        OpenFolder made = Find(name) ?? throw new IOException($"folder {name} was replaced while it was being created");
         File.SetUnixFileMode(made.Handle, mode);
         return made;
     }
 
     public IReadOnlyList<string> Names() => [.. FileCalls.List(Handle).Select(n => Encoding.UTF8.GetString(n, 0, n.Length - 1))];
 
-    /// <summary>Null when there is no regular file of that name, or it is longer.</summary>
+    /// <summary>Reads a regular file; null if it is missing, has another type, or exceeds the size limit.</summary>
     public byte[]? Read(string name, int bytesMax)
     {
-        // First only its name: opening a pipe may wait for ever, and opening a device may do anything.
+        // Check the type through O_PATH first: opening a FIFO can block forever, and opening a device can have side effects.
         using SafeFileHandle found = FileCalls.OpenName(Handle, FileCalls.Name(name));
         if (found.IsInvalid || (FileCalls.Look(found).Mode & TypeMask) != RegularFile)
         {
@@ -79,7 +79,7 @@ internal sealed class OpenFolder : IDisposable
         return read == data.Length ? data : data[..read];
     }
 
-    /// <summary>Writes a file that is not there yet.</summary>
+    /// <summary>Creates and writes a file; fails if the name exists.</summary>
     public void Write(string name, ReadOnlySpan<byte> data, UnixFileMode mode, Action<SafeFileHandle>? own = null)
     {
         using SafeFileHandle file = FileCalls.CreateFile(Handle, FileCalls.Name(name));
@@ -89,7 +89,7 @@ internal sealed class OpenFolder : IDisposable
         }
 
         RandomAccess.Write(file, data, 0);
-        own?.Invoke(file); // First the owner: a change of it clears bits of the mode.
+        own?.Invoke(file); // Set the owner first: chown clears the setuid and setgid bits.
         File.SetUnixFileMode(file, mode);
     }
 
@@ -103,7 +103,7 @@ internal sealed class OpenFolder : IDisposable
         }
     }
 
-    /// <summary>Replaces what has the new name, in one step.</summary>
+    /// <summary>Renames an entry, atomically replacing any entry of the new name.</summary>
     public void Rename(string from, string to)
     {
         if (!FileCalls.Rename(Handle, FileCalls.Name(from), Handle, FileCalls.Name(to)))
@@ -112,7 +112,7 @@ internal sealed class OpenFolder : IDisposable
         }
     }
 
-    /// <summary>Deletes what has that name, with all that is in it. Nothing may be mounted in there.</summary>
+    /// <summary>Deletes an entry recursively. The tree must not contain mount points.</summary>
     public void Delete(string name)
     {
         Queue<byte[]> rest = new([FileCalls.Name(name)]);
@@ -121,7 +121,7 @@ internal sealed class OpenFolder : IDisposable
         {
             DeleteTree(Handle, next, 0, (folder, deep) =>
             {
-                // A container can nest folders without end: what is too deep is moved up here and comes later.
+                // A container can nest directories without limit: a subtree below DepthMax is moved up here and deleted later.
                 byte[] here = FileCalls.Name($"{name}.deep-{moved++}");
                 rest.Enqueue(here);
                 return FileCalls.Rename(folder, deep, Handle, here);
@@ -136,14 +136,14 @@ internal sealed class OpenFolder : IDisposable
         return ((UnixFileMode)(mode & 0xFFF), group);
     }
 
-    /// <summary>Visits everything in here, folders before their content, and follows no link.</summary>
-    /// <param name="visit">Gets an entry, only to name it; a path that leads to it, null for a link; and whether it is a folder.</param>
+    /// <summary>Visits all entries recursively, directories before their contents, without following symlinks.</summary>
+    /// <param name="visit">Receives the entry's O_PATH handle, a path to it (null for a symlink), and whether it is a directory.</param>
     public void Walk(Action<SafeFileHandle, string?, bool> visit) => Walk(Handle, visit);
 
-    /// <summary>How many bytes of the disk everything in here takes. What is nested deeper than anybody nests is not counted.</summary>
+    /// <summary>The disk usage of the tree in bytes. Entries nested deeper than <see cref="DepthMax"/> are not counted.</summary>
     public long BytesUsed() => Used().Bytes;
 
-    /// <summary>The same bytes, and how many files and folders take them.</summary>
+    /// <summary>The disk usage of the tree in bytes and inodes.</summary>
     public (long Bytes, long Inodes) Used() => Used(Handle, 0);
 
     public void Dispose() => Handle.Dispose();
@@ -187,7 +187,7 @@ internal sealed class OpenFolder : IDisposable
             using SafeFileHandle entry = FileCalls.OpenName(folder, name);
             if (entry.IsInvalid)
             {
-                continue; // Deleted since it was listed.
+                continue; // The entry was deleted after it was listed.
             }
 
             using SafeFileHandle inner = FileCalls.OpenFolder(folder, name);
@@ -207,7 +207,7 @@ internal sealed class OpenFolder : IDisposable
             using SafeFileHandle entry = FileCalls.OpenName(folder, name);
             if (entry.IsInvalid)
             {
-                continue; // Deleted since it was listed.
+                continue; // The entry was deleted after it was listed.
             }
 
             sum += FileCalls.Look(entry).Blocks * 512;

@@ -3,19 +3,23 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Files;
 
-/// <summary>Reads files in folders that containers may reach, as log collectors reach those of the logs.</summary>
+/// <summary>
+/// Safely opens files in directories that containers may be able to modify, such as log directories mounted by log collectors.
+/// </summary>
 [SupportedOSPlatform("linux")]
 internal static class RegularFile
 {
     private const int TypeMask = 0xF000;
     private const int Regular = 0x8000;
 
-    /// <summary>Null when it is not there, is no regular file, or when a part of the way from the root is a link.</summary>
-    /// <param name="root">A folder that only the kubelet can exchange.</param>
-    /// <param name="path">Of the file. Elsewhere than below the root only its own name is looked at.</param>
+    /// <summary>
+    /// Opens a regular file for reading; null if it is missing, not a regular file, or reached through a symlink below the root.
+    /// </summary>
+    /// <param name="root">A trusted directory that only the kubelet can replace.</param>
+    /// <param name="path">The file's path. Outside the root, only its last component is checked for a symlink.</param>
     public static FileStream? Open(string root, string path)
     {
-        string from = path.StartsWith(root + "/", StringComparison.Ordinal) ? root : Path.GetDirectoryName(path)!; // a file has a folder
+        string from = path.StartsWith(root + "/", StringComparison.Ordinal) ? root : Path.GetDirectoryName(path)!; // not null for a file
         string[] parts = path[(from.Length + 1)..].Split('/', StringSplitOptions.RemoveEmptyEntries);
         SafeFileHandle folder = FileCalls.OpenFolder(from);
         foreach (string part in parts[..^1])

@@ -2,7 +2,9 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Files;
 
-/// <summary>Writes files that only their owner may read, and that are never seen half written, also after a loss of power.</summary>
+/// <summary>
+/// Writes owner-only files atomically (temporary file, fsync, rename), so that not even a power loss leaves one half written.
+/// </summary>
 internal static class WholeFile
 {
     public static void Write(string path, ReadOnlySpan<byte> content)

@@ -10,7 +10,7 @@ namespace Kapell.Kubelet.Flags;
 /// Reads a KubeletConfiguration and its drop-ins into the flags. A drop-in overrides the file, a later drop-in an earlier one, and the
 /// command line all of them.
 /// </summary>
-/// <param name="notes">Gets a line for each field that is unknown or has no effect.</param>
+/// <param name="notes">Receives a log line for each field that is unknown or has no effect.</param>
 internal sealed class ConfigFiles(SettingTable table, List<string> notes)
 {
     private const string Type = "kubelet.config.k8s.io/v1beta1 KubeletConfiguration";
@@ -21,7 +21,7 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
 
     private readonly Dictionary<string, (JsonNode Value, string File)> _values = new(StringComparer.Ordinal);
 
-    /// <exception cref="FlagException">With the file, the field and what is wrong.</exception>
+    /// <exception cref="FlagException">A file is invalid; the message names the file, the field and the problem.</exception>
     public void Read(string file, string folder)
     {
         if (folder.Length > 0 && !Directory.Exists(folder))
@@ -97,7 +97,7 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
             }
             else if (!_fields.Keys.Any(f => f.StartsWith(field + ".", StringComparison.Ordinal)))
             {
-                // Upstream also starts with an unknown field: one file serves kubelets of several versions.
+                // Like upstream, only warn about an unknown field: one file may serve kubelets of several versions.
                 notes.Add($"{file}: {field} is unknown and ignored"
                     + (Closest.To(field, _fields.Keys) is { } near ? $"; did you mean {near}?" : ""));
             }

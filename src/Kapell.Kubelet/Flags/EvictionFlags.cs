@@ -43,9 +43,9 @@ internal sealed class EvictionFlags
             "An image is kept at least so long after the kubelet first saw it.");
         _imageAgeMax = table.Duration("maximum-image-ttl-duration", "imageMaximumGCAge", TimeSpan.Zero,
             "An image that was unused for so long is removed even on an empty disk; 0: never.");
-        _dead = table.Int("maximum-dead-containers", "", -1, "How many earlier runs of containers the node keeps; below 0: no limit.");
+        _dead = table.Int("maximum-dead-containers", "", -1, "How many dead containers the node keeps; below 0: no limit.");
         _deadEach = table.Int("maximum-dead-containers-per-container", "", 1,
-            "How many earlier runs of each container are kept; below 0: no limit.");
+            "How many dead instances of each container are kept; below 0: no limit.");
         _containerAgeMin = table.Duration("minimum-container-ttl-duration", "", TimeSpan.Zero, "A container is kept at least so long.");
     }
 

@@ -7,7 +7,7 @@ namespace Kapell.Kubelet.Flags;
 
 /// <summary>Converts between the value of a field in KubeletConfiguration and the text of its flag.</summary>
 /// <param name="ToFlag">Throws <see cref="FormatException"/> for a value of the wrong shape.</param>
-/// <param name="ToField">Takes the items of a list flag.</param>
+/// <param name="ToField">Converts the items of a list flag to the field's value.</param>
 internal sealed record FieldForm(Func<JsonNode, string> ToFlag, Func<IReadOnlyList<string>, JsonNode> ToField)
 {
     public static FieldForm Plain { get; } = new(
@@ -15,7 +15,7 @@ internal sealed record FieldForm(Func<JsonNode, string> ToFlag, Func<IReadOnlyLi
         static items => new JsonArray([.. items.Select(static i => (JsonNode)i)]));
 
     /// <summary>
-    /// A field that is a pointer upstream, so that <c>0</c> and <c>""</c> are values. Other fields then keep their default.
+    /// A field that is a pointer upstream, so <c>0</c> and <c>""</c> are explicit values. In other fields they mean the default.
     /// </summary>
     public static FieldForm Optional { get; } = Plain with { ZeroCounts = true };
 

@@ -10,7 +10,7 @@ using static Kapell.Kubelet.Flags.FlagText;
 namespace Kapell.Kubelet.Flags;
 
 /// <summary>
-/// All flags of upstream's kubelet and all fields of its configuration file. Topics with many flags have their own files.
+/// Declares and parses all of upstream's kubelet flags and KubeletConfiguration fields. Larger topics have their own classes.
 /// </summary>
 internal sealed class KubeletFlags
 {
@@ -45,7 +45,7 @@ internal sealed class KubeletFlags
         _rotate = table.Bool("rotate-certificates", "rotateCertificates", false, "Renew the client certificate before it expires.");
         _certDir = table.String("cert-dir", "", "", "Folder for requested certificates; default pki under root-dir.");
         _qps = table.Int("kube-api-qps", "kubeAPIQPS", 0, "Requests a second, without the lease and the node's status; 0: no limit.");
-        _burst = table.Int("kube-api-burst", "kubeAPIBurst", 100, "Requests at once above that rate.");
+        _burst = table.Int("kube-api-burst", "kubeAPIBurst", 100, "The burst size for --kube-api-qps.");
 
         _flags.Group("Node");
         _hostname = table.String("hostname-override", "", "", "The node's name instead of the host's.");
@@ -101,7 +101,7 @@ internal sealed class KubeletFlags
 
     public string Help() => Table.Help();
 
-    /// <exception cref="FlagException">With what is wrong.</exception>
+    /// <exception cref="FlagException">A flag or configuration field is invalid.</exception>
     public KubeletOptions Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
@@ -149,7 +149,7 @@ internal sealed class KubeletFlags
             StatusImagesMax = _images.Value < 0 ? int.MaxValue : _images.Value,
             LockFile = _lock.Value, RefusesSwap = _failSwap.Value, RefusesCgroupV1 = _failV1.Value, ChecksKernel = _protectKernel.Value,
 
-            // Without a file the kubelet may be one part of a process, whose score is not its to change.
+            // The default applies only with --config: otherwise the kubelet may share its process with other components.
             OomScore = _flags.WasSet("oom-score-adj") || _config.Value.Length > 0 ? _oomScore.Value : null,
             Eviction = _eviction.Eviction(), Garbage = _eviction.Garbage(),
         };
@@ -163,7 +163,7 @@ internal sealed class KubeletFlags
         return (pair[0], pair.Length > 1 ? pair[1] : "", halves[1]);
     }
 
-    // Without an address: the first of a network card that is up and has a gateway, else loopback.
+    // The default node IP is the first address of an interface that is up and has a gateway, or else loopback.
     private static string[] NodeIps(string flag)
     {
         if (flag is not ("" or "::" or "0.0.0.0"))

@@ -5,7 +5,7 @@ using static Kapell.Kubelet.Flags.FlagText;
 
 namespace Kapell.Kubelet.Flags;
 
-/// <summary>The flags for how pods run and end: their files, names, logs and images, and the shutdown of the node.</summary>
+/// <summary>The flags for running pods: static pods, DNS, logs, image pulls and graceful node shutdown.</summary>
 internal sealed class PodFlags
 {
     private readonly FlagSet _flags;
@@ -34,7 +34,7 @@ internal sealed class PodFlags
         _sysctls = table.List("allowed-unsafe-sysctls", "allowedUnsafeSysctls", [],
             "Unsafe sysctls (or patterns ending in *) that pods may set.");
         _sync = table.Duration("sync-frequency", "syncFrequency", TimeSpan.FromMinutes(1),
-            "How often a pod in which nothing happens is compared with the runtime.");
+            "How often an unchanged pod is synced with the runtime.");
         _backOff = table.Duration("max-container-restart-period", "crashLoopBackOff.maxContainerRestartPeriod", TimeSpan.FromMinutes(5),
             "The longest back-off before a container restarts, from 1s to 5m.");
         _logs = table.String("pod-logs-dir", "podLogsDir", "",

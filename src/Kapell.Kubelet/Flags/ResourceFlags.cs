@@ -17,12 +17,12 @@ internal sealed class ResourceFlags
     {
         table.Flags.Group("Cgroups and reserved resources");
         _driver = table.Choice("cgroup-driver", "cgroupDriver", ["cgroupfs", "systemd"],
-            "Who makes cgroups. A runtime that names its own driver overrides this; without a running systemd it is cgroupfs.");
-        _root = table.String("cgroup-root", "cgroupRoot", "", "The cgroup below which pods get theirs.");
+            "The cgroup driver. A runtime that reports its driver overrides this; without a running systemd it is cgroupfs.");
+        _root = table.String("cgroup-root", "cgroupRoot", "", "The parent cgroup of all pods.");
         _quota = table.Bool("cpu-cfs-quota", "cpuCFSQuota", true, "Enforce CPU limits.");
         _system = table.List("system-reserved", "systemReserved", [],
-            "Resources kept from pods for the system: cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000", FieldForm.Pairs);
-        _kube = table.List("kube-reserved", "kubeReserved", [], "Resources kept from pods for Kubernetes' own parts.", FieldForm.Pairs);
+            "Resources reserved for the system: cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000", FieldForm.Pairs);
+        _kube = table.List("kube-reserved", "kubeReserved", [], "Resources reserved for Kubernetes components.", FieldForm.Pairs);
         _enforce = table.List("enforce-node-allocatable", "enforceNodeAllocatable", ["pods"],
             "The cgroups that get limits: none, or some of pods, system-reserved and kube-reserved; with -compressible only for CPU.",
             FieldForm.Optional);
@@ -41,10 +41,10 @@ internal sealed class ResourceFlags
         _memoryPolicy = table.Choice("memory-manager-policy", "memoryManagerPolicy", ["None", "Static"],
             "With Static, containers of Guaranteed pods get their memory from as few NUMA nodes as possible.");
         _memory = table.List("reserved-memory", "reservedMemory", [],
-            "Where reserved memory and the hard threshold lie, by NUMA node: 0:memory=1Gi,1:memory=1Gi", FieldForm.NumaMemory);
+            "Reserved memory plus the hard eviction threshold, by NUMA node: 0:memory=1Gi,1:memory=1Gi", FieldForm.NumaMemory);
         _topology = table.Choice("topology-manager-policy", "topologyManagerPolicy",
             ["none", "best-effort", "restricted", "single-numa-node"], "How strictly CPUs, memory and devices share NUMA nodes.");
-        _scope = table.Choice("topology-manager-scope", "topologyManagerScope", ["container", "pod"], "What is aligned.");
+        _scope = table.Choice("topology-manager-scope", "topologyManagerScope", ["container", "pod"], "The unit of NUMA alignment.");
         _topologyOptions = table.List("topology-manager-policy-options", "topologyManagerPolicyOptions", [],
             "max-allowable-numa-nodes=8, up to 16; upstream's other options are refused.", FieldForm.Pairs);
     }

@@ -5,7 +5,7 @@ using static Kapell.Kubelet.Flags.FlagText;
 
 namespace Kapell.Kubelet.Flags;
 
-/// <summary>The flags for the kubelet's ports and for who may use them.</summary>
+/// <summary>The flags for the kubelet's ports, TLS, authentication and authorization.</summary>
 internal sealed class ServerFlags
 {
     private readonly FlagSet _flags;
@@ -22,30 +22,30 @@ internal sealed class ServerFlags
         _enabled = table.Bool("enable-server", "enableServer", true, "Serve the HTTPS port.");
         _address = table.String("address", "address", "0.0.0.0", "The IP address to serve on.");
         _port = table.Int("port", "port", 10250, "The port to serve on.");
-        _readOnlyPort = table.Int("read-only-port", "readOnlyPort", 0, "A port with pods and usage for anybody, without TLS; 0: none.");
+        _readOnlyPort = table.Int("read-only-port", "readOnlyPort", 0, "An unauthenticated HTTP port for pods and metrics; 0: none.");
         _healthAddress = table.String("healthz-bind-address", "healthzBindAddress", "127.0.0.1", "The IP address of --healthz-port.");
         _healthPort = table.Int("healthz-port", "healthzPort", KubeletOptions.UsualHealthPort,
-            "A port with /healthz for anybody; 0: none.", FieldForm.Optional);
+            "An unauthenticated port for /healthz; 0: none.", FieldForm.Optional);
         _debugging = table.Bool("enable-debugging-handlers", "enableDebuggingHandlers", true,
             "Serve logs, exec, attach, port-forward and /configz.");
         _streamIdle = table.Duration("streaming-connection-idle-timeout", "streamingConnectionIdleTimeout", TimeSpan.FromHours(4),
-            "exec, attach and port-forward end when nothing was sent for so long; 0 never.");
+            "The idle timeout of exec, attach and port-forward; 0: none.");
         _cert = table.String("tls-cert-file", "tlsCertFile", "", "The server's certificate; without it a self-signed one is made.",
             FieldForm.Path);
         _key = table.String("tls-private-key-file", "tlsPrivateKeyFile", "", "The certificate's private key.", FieldForm.Path);
         _rotate = table.Bool("rotate-server-certificates", "serverTLSBootstrap", false,
-            "Request the server's certificate from the cluster, and renew it. Somebody must approve each request.");
+            "Request the server's certificate from the cluster, and renew it. Each CSR must be approved.");
         _minTls = table.String("tls-min-version", "tlsMinVersion", "", "VersionTLS12 or VersionTLS13; 1.2 is the least.");
         _suites = table.List("tls-cipher-suites", "tlsCipherSuites", [], "Ciphers for TLS 1.2; without it the strong ones.");
         _ca = table.String("client-ca-file", "authentication.x509.clientCAFile", "",
             "Clients must show a certificate signed by one of these authorities.", FieldForm.Path);
         _tokens = table.Bool("authentication-token-webhook", "authentication.webhook.enabled", true,
-            "Accept bearer tokens that the API server vouches for.");
+            "Accept bearer tokens that pass a TokenReview.");
         _anonymous = table.Bool("anonymous-auth", "authentication.anonymous.enabled", false, "Serve clients without a certificate.");
         _authorization = table.String("authorization-mode", "authorization.mode", "Webhook",
             "AlwaysAllow, or Webhook: ask the API server.");
         _keepTokens = table.Duration("authentication-token-webhook-cache-ttl", "authentication.webhook.cacheTTL", TimeSpan.FromMinutes(2),
-            "How long the answer about a token is cached.");
+            "How long a TokenReview result is cached.");
         _keepAllowed = table.Duration("authorization-webhook-cache-authorized-ttl", "authorization.webhook.cacheAuthorizedTTL",
             TimeSpan.FromMinutes(5), "How long a permission is cached.");
         _keepDenied = table.Duration("authorization-webhook-cache-unauthorized-ttl", "authorization.webhook.cacheUnauthorizedTTL",

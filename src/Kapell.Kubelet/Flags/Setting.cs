@@ -9,10 +9,10 @@ internal sealed record Setting(string Flag, string Field)
 {
     public FieldForm Form { get; init; } = FieldForm.Plain;
 
-    /// <summary>The value in force, as <c>/configz</c> shows it; null for a setting that does not act.</summary>
+    /// <summary>Returns the effective value as <c>/configz</c> shows it; null for a setting that is ignored or refused.</summary>
     public Func<JsonNode?>? Current { get; init; }
 
-    /// <summary>Why the setting has no effect or is refused; empty when it acts.</summary>
+    /// <summary>Why the setting is ignored or refused; empty for a supported setting.</summary>
     public string Reason { get; init; } = "";
 
     /// <summary>The only values that are accepted; null accepts every value.</summary>

@@ -36,22 +36,22 @@ internal sealed class SettingTable(FlagSet flags)
     public FlagValue<IReadOnlyList<string>> List(string flag, string field, string[] value, string help, FieldForm? form = null) =>
         Add(flag, field, form, flags.List(flag, value, Help(help, field)), (form ?? FieldForm.Plain).ToField);
 
-    /// <summary>Gives a field to a flag that all components share.</summary>
+    /// <summary>Maps a configuration field to a flag that all components share.</summary>
     public void Shared(string flag, string field) => _settings.Add(new Setting(flag, field)
     {
         Current = () => flags.KindOf(flag) is FlagKind.Bool or FlagKind.Number ? JsonNode.Parse(flags.ValueOf(flag)) : flags.ValueOf(flag),
     });
 
-    /// <summary>Declares settings that are accepted and change nothing.</summary>
-    /// <param name="names">Separated by blanks, each <c>flag/field</c>; either half may be empty, and a bool flag ends in <c>?</c>.</param>
+    /// <summary>Declares settings that are accepted but ignored.</summary>
+    /// <param name="names">Space-separated <c>flag/field</c> pairs; either half may be empty, and a bool flag ends in <c>?</c>.</param>
     public void NoEffect(string names, string reason) => AddUnused(names, reason, null);
 
-    /// <summary>Declares settings that end the start, unless their value is one of <paramref name="accepted"/>.</summary>
-    /// <param name="names">As for <see cref="NoEffect"/>.</param>
+    /// <summary>Declares settings that make startup fail unless their value is one of <paramref name="accepted"/>.</summary>
+    /// <param name="names">In the same format as for <see cref="NoEffect"/>.</param>
     public void Refused(string names, string reason, params string[] accepted) => AddUnused(names, reason, accepted);
 
-    /// <summary>Judges the value of a setting that does not act.</summary>
-    /// <param name="source">How an error names the setting.</param>
+    /// <summary>Validates the value of an unsupported setting.</summary>
+    /// <param name="source">The setting's name in the error message.</param>
     /// <exception cref="FlagException">The value is refused.</exception>
     public static void Judge(Setting setting, string source, string value)
     {
@@ -73,7 +73,7 @@ internal sealed class SettingTable(FlagSet flags)
         return text.ToString();
     }
 
-    /// <summary>The settings that act, as a KubeletConfiguration.</summary>
+    /// <summary>The effective values of all supported settings, as a KubeletConfiguration.</summary>
     public JsonObject Configuration()
     {
         JsonObject root = [];

@@ -39,7 +39,7 @@ internal static class UnusedSettings
             "upstream needs an alpha feature gate for it, and those features are missing");
         table.NoEffect("/userNamespaces.idsPerPod", "pods with user namespaces are refused");
         table.NoEffect("/singleProcessOOMKill", "the runtime decides whether an OOM kill takes the whole container");
-        table.NoEffect("/preloadedImagesVerificationAllowlist", "an image that is on the node is given to every pod");
+        table.NoEffect("/preloadedImagesVerificationAllowlist", "every pod may use any image that is on the node");
         table.NoEffect("/tracing", "the kubelet sends no traces");
         table.NoEffect("/tlsCurvePreferences", "the system's TLS library chooses the curves");
         table.NoEffect("/logging.flushFrequency /logging.options.json.infoBufferSize /logging.options.text.infoBufferSize",
@@ -56,7 +56,7 @@ internal static class UnusedSettings
         table.Refused("manifest-url/staticPodURL", "static pods come only from --pod-manifest-path");
         table.Refused("runonce?/runOnce", "upstream has removed this mode too", "false", "0", "f");
         table.Refused("/memorySwap.swapBehavior", "containers get no share of the swap", "NoSwap");
-        table.Refused("/imagePullCredentialsVerificationPolicy", "an image that is on the node is given to every pod", "NeverVerify");
+        table.Refused("/imagePullCredentialsVerificationPolicy", "every pod may use any image that is on the node", "NeverVerify");
         table.Refused("/defaultPodSysctls", "a pod gets only the sysctls that it names");
     }
 }

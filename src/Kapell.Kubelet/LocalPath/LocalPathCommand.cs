@@ -7,23 +7,24 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.LocalPath;
 
-/// <summary><c>kapell local-path</c>: volumes that are folders of this node. One runs on each node.</summary>
+/// <summary><c>kapell local-path</c>: provisions PersistentVolumes backed by local directories. One instance runs on each node.</summary>
 public static class LocalPathCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the provisioner until <paramref name="stopping"/> is cancelled.</summary>
+    /// <returns>The exit code; 2 if the command could not start.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
-        FlagSet flags = new("kapell local-path", "Makes volumes for claims of its storage classes: folders on this node.");
+        FlagSet flags = new("kapell local-path", "Provisions PersistentVolumes backed by folders on this node.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
         FlagValue<string> node = flags.String("hostname-override", "", "The node's name; empty for the machine's.");
-        FlagValue<string> folder = flags.String("volumes-dir", "/var/lib/kapell/volumes", "Where the folders are made.");
+        FlagValue<string> folder = flags.String("volumes-dir", "/var/lib/kapell/volumes", "The parent folder of the volumes.");
         flags.Examples.Add("kapell local-path --kubeconfig=/etc/kubernetes/local-path.conf");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
             if (kubeconfig.Value.Length == 0)
             {
-                throw new FlagException("--kubeconfig is needed: the API server to work for");
+                throw new FlagException("--kubeconfig is needed: the API server to connect to");
             }
 
             if (!Platform.IsLinux)
@@ -32,7 +33,7 @@ public static class LocalPathCommand
             }
 
             Directory.CreateDirectory(folder.Value);
-            // The volumes in it are open to every user of a pod, so nobody else of the machine may come this far.
+            // The volumes are world-writable so that pods can run as any user. Keep the host's other users out of their parent folder.
             File.SetUnixFileMode(folder.Value, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-local-path"), time, logs);
             InformerFactory informers = new(client, time, new Prng(seed), logs);

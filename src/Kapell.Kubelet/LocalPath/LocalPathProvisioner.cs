@@ -12,15 +12,15 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.LocalPath;
 
 /// <summary>
-/// Makes a folder and a volume for each claim whose pod comes to this node, and deletes both when the claim has gone. A key with a
-/// namespace is a claim, one without is a volume.
+/// Creates a directory and a PersistentVolume for each claim whose pod is scheduled to this node, and deletes both once the volume is
+/// released. A work queue key with a namespace is a claim; one without is a volume.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 {
     public const string Provisioner = "kapell.io/local-path";
     private const string Hostname = "kubernetes.io/hostname";
-    private const UnixFileMode Everybody = (UnixFileMode)0x1FF; // as k3s: pods run as any user
+    private const UnixFileMode Everybody = (UnixFileMode)0x1FF; // 0777 as in k3s, because pods may run as any user
     private readonly KubeClient _client;
     private readonly EventRecorder _events;
     private readonly string _node;
@@ -68,7 +68,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 
     private async Task MakeAsync(KubeObject claim, CancellationToken cancellation)
     {
-        // Without a chosen node any may take it: the volume's name is the claim's own, so only one can.
+        // Any node may provision a claim without a selected node. The volume is named after the claim's UID, so only one succeeds.
         if (claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode, _node) != _node
             || VolumeMatch.ClassOf(claim) is not { Length: > 0 } name || _classes.Get(new ObjectKey("", name)) is not { } storageClass)
         {
@@ -78,7 +78,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         if (claim.Spec.Text("volumeMode") == "Block")
         {
             _events.Warning(claim, "ProvisioningFailed",
-                $"failed to provision volume with StorageClass \"{name}\": a folder is no block device; ask for volumeMode: Filesystem");
+                $"failed to provision volume with StorageClass \"{name}\": a folder is not a block device; use volumeMode: Filesystem");
             return;
         }
 
@@ -86,7 +86,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         {
             _events.Warning(claim, "ProvisioningFailed",
                 $"failed to provision volume with StorageClass \"{name}\": a new folder is empty and has no attributes; "
-                + "take dataSource, dataSourceRef and volumeAttributesClassName out, or use a storage driver that knows them");
+                + "remove dataSource, dataSourceRef and volumeAttributesClassName, or use a CSI driver that supports them");
             return;
         }
 
@@ -101,7 +101,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Made before, by this or another node.
+            // The volume was already provisioned, by this or another node.
         }
     }
 
@@ -133,7 +133,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         },
     };
 
-    /// <summary>A folder has no size of its own: a claim that grows only has to be told so.</summary>
+    /// <summary>Expands a claim. A directory has no size limit, so only the capacity in the volume and the claim is updated.</summary>
     private async Task GrowAsync(KubeObject claim, CancellationToken cancellation)
     {
         Quantity wanted = VolumeMatch.SizeOf(claim.Spec.Get("resources", "requests"));
@@ -152,7 +152,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         {
             ["status"] = new JsonObject { ["capacity"] = new JsonObject { ["storage"] = size } },
         }, RequestOptions.For("status"), cancellation);
-        _events.Normal(claim, "FileSystemResizeSuccessful", $"the volume now counts as {size}");
+        _events.Normal(claim, "FileSystemResizeSuccessful", $"the volume's capacity is now {size}");
     }
 
     private async Task DeleteAsync(KubeObject? volume, CancellationToken cancellation)
@@ -178,7 +178,10 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
     }
 
-    /// <summary>Ours, and below our own folder: nothing else is ever deleted, whatever a volume says.</summary>
+    /// <summary>
+    /// True if this provisioner created the volume and its path is directly inside the volumes folder. No other path is ever deleted,
+    /// whatever a volume's spec says.
+    /// </summary>
     private bool IsHere(KubeObject volume) => volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == Provisioner
         && volume.Spec.Get("local").Text("path") == Path.Combine(_folder, volume.Name)
         && volume.Name.StartsWith("pvc-", StringComparison.Ordinal)

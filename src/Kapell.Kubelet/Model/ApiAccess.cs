@@ -3,7 +3,7 @@ namespace Kapell.Kubelet.Model;
 /// <summary>How the kubelet reaches the API server, and where its client certificate comes from.</summary>
 internal sealed record ApiAccess
 {
-    /// <summary>Empty: there is no API server, and only static pods run.</summary>
+    /// <summary>The kubeconfig's path; empty in standalone mode, where only static pods run.</summary>
     public string Kubeconfig { get; init; } = "";
 
     public string BootstrapKubeconfig { get; init; } = "";
@@ -12,7 +12,7 @@ internal sealed record ApiAccess
 
     public string CertificateDir { get; init; } = "";
 
-    /// <summary>0: no limit.</summary>
+    /// <summary>The client's rate limit in requests per second; 0 for none.</summary>
     public int Qps { get; init; }
 
     public int Burst { get; init; } = 100;

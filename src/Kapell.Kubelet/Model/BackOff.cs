@@ -1,9 +1,9 @@
 namespace Kapell.Kubelet.Model;
 
 /// <summary>
-/// Doubling waits by key: 10 s, 20 s, ... up to five minutes, forgotten when the thing ran for ten minutes. Not safe for concurrent use.
-/// // client-go: util/flowcontrol/backoff.go; Kubernetes: pkg/kubelet MaxContainerBackOff
+/// Exponential back-off per key: 10 s, 20 s, ... up to five minutes by default, reset after ten minutes without a failure. Not thread-safe.
 /// </summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/client-go/util/flowcontrol/backoff.go, pkg/kubelet MaxContainerBackOff</remarks>
 internal sealed class BackOff(TimeSpan initial, TimeSpan max)
 {
     private readonly Dictionary<string, Entry> _entries = new(StringComparer.Ordinal);
@@ -15,15 +15,15 @@ internal sealed class BackOff(TimeSpan initial, TimeSpan max)
     public TimeSpan Get(string key) => _entries.TryGetValue(key, out Entry entry) ? entry.Wait : TimeSpan.Zero;
 
     /// <summary>
-    /// Whether the wait counted from <paramref name="eventTime"/> (the end of the last run) is still on at <paramref name="now"/>.
+    /// Whether the back-off that began at <paramref name="eventTime"/> (the last failure) still lasts at <paramref name="now"/>.
     /// </summary>
     public bool IsInBackOffSince(string key, DateTimeOffset eventTime, DateTimeOffset now) =>
         _entries.TryGetValue(key, out Entry entry) && !Expired(eventTime, entry) && now - eventTime < entry.Wait;
 
-    /// <summary>When the wait ends, for a timer.</summary>
+    /// <summary>The time at which the back-off ends.</summary>
     public DateTimeOffset EndsAt(string key, DateTimeOffset eventTime) => eventTime + Get(key);
 
-    /// <summary>Another try begins: the next wait doubles, or starts anew after a long good run.</summary>
+    /// <summary>Records another attempt: doubles the back-off, or resets it after ten minutes without a failure.</summary>
     public void Next(string key, DateTimeOffset eventTime, DateTimeOffset now)
     {
         TimeSpan wait = _entries.TryGetValue(key, out Entry entry) && !Expired(eventTime, entry)

@@ -1,7 +1,7 @@
 namespace Kapell.Kubelet.Model;
 
 /// <summary>
-/// Wakes a loop before its time. The loop takes <see cref="Next"/> before it reads the state, so that no change is missed.
+/// Wakes a polling loop early. The loop must read <see cref="Next"/> before it reads the state, so that no change is missed.
 /// </summary>
 internal sealed class ChangeSignal
 {

@@ -27,7 +27,7 @@ internal static class CpuList
         return true;
     }
 
-    // Within a run of consecutive ids, the id less its index is constant.
+    // Within a run of consecutive IDs, the ID minus its index is constant.
     public static string Format(IEnumerable<int> ids) => string.Join(',', ids.Distinct().Order().Select(static (id, i) => (id, run: id - i))
         .GroupBy(static p => p.run, static p => p.id).Select(static r => r.Count() == 1 ? $"{r.First()}" : $"{r.First()}-{r.Last()}"));
 }

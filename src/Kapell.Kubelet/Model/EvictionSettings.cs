@@ -1,16 +1,16 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>When a node is under pressure, and what it does then.</summary>
+/// <summary>The thresholds and options of node-pressure eviction.</summary>
 internal sealed record EvictionSettings
 {
     public EvictionThresholds Thresholds { get; init; } = EvictionThresholds.Usual;
 
-    /// <summary>The signals that evict and refuse pods; the others only set a condition.</summary>
+    /// <summary>The signals that cause eviction and admission failures. All other signals only set a node condition.</summary>
     public IReadOnlyList<string> EvictFor { get; init; } = EvictionThresholds.Signals;
 
     public TimeSpan TransitionPeriod { get; init; } = TimeSpan.FromMinutes(5);
 
-    /// <summary>For soft thresholds; below 0 a pod gets its own grace period.</summary>
+    /// <summary>The maximum grace period of a soft eviction; if negative, the pod's own grace period applies.</summary>
     public int PodGraceSecondsMax { get; init; }
 
     public bool StorageIsolation { get; init; } = true;

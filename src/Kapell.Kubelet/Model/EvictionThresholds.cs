@@ -3,7 +3,7 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Model;
 
-/// <summary>How much of a resource is left, and how much there is.</summary>
+/// <summary>An eviction signal's value: the available amount of a resource, and its capacity.</summary>
 internal readonly record struct NodeSignal(decimal Available, decimal Capacity);
 
 /// <summary>A quantity, or a percentage of a capacity.</summary>
@@ -12,9 +12,9 @@ internal readonly record struct ThresholdAmount(decimal Value, bool IsPercent)
     public decimal Of(decimal capacity) => IsPercent ? capacity * Value / 100 : Value;
 }
 
-/// <summary>The amount below which a signal is a pressure.</summary>
-/// <param name="Grace">How long the signal may be below it before pods are evicted; null for a hard threshold.</param>
-/// <param name="MinimumReclaim">A crossed threshold counts until the signal is this far above it.</param>
+/// <summary>An eviction threshold: the node is under pressure while the signal is below this amount.</summary>
+/// <param name="Grace">How long the threshold may stay crossed before pods are evicted; null for a hard threshold.</param>
+/// <param name="MinimumReclaim">Eviction continues until the signal is this far above the threshold.</param>
 internal sealed record Threshold(string Signal, ThresholdAmount Amount, TimeSpan? Grace = null, ThresholdAmount MinimumReclaim = default)
 {
     public string Condition => Signal switch
@@ -25,20 +25,18 @@ internal sealed record Threshold(string Signal, ThresholdAmount Amount, TimeSpan
     };
 }
 
-/// <summary>
-/// The eviction thresholds of a node. A signal that nobody measures crosses none.
-/// // Kubernetes: pkg/kubelet/eviction/helpers.go ParseThresholdConfig, defaults_linux.go
-/// </summary>
+/// <summary>The eviction thresholds of a node. A signal without a measurement never crosses its threshold.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/eviction/helpers.go ParseThresholdConfig, defaults_linux.go</remarks>
 internal sealed class EvictionThresholds(IReadOnlyList<Threshold> configured)
 {
-    /// <summary>Upstream's, which has none for processes; without one the last of them would be the kubelet's own.</summary>
+    /// <summary>Upstream's default thresholds plus one for PIDs, without which pods could leave the kubelet itself no PIDs.</summary>
     public const string Default =
         "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.available<15%,imagefs.inodesFree<5%,pid.available<5%";
 
     public const string Memory = "memory.available";
     public const string Pids = "pid.available";
 
-    /// <summary>What is left in the cgroup of all pods. It has the hard threshold of <see cref="Memory"/>.</summary>
+    /// <summary>The signal for memory available in the <c>kubepods</c> cgroup. Uses the hard threshold of <see cref="Memory"/>.</summary>
     public const string PodMemory = "allocatableMemory.available";
 
     public static IReadOnlyList<string> Signals { get; } =
@@ -46,7 +44,7 @@ internal sealed class EvictionThresholds(IReadOnlyList<Threshold> configured)
 
     public static EvictionThresholds Usual { get; } = Parse("eviction-hard", Default);
 
-    /// <summary>The thresholds in force: 0% and 100% turn one off, as upstream has it.</summary>
+    /// <summary>The active thresholds. As upstream, a value of 0% or 100% disables a threshold.</summary>
     public IReadOnlyList<Threshold> All { get; } =
     [
         .. configured.Where(static t => t.Amount is not { IsPercent: true, Value: 0 or 100 })
@@ -55,8 +53,8 @@ internal sealed class EvictionThresholds(IReadOnlyList<Threshold> configured)
 
     private IReadOnlyList<Threshold> Configured => configured;
 
-    /// <param name="text">Such as <c>memory.available&lt;100Mi,nodefs.available&lt;10%</c>; empty: no limits.</param>
-    /// <exception cref="FlagException">With what is wrong.</exception>
+    /// <param name="text">A list such as <c>memory.available&lt;100Mi,nodefs.available&lt;10%</c>; empty for no thresholds.</param>
+    /// <exception cref="FlagException">A signal or an amount is invalid.</exception>
     public static EvictionThresholds Parse(string flag, string text)
     {
         List<Threshold> all = [];
@@ -90,7 +88,7 @@ internal sealed class EvictionThresholds(IReadOnlyList<Threshold> configured)
         return new EvictionThresholds([.. configured.Select(t => t with { MinimumReclaim = amounts.GetValueOrDefault(t.Signal) })]);
     }
 
-    /// <summary>The amount that the hard threshold of a signal keeps from pods.</summary>
+    /// <summary>The amount of a signal's hard threshold, which is subtracted from the node's allocatable.</summary>
     public decimal HardAmount(string signal, decimal capacity) =>
         All.Where(t => t.Signal == signal && t.Grace is null).Select(t => t.Amount.Of(capacity)).DefaultIfEmpty().Max();
 

@@ -1,22 +1,22 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>When unused images and earlier runs of containers are removed.</summary>
+/// <summary>The settings for garbage collection of unused images and dead containers.</summary>
 internal sealed record GarbageSettings
 {
-    /// <summary>Of the image disk; 100 turns the collection by disk usage off.</summary>
+    /// <summary>The imagefs usage in percent at which image garbage collection starts; 100 disables it.</summary>
     public int ImageHighPercent { get; init; } = 85;
 
     public int ImageLowPercent { get; init; } = 80;
 
     public TimeSpan ImageAgeMin { get; init; } = TimeSpan.FromMinutes(2);
 
-    /// <summary>0: an unused image stays while there is room.</summary>
+    /// <summary>How long an image may stay unused before it is removed regardless of disk usage; 0 for no limit.</summary>
     public TimeSpan ImageAgeMax { get; init; }
 
-    /// <summary>Below 0: no limit.</summary>
+    /// <summary>How many dead containers the node keeps; negative for no limit.</summary>
     public int DeadContainersMax { get; init; } = -1;
 
-    /// <summary>Below 0: no limit.</summary>
+    /// <summary>How many dead instances of each container are kept; negative for no limit.</summary>
     public int DeadPerContainerMax { get; init; } = 1;
 
     public TimeSpan ContainerAgeMin { get; init; }

@@ -1,6 +1,6 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>Reads image references as far as the kubelet must.</summary>
+/// <summary>Parses the parts of an image reference that the kubelet needs.</summary>
 internal static class ImageName
 {
     /// <summary>The tag, <c>latest</c> when there is neither tag nor digest, empty for a digest alone.</summary>
@@ -24,7 +24,7 @@ internal static class ImageName
         return hasHost ? name : first.Length < name.Length ? "docker.io/" + name : "docker.io/library/" + name;
     }
 
-    /// <summary>What the runtime is asked for: a name without tag and digest means <c>:latest</c>.</summary>
+    /// <summary>Appends <c>:latest</c> to an image reference that has neither tag nor digest.</summary>
     public static string WithDefaultTag(string image) =>
         image.Contains('@', StringComparison.Ordinal) || image.LastIndexOf(':') > image.LastIndexOf('/') ? image : image + ":latest";
 }

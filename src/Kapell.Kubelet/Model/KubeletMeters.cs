@@ -6,9 +6,10 @@ using Tag = System.Collections.Generic.KeyValuePair<string, object?>;
 namespace Kapell.Kubelet.Model;
 
 /// <summary>
-/// What one kubelet counts and times, with upstream's names and buckets. The instance is the meter's scope, so that each of several
-/// kubelets in a process shows its own. // Kubernetes: pkg/kubelet/metrics/metrics.go
+/// The counters and histograms of one kubelet, with upstream's names and buckets. The instance is the meter's scope, so several kubelets in
+/// one process each export their own values.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/metrics/metrics.go</remarks>
 internal sealed class KubeletMeters : IDisposable
 {
     private static readonly double[] Usual = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
@@ -27,10 +28,10 @@ internal sealed class KubeletMeters : IDisposable
             [.. Enumerable.Range(0, 14).Select(static i => 0.005 * Math.Pow(2.5, i))]);
         _starts = Times("kubelet_pod_start_duration_seconds", "Time from first seeing a pod until it runs.",
             [0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800, 2700, 3600]);
-        _steps = Times("kubelet_pod_worker_duration_seconds", "Time of one step of a pod's worker.", Usual);
+        _steps = Times("kubelet_pod_worker_duration_seconds", "Time of one sync of a pod.", Usual);
         _cgroups = Times("kubelet_cgroup_manager_duration_seconds", "Time to write or remove a pod's cgroup.", Usual);
-        _relists = Times("kubelet_pleg_relist_duration_seconds", "Time to list all that the runtime has.", Usual);
-        _relistPauses = Times("kubelet_pleg_relist_interval_seconds", "Time from one such list to the next.", Usual);
+        _relists = Times("kubelet_pleg_relist_duration_seconds", "Time to relist the runtime's pods.", Usual);
+        _relistPauses = Times("kubelet_pleg_relist_interval_seconds", "Time between two relists.", Usual);
         _storage = Times("storage_operation_duration_seconds", "Time to set up a volume.",
             [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600]);
     }
@@ -38,7 +39,7 @@ internal sealed class KubeletMeters : IDisposable
     /// <summary>Evictions by signal. Upstream's name lacks <c>_total</c>, which the registry would add to a counter.</summary>
     public ConcurrentDictionary<string, long> Evictions { get; } = new(StringComparer.Ordinal);
 
-    /// <param name="method">Of the runtime interface, such as <c>RunPodSandbox</c>.</param>
+    /// <param name="method">The CRI method, such as <c>RunPodSandbox</c>.</param>
     public void RuntimeCall(string method, TimeSpan took, bool failed)
     {
         Tag operation = Operation(OperationNames.GetOrAdd(method, static m => m == "UpdateContainerResources" ? "update_container"
@@ -56,7 +57,7 @@ internal sealed class KubeletMeters : IDisposable
     /// <param name="kind"><c>create</c> or <c>destroy</c>.</param>
     public void Cgroup(string kind, TimeSpan took) => _cgroups.Record(took.TotalSeconds, Operation(kind));
 
-    /// <param name="sinceLast">Null for the first list.</param>
+    /// <param name="sinceLast">The time since the previous relist; null for the first one.</param>
     public void Relisted(TimeSpan took, TimeSpan? sinceLast)
     {
         _relists.Record(took.TotalSeconds);
@@ -71,7 +72,7 @@ internal sealed class KubeletMeters : IDisposable
         new("status", failed ? "fail-unknown" : "success"),
         new("volume_plugin", PluginOf(volume)));
 
-    /// <summary>Upstream's name of the plugin for a volume of a pod; all claims count as one kind.</summary>
+    /// <summary>Upstream's volume plugin name for a pod's volume; all PersistentVolumeClaims share one name.</summary>
     public static string PluginOf(JsonElement volume) => "kubernetes.io/" + JsonNamingPolicy.KebabCaseLower.ConvertName(
         volume.EnumerateObject().Select(static p => p.Name).FirstOrDefault(static n => n != "name", "emptyDir")
             .Replace("configMap", "configmap", StringComparison.Ordinal));

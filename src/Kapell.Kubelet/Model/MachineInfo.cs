@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace Kapell.Kubelet.Model;
 
-/// <summary>What the machine has, read once at start.</summary>
+/// <summary>The machine's capacity and identity, read once at startup.</summary>
 internal sealed record MachineInfo
 {
     private const int SysResourceBit = 24;
@@ -49,7 +49,7 @@ internal sealed record MachineInfo
         };
     }
 
-    // The machine's memory, or less when the cgroup that is the node's root is limited.
+    // The machine's memory, or the root cgroup's memory limit if that is lower.
     private static decimal Memory()
     {
         decimal total = Number(Lines("/proc/meminfo").FirstOrDefault(l => l.StartsWith("MemTotal:", StringComparison.Ordinal), "")

@@ -5,8 +5,8 @@ namespace Kapell.Kubelet.Model;
 /// <summary>One hardware thread. The number of its core is unique only within its socket.</summary>
 internal sealed record LogicalCpu(int Id, int Core, int Socket, int Node);
 
-/// <summary>Where the machine's CPUs and memory are.</summary>
-/// <param name="Memory">Bytes by NUMA node; it has every node.</param>
+/// <summary>The machine's CPU and NUMA topology.</summary>
+/// <param name="Memory">The memory in bytes of each NUMA node; every node has an entry.</param>
 internal sealed record MachineTopology(IReadOnlyList<LogicalCpu> Cpus, IReadOnlyDictionary<int, decimal> Memory)
 {
     public int ThreadsPerCore => Cpus.GroupBy(static c => (c.Socket, c.Core)).Max(static core => core.Count());
@@ -16,7 +16,7 @@ internal sealed record MachineTopology(IReadOnlyList<LogicalCpu> Cpus, IReadOnly
         [.. Enumerable.Range(0, (int)Math.Ceiling(machine.Cpus)).Select(static id => new LogicalCpu(id, id, 0, 0))],
         new Dictionary<int, decimal> { [0] = machine.MemoryBytes });
 
-    /// <summary>Reads sysfs. A kernel without NUMA has no folders for nodes, and all is on node 0.</summary>
+    /// <summary>Reads the topology from sysfs. A kernel without NUMA support lists no nodes; everything is then on node 0.</summary>
     public static MachineTopology Read(MachineInfo machine, string system = "/sys/devices/system")
     {
         int[] List(string file) =>

@@ -3,18 +3,19 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Model;
 
-/// <summary>What one look at the signals found.</summary>
+/// <summary>The result of comparing the eviction signals with their thresholds.</summary>
 /// <param name="Conditions">The node's conditions that are true: MemoryPressure, DiskPressure, PIDPressure.</param>
-/// <param name="Due">The thresholds for which pods must go now, memory first.</param>
+/// <param name="Due">The thresholds that require an eviction now, memory first.</param>
 internal sealed record PressureVerdict(IReadOnlySet<string> Conditions, IReadOnlyList<Threshold> Due);
 
 /// <summary>
-/// The state machine from signals to conditions and evictions. A condition stays for the transition period after it was last seen, or a
-/// node at its limit would take a pod, be over it, and refuse the next, again and again. // Kubernetes: eviction_manager.go synchronize
+/// Derives node conditions and due evictions from the eviction signals. A condition stays set for the transition period after its threshold
+/// was last crossed; otherwise it would flap on a node that is close to the threshold.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/eviction/eviction_manager.go synchronize</remarks>
 internal sealed class NodePressure(EvictionSettings settings, TimeProvider time)
 {
-    private readonly Lock _lock = new(); // around all fields: the reporter, the eviction loop and admission share them
+    private readonly Lock _lock = new(); // guards all fields: the node reporter, the eviction loop and admission share them
     private readonly Dictionary<Threshold, long> _crossedSince = [];
     private readonly Dictionary<Threshold, long> _lastCrossed = [];
     private Threshold[] _due = [];
@@ -48,7 +49,10 @@ internal sealed class NodePressure(EvictionSettings settings, TimeProvider time)
         }
     }
 
-    /// <summary>Under memory pressure alone only BestEffort pods are refused, under any other all but critical pods.</summary>
+    /// <summary>
+    /// The admission check for node pressure: MemoryPressure alone rejects only BestEffort pods; any other pressure rejects all but
+    /// critical pods.
+    /// </summary>
     public (string Reason, string Message)? Refuse(Pod pod)
     {
         string[] conditions;

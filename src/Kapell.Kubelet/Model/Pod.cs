@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Model;
 
-/// <summary>Which of a pod's three container lists a container stands in.</summary>
+/// <summary>The list of the pod's spec that a container is declared in.</summary>
 internal enum ContainerKind
 {
     Init,
@@ -23,7 +23,7 @@ internal sealed class ContainerSpec
         Kind = kind;
         Name = json.Text("name");
         Image = json.Text("image");
-        // KEP-753: an init container that restarts always is a sidecar.
+        // KEP-753: an init container with restartPolicy Always is a sidecar.
         IsSidecar = kind == ContainerKind.Init && json.Text("restartPolicy") == "Always";
     }
 
@@ -38,10 +38,10 @@ internal sealed class ContainerSpec
     public bool IsSidecar { get; }
 
     /// <summary>
-    /// Changes when the running container no longer is what the pod asks for: only name and image can change in place. It equals upstream's
-    /// hash, so that neither kubelet restarts the other's containers: FNV-1a of the bytes of a JSON text as Go's spew prints them.
+    /// A hash of the container's name and image; the container is restarted when it changes. Equal to upstream's hash, so that neither
+    /// kubelet restarts the other's containers: FNV-1a of the bytes of a JSON text, as Go's spew prints them.
     /// </summary>
-    // Kubernetes: pkg/kubelet/container/helpers.go HashContainer
+    /// <remarks>Kubernetes: pkg/kubelet/container/helpers.go HashContainer</remarks>
     public string Hash => field ??=
         Fnv($"([]uint8)[{string.Join(' ', Encoding.UTF8.GetBytes($$"""{"image":"{{Image}}","name":"{{Name}}"}"""))}]");
 
@@ -52,12 +52,12 @@ internal sealed class ContainerSpec
     public bool TerminationMessageFromLogs => Json.Text("terminationMessagePolicy") == "FallbackToLogsOnError";
 
     /// <summary>
-    /// Upstream's rule: Always for <c>:latest</c> or no tag, else IfNotPresent (the API server normally has filled it in).
+    /// The image pull policy. The API server normally defaults it; if unset, Always for <c>:latest</c> or no tag, else IfNotPresent.
     /// </summary>
     public string ImagePullPolicy => Json.Text("imagePullPolicy") is { Length: > 0 } policy ? policy
         : ImageName.TagOf(Image) is "latest" ? "Always" : "IfNotPresent";
 
-    /// <summary>Whether a container with this hash was made from this spec, by this kubelet or by an earlier release of it.</summary>
+    /// <summary>Whether a container's hash annotation matches this spec, in the current format or that of an earlier release.</summary>
     public bool HasHash(string hash) => hash == Hash || hash == Fnv(Name + "\0" + Image);
 
     private static string Fnv(string text)
@@ -72,7 +72,7 @@ internal sealed class ContainerSpec
     }
 }
 
-/// <summary>A pod as the kubelet reads it: the document and the few fields that every decision needs, read once.</summary>
+/// <summary>The kubelet's view of a pod: the API object and its frequently used fields, parsed once.</summary>
 internal sealed class Pod
 {
     public const string StaticSource = "file";
@@ -115,7 +115,7 @@ internal sealed class Pod
 
     public string RestartPolicy { get; }
 
-    /// <summary>Counts the changes of the specification; 0 when the API server does not count them.</summary>
+    /// <summary>The pod's metadata.generation; 0 if the API server does not set it.</summary>
     public long Generation => Object.Metadata.Long("generation");
 
     public bool HostNetwork => Spec.Bool("hostNetwork");
@@ -126,7 +126,7 @@ internal sealed class Pod
 
     public bool IsStatic => Object.Annotations.TryGetValue(ConfigSource, out string? source) && source == StaticSource;
 
-    /// <summary>No admission plugin has resolved the class of a static pod.</summary>
+    /// <summary>The pod's priority. Static pods bypass admission, so their priority class is resolved here.</summary>
     public long Priority => Spec.Long("priority", Spec.Text("priorityClassName") switch
     {
         "system-node-critical" => CriticalPriority + 1000,
@@ -134,12 +134,12 @@ internal sealed class Pod
         _ => 0,
     });
 
-    /// <summary>A critical pod is neither evicted nor refused for a pressure.</summary>
+    /// <summary>True for a critical pod, which is neither evicted nor rejected under node pressure.</summary>
     public bool IsCritical => IsStatic || Priority >= CriticalPriority;
 
     public bool IsMirror => Object.Annotations.ContainsKey(ConfigMirror);
 
-    /// <summary>The uid of the static pod that this mirror pod shows; null for other pods.</summary>
+    /// <summary>For a mirror pod, the UID of its static pod; null for other pods.</summary>
     public string? MirrorOf => Object.Annotations.GetValueOrDefault(ConfigMirror);
 
     public bool IsTerminal => Object.Status.Text("phase") is "Succeeded" or "Failed";
@@ -148,7 +148,7 @@ internal sealed class Pod
         ? Object.Metadata.Long("deletionGracePeriodSeconds")
         : Spec.Long("terminationGracePeriodSeconds", 30);
 
-    // Static pods have no status.
+    // Static pods have no status.qosClass, so theirs is computed from the spec.
     public QosClass Qos => Enum.TryParse(Object.Status.Text("qosClass"), out QosClass known) ? known : QosClasses.Of(Spec);
 
     public ContainerSpec? Find(string container) => AllContainers.FirstOrDefault(c => c.Name == container);

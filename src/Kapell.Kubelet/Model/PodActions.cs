@@ -2,16 +2,16 @@ using Kapell.Core.Pods;
 
 namespace Kapell.Kubelet.Model;
 
-/// <summary>What the probes say of a container now. Null is "no verdict yet".</summary>
+/// <summary>A container's current liveness, startup and readiness results. Null means no result yet.</summary>
 internal readonly record struct ProbeVerdicts(bool? Live, bool? Started, bool? Ready)
 {
     public static readonly ProbeVerdicts None;
 }
 
-/// <summary>One container to stop, and the words the event uses.</summary>
+/// <summary>A container to kill, and the message of its Killing event.</summary>
 internal sealed record KillPlan(ContainerInfo Container, ContainerSpec? Spec, string Message, KillReason Reason);
 
-/// <summary>What the next step for a pod is; nothing in it means the pod is as it should be.</summary>
+/// <summary>The actions of one pod sync; empty if the runtime already matches the pod's spec.</summary>
 internal sealed record PodActions
 {
     public bool KillPod { get; init; }
@@ -31,13 +31,11 @@ internal sealed record PodActions
     public IReadOnlyList<KillPlan> ToKill { get; init; } = [];
 }
 
-/// <summary>
-/// Compares what a pod asks for with what the runtime has. A function of its arguments.
-/// // Kubernetes: pkg/kubelet/kuberuntime computePodActions
-/// </summary>
+/// <summary>Computes a pod's next actions by comparing its spec with the runtime's state. Pure functions.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kuberuntime computePodActions</remarks>
 internal static class PodPlanner
 {
-    /// <summary>What a container that we kill ends with.</summary>
+    /// <summary>The exit code of a container killed by SIGKILL.</summary>
     private const int Killed = 137;
 
     public static PodActions Plan(Pod pod, RuntimePod runtime, Func<string, ProbeVerdicts> verdicts)
@@ -46,7 +44,7 @@ internal static class PodPlanner
         return changed ? PlanNewSandbox(pod, runtime, attempt, sandbox) : PlanInSandbox(pod, runtime, verdicts, attempt, sandbox);
     }
 
-    /// <summary>Whether a container that is not running is to run again.</summary>
+    /// <summary>Whether a container that is not running should be started.</summary>
     public static bool ShouldRestart(Pod pod, ContainerSpec spec, RuntimePod runtime)
     {
         if (pod.IsDeleting)
@@ -64,10 +62,10 @@ internal static class PodPlanner
         };
     }
 
-    /// <summary>Whether all init containers have done their part: ordinary ones ended well, sidecars started.</summary>
+    /// <summary>Whether the pod is initialized: all ordinary init containers have succeeded, and all sidecars have started.</summary>
     public static bool IsInitialized(Pod pod, RuntimePod runtime, Func<string, ProbeVerdicts> verdicts)
     {
-        // Once an ordinary container exists, initialization is behind it, even if the init containers were collected.
+        // Once a regular container exists, initialization is complete, even if the init containers were garbage-collected.
         if (pod.Containers.Any(c => runtime.Latest(c.Name) is not null))
         {
             return true;
@@ -104,7 +102,7 @@ internal static class PodPlanner
     private static PodActions PlanNewSandbox(Pod pod, RuntimePod runtime, uint attempt, string sandbox)
     {
         PodActions actions = new() { KillPod = true, CreateSandbox = true, SandboxId = sandbox, Attempt = attempt };
-        // A pod that never restarts and has already run stays dead when its sandbox dies.
+        // With restartPolicy Never, a pod that has already run gets no new sandbox when its sandbox dies.
         if (pod.RestartPolicy == "Never" && attempt != 0 && runtime.Containers.Count > 0)
         {
             return actions with { CreateSandbox = false };
@@ -134,7 +132,7 @@ internal static class PodPlanner
             EphemeralToStart = [.. pod.EphemeralContainers.Where(c => runtime.Latest(c.Name) is null)],
         };
         List<KillPlan> kill = [];
-        // Each sandbox is initialized anew: what ran in an older one, as before a reboot, does not count.
+        // Init containers run again in each new sandbox, so ignore the containers of older sandboxes (such as before a reboot).
         RuntimePod here = runtime with
         {
             Containers = [.. runtime.Containers.Where(c => !runtime.Sandboxes.Skip(1).Any(s => s.Id == c.SandboxId))],

@@ -1,4 +1,4 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>A cgroup of the machine's own services that is held to what was reserved for them; 0 sets no limit.</summary>
+/// <summary>The cgroup of the system's or Kubernetes' daemons, limited to the resources reserved for them; 0 sets no limit.</summary>
 internal sealed record ReservedCgroup(string Path, decimal Cpu, decimal MemoryBytes, decimal Pids);

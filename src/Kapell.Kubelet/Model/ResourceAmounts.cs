@@ -5,8 +5,7 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Model;
 
 /// <summary>
-/// Amounts of resources as numbers for arithmetic (cores, bytes). The API server has validated them; what still cannot be read
-/// counts as absent.
+/// Converts resource quantities to numbers (cores, bytes). The API server has validated them; an unparsable one is treated as absent.
 /// </summary>
 internal static class ResourceAmounts
 {
@@ -19,7 +18,7 @@ internal static class ResourceAmounts
         ("n", 1e-9m), ("u", 1e-6m), ("m", 1e-3m), ("k", 1e3m), ("M", 1e6m), ("G", 1e9m), ("T", 1e12m), ("P", 1e15m), ("E", 1e18m),
     ];
 
-    /// <summary>0 when it is not there.</summary>
+    /// <summary>The amount of the named resource; 0 if it is absent.</summary>
     public static decimal Of(IReadOnlyDictionary<string, Quantity> amounts, string name) =>
         !amounts.TryGetValue(name, out Quantity amount) ? 0 : name == "cpu" ? amount.MilliValue / 1000m : amount.Value;
 
@@ -57,7 +56,7 @@ internal static class ResourceAmounts
 
         if (!decimal.TryParse(digits, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal number))
         {
-            // More digits than a decimal has.
+            // The value may be beyond decimal's range: saturate it.
             if (!double.TryParse(digits, NumberStyles.Float, CultureInfo.InvariantCulture, out double large) || double.IsNaN(large))
             {
                 return false;
@@ -66,12 +65,12 @@ internal static class ResourceAmounts
             number = Math.Sign(large) * Most;
         }
 
-        // Above any machine, and small enough that the sums of many pods can be reckoned with.
+        // Clamp to a value that exceeds any machine, yet is small enough that sums over many pods cannot overflow.
         amount = factor > 1 && Math.Abs(number) > Most / factor ? Math.Sign(number) * Most : Math.Clamp(number * factor, -Most, Most);
         return true;
     }
 
-    /// <summary>As a whole number, the largest there is for one that is larger.</summary>
+    /// <summary>Truncates an amount to a long, saturating at the type's limits.</summary>
     public static long Whole(decimal amount) =>
         amount >= long.MaxValue ? long.MaxValue : amount <= long.MinValue ? long.MinValue : (long)amount;
 }

@@ -1,6 +1,6 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>What the runtime says a container is doing.</summary>
+/// <summary>A container's state as reported by the runtime.</summary>
 internal enum RunState
 {
     Created,
@@ -59,7 +59,7 @@ internal sealed record ContainerInfo
     public string LogPath { get; init; } = "";
 }
 
-/// <summary>Everything the runtime knows of one pod; both lists newest first.</summary>
+/// <summary>The sandboxes and containers that the runtime has for one pod, each list newest first.</summary>
 internal sealed record RuntimePod
 {
     public static readonly RuntimePod Nothing = new();
@@ -76,7 +76,7 @@ internal sealed record RuntimePod
     /// <summary>The newest container of that name.</summary>
     public ContainerInfo? Latest(string name) => Containers.FirstOrDefault(c => c.Name == name);
 
-    /// <summary>The newest container of that name that has ended, other than the newest of all.</summary>
+    /// <summary>The most recent exited container of that name, not counting the newest instance.</summary>
     public ContainerInfo? Previous(string name) =>
         Containers.Where(c => c.Name == name).Skip(1).FirstOrDefault(c => c.State == RunState.Exited);
 }

@@ -1,4 +1,4 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>The time that pods of this priority, up to that of the next stage, get to stop when the node shuts down.</summary>
+/// <summary>A stage of graceful node shutdown: the grace period of pods from this priority up to the next stage's.</summary>
 internal sealed record ShutdownStage(long Priority, TimeSpan Grace);

@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Model;
 
-/// <summary>Why a container does not run: the reason and message its Waiting state shows.</summary>
+/// <summary>Why a container could not start: the reason and message of its Waiting state.</summary>
 internal sealed record StartError(string Reason, string Message);
 
 /// <summary>A container could not be started; the reason is shown in its Waiting state.</summary>

@@ -1,8 +1,8 @@
 namespace Kapell.Kubelet.Model;
 
-/// <summary>The kubelet's decision to end a pod for good, with what the failed pod shows.</summary>
-/// <param name="GraceSeconds">Null: the pod's own grace period.</param>
-/// <param name="IsDisruption">The node is the cause, not the pod: the pod gets the condition DisruptionTarget.</param>
-/// <param name="FreesDisk">The pod's containers and logs are removed too, and not only when the pod is deleted.</param>
+/// <summary>The kubelet's decision to terminate a pod permanently, with the reason and message for its Failed status.</summary>
+/// <param name="GraceSeconds">The grace period; null to use the pod's own.</param>
+/// <param name="IsDisruption">True if the node is the cause, not the pod: the pod gets the DisruptionTarget condition.</param>
+/// <param name="FreesDisk">True to remove the pod's containers and logs now, instead of when the pod is deleted.</param>
 internal sealed record Termination(string Reason, string Message, long? GraceSeconds = null, bool IsDisruption = false,
     bool FreesDisk = false);

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Checks at the start that the machine is as the flags demand, and adapts the options to it.</summary>
+/// <summary>Checks at startup that the machine meets the flags' requirements, and adapts the options to the machine.</summary>
 /// <param name="root">The folder that holds <c>proc</c>, <c>sys</c> and <c>run</c>; empty for the real ones.</param>
 internal sealed class MachineChecks(ILogger log, string root = "")
 {
@@ -14,8 +14,8 @@ internal sealed class MachineChecks(ILogger log, string root = "")
         ("kernel.keys.root_maxkeys", "1000000"), ("kernel.keys.root_maxbytes", "25000000"),
     ];
 
-    /// <param name="runtimeWantsSystemd">The runtime's own cgroup driver; null when it does not say.</param>
-    /// <exception cref="KubeletStartException">With the flag that the machine contradicts.</exception>
+    /// <param name="runtimeWantsSystemd">Whether the runtime uses the systemd cgroup driver; null if it does not report its driver.</param>
+    /// <exception cref="KubeletStartException">The machine fails a check; the message names the flag.</exception>
     public KubeletOptions Fit(KubeletOptions options, bool? runtimeWantsSystemd)
     {
         Require(!options.RefusesSwap || Lines("/proc/swaps").Length <= 1,

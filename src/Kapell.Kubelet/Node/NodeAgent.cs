@@ -15,8 +15,8 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.Kubelet.Node;
 
 /// <summary>
-/// Gives each pod of this node its worker: from the API server's watch, from static pod files, and for what the runtime still runs of
-/// pods that nobody knows. Looks at the whole runtime each second and wakes the workers whose pods changed.
+/// Runs one worker per pod: for pods from the API server's watch, static pod manifests, and orphaned pods in the runtime. Relists the
+/// runtime every second, like upstream's PLEG, and wakes the workers whose pods changed.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods? mirrors)
@@ -25,21 +25,21 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private static readonly TimeSpan LeftoversEvery = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan UsageEvery = TimeSpan.FromSeconds(10);
     private readonly ConcurrentDictionary<string, (PodWorker Worker, Task Task)> _workers = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, string> _static = new(StringComparer.Ordinal); // File to uid; the relist loop's own.
+    private readonly Dictionary<string, string> _static = new(StringComparer.Ordinal); // manifest path to pod UID; relist loop only
     private readonly Lock _lock = new();
     private CancellationToken _stopping;
     private DateTimeOffset _leftoversAt;
     private DateTimeOffset _usageAt;
     private long? _relistedAt;
 
-    /// <summary>Open while the runtime has not said what it runs.</summary>
+    /// <summary>Tracks how long the runtime has left a relist unanswered, for the PLEG health check.</summary>
     public OpenQuestion Relist { get; } = new(services.Time);
 
     public IEnumerable<Pod> Pods => _workers.Values.Select(w => w.Worker.Pod);
 
     public IEnumerable<Pod> Admitted => Running.Select(w => w.Pod);
 
-    /// <summary>The workers of the pods that were let in and whose containers may still run.</summary>
+    /// <summary>The workers of admitted pods whose containers may still be running.</summary>
     public IEnumerable<PodWorker> Running => _workers.Values.Select(w => w.Worker).Where(w => w.HoldsRoom);
 
     public Pod? Find(string ns, string name) =>
@@ -74,8 +74,8 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             catch (Exception e)
             {
                 Failures.Count("kubelet");
-                Log.TaskFailed(services.Logger, "looking at the runtime", Log.Text(e));
-                await Task.WhenAny(services.Time.DelayAsync(RelistEvery, stopping)); // WhenAny: being stopped is no error.
+                Log.TaskFailed(services.Logger, "relisting the runtime's pods", Log.Text(e));
+                await Task.WhenAny(services.Time.DelayAsync(RelistEvery, stopping)); // WhenAny does not throw on cancellation.
             }
         }
 
@@ -89,20 +89,20 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         services.Statuses.Compare(pod.MirrorOf ?? pod.Uid, copy);
     }
 
-    /// <summary>This node is to run the pod, or the pod has changed.</summary>
+    /// <summary>Adds a pod that is assigned to this node, or passes a changed pod to its worker.</summary>
     public void Update(Pod pod)
     {
-        // A static pod's image at the API server is not a second pod.
+        // A mirror pod only represents a static pod and gets no worker of its own.
         if (pod.IsMirror || pod.Uid.Length == 0)
         {
             return;
         }
 
-        // Upstream's rule: a pod by the same name under another uid has replaced this one.
+        // Workers are keyed by UID: a pod with the same name and another UID is a replacement with its own worker.
         Ensure(pod).Update(pod);
     }
 
-    /// <summary>Nobody asks for the pod any more.</summary>
+    /// <summary>Tears down a pod that was removed from the API server or from the static pod manifests.</summary>
     public void Remove(string uid)
     {
         if (_workers.TryGetValue(uid, out var entry))
@@ -158,7 +158,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             }
             else if (pods is null || pods.HasSynced)
             {
-                // Only now is it certain that nobody asks for this pod.
+                // A pod without a worker is known to be an orphan only once the informer has synced.
                 Log.Orphan(services.Logger, entry.Namespace, entry.Name, uid);
                 Ensure(new Pod(KubeObject.From(new JsonObject
                 {
@@ -212,7 +212,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         }
     }
 
-    // Folders of pods that ended while no kubelet was there.
+    // Removes the folders of pods that were deleted while the kubelet was down.
     private async Task RemoveLeftoversAsync(IReadOnlyDictionary<string, RuntimeEntry> all, CancellationToken stopping)
     {
         IEnumerable<string> there = ((string[])[services.Options.PodsDir, services.Options.MemoryDir]).Where(Directory.Exists)
@@ -226,7 +226,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             }
             catch (Exception e)
             {
-                Log.TaskFailed(services.Logger, "removing what is left of pod " + uid, Log.Text(e));
+                Log.TaskFailed(services.Logger, "removing the orphaned folders of pod " + uid, Log.Text(e));
             }
         }
     }
@@ -239,7 +239,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             return;
         }
 
-        // Editors and kubeadm write under a name that begins with a dot, and then rename.
+        // Skip dot files: editors and kubeadm write to one and then rename it.
         HashSet<string> seen = [];
         foreach (string file in File.Exists(folder) ? [folder] : Directory.EnumerateFiles(folder)
             .Where(f => Path.GetExtension(f) is ".json" or ".yaml" or ".yml" && !Path.GetFileName(f).StartsWith('.')))
@@ -266,7 +266,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
                 Pod pod = StaticPod(manifest, uid);
                 if (_workers.Any(w => w.Value.Worker is { IsRemoved: true, Pod: var old } && old.Object.Key == pod.Object.Key))
                 {
-                    // The pod of the file's last version must end first: it holds the same ports and folders of the machine.
+                    // The pod of the manifest's previous version must terminate first: it uses the same host ports and host paths.
                     _static.Remove(file);
                     continue;
                 }
@@ -278,7 +278,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             {
                 if (uid.Length > 0)
                 {
-                    _static[file] = uid; // Said once for each version of the file.
+                    _static[file] = uid; // Log the error only once per version of the file.
                 }
 
                 Log.TaskFailed(services.Logger, "reading static pod " + file, Log.Text(e));
@@ -304,7 +304,8 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         annotations["kubernetes.io/config.seen"] = services.Time.GetUtcNow().UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fffffff'Z'",
             CultureInfo.InvariantCulture);
         metadata["annotations"] = annotations.Parent is null ? annotations : annotations.DeepClone();
-        // Kubernetes: config/common.go applyDefaults: nothing evicts a static pod, since nothing could bring it back.
+        // A static pod tolerates all NoExecute taints, because no controller would recreate it after an eviction.
+        // Kubernetes: pkg/kubelet/config/common.go applyDefaults
         JsonObject spec = json["spec"] as JsonObject ?? throw new JsonException("spec is missing");
         spec["nodeName"] = services.Options.NodeName;
         JsonArray tolerations = spec["tolerations"] as JsonArray ?? [];

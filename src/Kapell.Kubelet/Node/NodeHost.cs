@@ -15,12 +15,13 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet;
 
 /// <summary>
-/// What a kubelet stands on: a container runtime, a machine, its cgroups. Real, or a <see cref="Simulation.SimulatedNode"/>.
+/// The environment that a kubelet runs on: container runtime, machine and cgroups. Either the real machine or a
+/// <see cref="Simulation.SimulatedNode"/>.
 /// </summary>
 [SupportedOSPlatform("linux")]
 public abstract class NodeHost
 {
-    /// <summary>This machine, with the runtime that the flags name.</summary>
+    /// <summary>The real machine, with the container runtime that the flags specify.</summary>
     public static NodeHost Machine { get; } = new RealMachine();
 
     internal abstract CriClient Connect(KubeletOptions options, TimeProvider time);
@@ -32,8 +33,8 @@ public abstract class NodeHost
 
     internal abstract ICgroups Cgroups(KubeletOptions options, TimeProvider time);
 
-    /// <summary>Checks that the machine is as the flags demand, and adapts the options to it.</summary>
-    /// <exception cref="KubeletStartException">It is not.</exception>
+    /// <summary>Checks that the machine meets the flags' requirements, and adapts the options to the machine.</summary>
+    /// <exception cref="KubeletStartException">The machine fails a check.</exception>
     internal virtual Task<KubeletOptions> FitAsync(KubeletOptions options, CriClient cri, ILogger log, CancellationToken cancellation) =>
         Task.FromResult(options);
 
@@ -41,10 +42,10 @@ public abstract class NodeHost
 
     internal virtual FileSystemUsage? FileSystem(string path) => null;
 
-    /// <summary>Device plugins can run on it, and find <c>kubelet.sock</c>.</summary>
+    /// <summary>True if the host supports device plugins, so <c>kubelet.sock</c> is served.</summary>
     internal virtual bool HasDevicePlugins => false;
 
-    /// <summary>Null for a machine that never announces a shutdown.</summary>
+    /// <summary>The source of shutdown notifications; null if the host has none.</summary>
     internal virtual IShutdownSignals? Shutdowns(TimeProvider time) => null;
 
     internal abstract IHandlers Handlers(CriClient cri, TimeProvider time);
@@ -55,7 +56,7 @@ public abstract class NodeHost
 
     internal abstract NodeUsage Usage(IReadOnlyList<ContainerUsage> containers);
 
-    /// <summary>What is left of the node's resources, by upstream's eviction signals.</summary>
+    /// <summary>Measures the node's eviction signals, keyed by upstream's signal names.</summary>
     internal abstract IReadOnlyDictionary<string, NodeSignal> Signals(KubeletOptions options, string imageFolder);
 
     private sealed class RealMachine : NodeHost

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Keeps the node's lease alive: by it the control plane sees that this kubelet still runs.</summary>
+/// <summary>Renews the node's Lease, the heartbeat that tells the control plane that this kubelet is running.</summary>
 internal sealed class NodeLease(KubeClient client, KubeletOptions options, TimeProvider time, Prng random, ILogger log)
 {
     
@@ -20,7 +20,7 @@ internal sealed class NodeLease(KubeClient client, KubeletOptions options, TimeP
         TimeSpan retry = RetryMin;
         while (true)
         {
-            // Upstream jitters by 4 % so that nodes do not beat together.
+            // Add up to 4 % jitter, as upstream does, so that the nodes' heartbeats do not synchronize.
             TimeSpan wait = options.LeaseInterval * (1 + (0.04 * random.NextDouble()));
             try
             {

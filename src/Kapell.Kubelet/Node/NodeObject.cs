@@ -8,7 +8,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Writes the Node object and its status. A function of its arguments. // Kubernetes: pkg/kubelet/nodestatus/setters.go</summary>
+/// <summary>Pure functions that build the Node object and its status.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/nodestatus/setters.go</remarks>
 internal static class NodeObject
 {
     
@@ -70,7 +71,7 @@ internal static class NodeObject
         };
     }
 
-    /// <summary>The capacity less what is reserved and less the hard eviction threshold.</summary>
+    /// <summary>The node's allocatable: capacity minus reserved resources and the hard eviction threshold.</summary>
     public static decimal Allocatable(KubeletOptions options, MachineInfo machine, string resource)
     {
         (decimal capacity, string signal) = resource switch
@@ -131,9 +132,10 @@ internal static class NodeObject
     }
 
     /// <summary>
-    /// Resources that others say the node has, such as licences: pods may use all of them (nodestatus/setters.go). Those that are gone are
-    /// taken out of what pods may use.
+    /// Copies extended resources that other writers added to the node's capacity (such as licences) into allocatable, and removes those
+    /// that were removed from the capacity.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/kubelet/nodestatus/setters.go</remarks>
     private static void AddExtended(JsonElement previous, JsonObject capacity, JsonObject allocatable)
     {
         IReadOnlyDictionary<string, string> there = previous.TextMap("capacity");

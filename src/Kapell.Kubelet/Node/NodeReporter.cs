@@ -8,7 +8,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Registers the node and keeps its status true.</summary>
+/// <summary>Registers the node and keeps its status up to date.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services, KubeClient client, KubeletOptions options)
 {
@@ -31,7 +31,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         _events.Node("Normal", "Starting", "Starting kubelet.");
         bool registered = !options.RegisterNode;
         TimeSpan pause = RetryMin;
-        await Task.WhenAny(runtime.Looked, _time.DelayAsync(FirstLookWithin, cancellation)); // So that a good node begins as Ready.
+        await Task.WhenAny(runtime.Looked, _time.DelayAsync(FirstLookWithin, cancellation)); // to register as Ready if healthy
         while (true)
         {
             TimeSpan wait;
@@ -78,7 +78,8 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Kubernetes: kubelet_node_status.go updateDefaultLabels: ours are brought up to date, the others stay.
+            // The node exists: update the kubelet's own labels and leave all others alone.
+            // Kubernetes: pkg/kubelet/kubelet_node_status.go updateDefaultLabels
             KubeObject there = await client.GetAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation);
             _previous = there.Status;
             JsonObject labels = (JsonObject)node["metadata"]!["labels"]!;
@@ -93,7 +94,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
     private async Task SendAsync(RuntimeHealth health, CancellationToken cancellation)
     {
         DateTimeOffset now = _time.GetUtcNow();
-        // Others write to the status too.
+        // Read the node first, because other components also write to its status.
         KubeObject there = await client.GetAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation);
         _previous = there.Status;
         JsonObject status = NodeObject.Status(options, services.Machine, health, services.RuntimeAbilities, runtime.Images,
@@ -103,7 +104,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
             (status["capacity"]![resource], status["allocatable"]![resource]) = ($"{capacity}", $"{allocatable}");
         }
 
-        // Whoever detaches volumes waits until they are not named here.
+        // The attach/detach controller does not detach a volume while it is listed in volumesInUse.
         status["volumesInUse"] = new JsonArray(
             [.. services.CsiVolumes.InUse().Select(static v => (JsonNode)$"kubernetes.io/csi/{v.Driver}^{v.Handle}")]);
         string shape = Shape(status);
@@ -131,7 +132,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         foreach (string pressure in now.Except(_pressures))
         {
             _events.Node("Warning", "NodeHas" + pressure,
-                $"Node {options.NodeName} status is now: NodeHas{pressure}. It takes no more pods");
+                $"Node {options.NodeName} status is now: NodeHas{pressure}. New pods may be rejected");
         }
 
         foreach (string pressure in _pressures.Except(now))
@@ -142,7 +143,7 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         return _pressures = now;
     }
 
-    // The status without its clock: what decides whether it has changed.
+    // The status without its heartbeat times, for change detection.
     private static string Shape(JsonObject status)
     {
         JsonObject copy = (JsonObject)status.DeepClone();

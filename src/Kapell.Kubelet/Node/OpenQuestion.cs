@@ -1,12 +1,12 @@
 namespace Kapell.Kubelet.Node;
 
 /// <summary>
-/// How long somebody who is asked again and again owes an answer. Time in which nobody asked does not count: after the machine has slept,
-/// the last answer is old though nothing is wrong.
+/// Measures how long a repeated request has gone unanswered. Time without a pending request is not counted, so a suspended machine does not
+/// look like an unresponsive runtime after it resumes.
 /// </summary>
 internal sealed class OpenQuestion(TimeProvider time)
 {
-    private readonly Lock _gate = new(); // around the time
+    private readonly Lock _gate = new(); // guards _since
     private long? _since;
 
     public TimeSpan Open
@@ -20,7 +20,7 @@ internal sealed class OpenQuestion(TimeProvider time)
         }
     }
 
-    /// <summary>Asking again leaves the first question open.</summary>
+    /// <summary>Starts the clock, unless an earlier request is still unanswered.</summary>
     public void Ask()
     {
         lock (_gate)

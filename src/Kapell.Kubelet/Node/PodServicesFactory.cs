@@ -17,13 +17,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Puts together what pod workers share.</summary>
+/// <summary>Builds the <see cref="PodServices"/> that all pod workers share.</summary>
 [SupportedOSPlatform("linux")]
 internal static class PodServicesFactory
 {
     private static readonly GroupVersionResource Claims = new("resource.k8s.io", "v1", "resourceclaims");
 
-    /// <param name="client">Null without an API server: then only static pods run.</param>
+    /// <param name="client">Null in standalone mode, where only static pods run.</param>
     public static PodServices Create(
         KubeletOptions options, NodeHost host, CriClient cri, MachineInfo machine, KubeClient? client, IObjectSource objects,
         KubeletEvents events,

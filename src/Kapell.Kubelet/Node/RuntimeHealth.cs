@@ -1,5 +1,5 @@
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Whether the node can run pods, as its Ready condition says it.</summary>
-/// <param name="NotReadyMessage">What is wrong; empty when it is ready.</param>
+/// <summary>The container runtime's health, as reported in the node's Ready condition.</summary>
+/// <param name="NotReadyMessage">Why the node is not ready; empty if it is.</param>
 internal sealed record RuntimeHealth(bool Ready, string NotReadyMessage, string Name, string Version);

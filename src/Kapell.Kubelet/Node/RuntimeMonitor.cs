@@ -9,23 +9,24 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Node;
 
 /// <summary>
-/// Asks the container runtime all the time how it is. When it stops answering, its last good answer grows old, and that is what counts:
-/// nobody who asks for the node's health has to wait for the runtime. // Kubernetes: pkg/kubelet/runtime.go, kubelet.go updateRuntimeUp
+/// Polls the container runtime's status in the background, so that reading the node's health never blocks on the runtime. A runtime that
+/// leaves a poll unanswered for too long is reported as down.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/runtime.go, kubelet.go updateRuntimeUp</remarks>
 internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, OpenQuestion relist, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan UnwellLookEvery = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(30) - LookEvery; // upstream's 30 s count from the last answer
+    private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(30) - LookEvery; // upstream's 30 s start at the last answer
     private static readonly TimeSpan RelistsWithin = TimeSpan.FromMinutes(3);
     private readonly TaskCompletionSource _looked = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly OpenQuestion _question = new(time);
-    private volatile IReadOnlyList<string>? _wrong; // by the last answer
+    private volatile IReadOnlyList<string>? _wrong; // the problems in the runtime's last status response
     private volatile VersionResponse? _version;
 
     public IReadOnlyList<NodeImage> Images { get; private set; } = [];
 
-    /// <summary>Completes when the runtime has answered, or failed to, for the first time.</summary>
+    /// <summary>Completes when the first poll of the runtime has succeeded or failed.</summary>
     public Task Looked => _looked.Task;
 
     public RuntimeHealth Health
@@ -65,7 +66,7 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, O
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
-                Log.TaskFailed(log, "asking the container runtime how it is", Log.Text(e));
+                Log.TaskFailed(log, "checking the container runtime's status", Log.Text(e));
             }
 
             _looked.TrySetResult();

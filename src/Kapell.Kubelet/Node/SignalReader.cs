@@ -6,11 +6,11 @@ using Kapell.Kubelet.Usage;
 
 namespace Kapell.Kubelet.Node;
 
-/// <summary>Measures what is left of this machine's memory, disks and process numbers.</summary>
+/// <summary>Measures the machine's eviction signals: available memory, disk space, inodes and PIDs.</summary>
 [SupportedOSPlatform("linux")]
 internal static class SignalReader
 {
-    /// <param name="images">Where the runtime keeps images; empty when it does not say.</param>
+    /// <param name="images">The runtime's image folder; empty if the runtime does not report it.</param>
     public static IReadOnlyDictionary<string, NodeSignal> Read(KubeletOptions options, string images)
     {
         Dictionary<string, NodeSignal> signals = new(StringComparer.Ordinal);
@@ -18,7 +18,7 @@ internal static class SignalReader
         CgroupUsageReader cgroups = new();
         NodeSignal machine = new((decimal)usage.AvailableBytes, (decimal)(usage.AvailableBytes + usage.WorkingSetBytes));
 
-        // A node in a container has the limit of its root cgroup, while /proc/meminfo shows the whole machine.
+        // A node that runs in a container is limited by its root cgroup, while /proc/meminfo shows the whole host.
         signals[EvictionThresholds.Memory] =
             cgroups.MemoryLeft("/") is { } own && own.Capacity < machine.Capacity && own.Available < machine.Available ? own : machine;
         if (options.LimitsPods && cgroups.MemoryLeft(CgroupPaths.OnDisk(options, options.CgroupRoot + "/kubepods")) is { } pods)
@@ -37,7 +37,7 @@ internal static class SignalReader
         if (folder.Length > 0 && Native.Room(folder) is { } room)
         {
             signals[name + ".available"] = new NodeSignal(room.BytesFree, room.Bytes);
-            signals[name + ".inodesFree"] = new NodeSignal(room.FilesFree, room.Files); // btrfs counts none: both are 0
+            signals[name + ".inodesFree"] = new NodeSignal(room.FilesFree, room.Files); // both 0 on btrfs, which has no inode limit
         }
     }
 
@@ -46,7 +46,7 @@ internal static class SignalReader
     {
         static decimal Number(string text) =>
             decimal.TryParse(text.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out decimal number) ? number : 0;
-        // "0.20 0.18 0.12 1/80 11206": running and all threads
+        // In "0.20 0.18 0.12 1/80 11206", the fourth field is running threads / all threads.
         string[] load = File.ReadAllText("/proc/loadavg").Split(' ');
         decimal all = Math.Min(Number(File.ReadAllText("/proc/sys/kernel/pid_max")),
             Number(File.ReadAllText("/proc/sys/kernel/threads-max")));

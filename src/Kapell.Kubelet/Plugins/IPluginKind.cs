@@ -2,23 +2,22 @@ using Kapell.Kubelet.Plugins.Registration;
 
 namespace Kapell.Kubelet.Plugins;
 
-/// <summary>What the kubelet does with the plugins of one type.</summary>
+/// <summary>Handles the registration of one plugin type: CSI drivers, DRA drivers or device plugins.</summary>
 internal interface IPluginKind
 {
-    /// <summary>As plugins name it.</summary>
+    /// <summary>The plugin type as reported in GetInfo, such as <c>CSIPlugin</c>.</summary>
     string Type { get; }
 
-    /// <exception cref="PluginRefusedException">The plugin is told why.</exception>
-    /// <exception cref="Grpc.Core.RpcException">It does not answer; it is asked again.</exception>
+    /// <exception cref="PluginRefusedException">The plugin is rejected; it is notified of the reason.</exception>
+    /// <exception cref="Grpc.Core.RpcException">The plugin does not respond; registration is retried.</exception>
     Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation);
 
     void Remove(string name);
 
-    /// <summary>Comes after each look at the folder.</summary>
-    /// <param name="changed">Plugins of this type came or went.</param>
-    /// <param name="cancellation">Ends it.</param>
+    /// <summary>Called after each scan of the registration folder, to update the API objects that describe these plugins.</summary>
+    /// <param name="changed">True if plugins of this type were added or removed.</param>
     Task SettleAsync(bool changed, CancellationToken cancellation);
 }
 
-/// <summary>This kubelet cannot use a plugin.</summary>
+/// <summary>The kubelet rejects a plugin's registration.</summary>
 internal sealed class PluginRefusedException(string message) : Exception(message);

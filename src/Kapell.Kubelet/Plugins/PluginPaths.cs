@@ -1,8 +1,8 @@
 namespace Kapell.Kubelet.Plugins;
 
 /// <summary>
-/// Drivers run in pods that see the kubelet's folder as <c>/var/lib/kubelet</c>. Where that is a link to this kubelet's folder, drivers and
-/// kubelet name the same files by different paths.
+/// Translates paths between the kubelet and drivers. Drivers run in pods that see the kubelet's root as <c>/var/lib/kubelet</c>. If that is
+/// a symlink to the real root, the two sides use different paths for the same files.
 /// </summary>
 internal static class PluginPaths
 {

@@ -6,14 +6,11 @@ using Kapell.Kubelet.Plugins.Registration;
 
 namespace Kapell.Kubelet.Plugins;
 
-/// <summary>
-/// Finds the plugins of this node. Each puts a socket into the folder <c>plugins_registry</c>, and the kubelet asks it who it is
-/// (pkg/kubelet/pluginmanager).
-/// </summary>
-/// <param name="rootDir">The kubelet's folder.</param>
-/// <param name="kinds">What it can use.</param>
-/// <param name="time">Its clock.</param>
-/// <param name="failed">Hears what failed, and why. It is tried again.</param>
+/// <summary>Discovers plugins: each creates a socket in <c>plugins_registry</c>, on which the kubelet calls GetInfo.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/pluginmanager</remarks>
+/// <param name="rootDir">The kubelet's root folder.</param>
+/// <param name="kinds">The supported plugin types.</param>
+/// <param name="failed">Called with the operation and its exception after a failure. The operation is retried.</param>
 internal sealed class PluginRegistry(
     string rootDir, IReadOnlyList<IPluginKind> kinds, Func<string, GrpcChannel> connect, TimeProvider time,
     Action<string, Exception> failed)
@@ -87,7 +84,7 @@ internal sealed class PluginRegistry(
             }
             catch (RpcException e) when (!stopping.IsCancellationRequested)
             {
-                // It may be about to start, or be a socket that a dead driver left.
+                // The plugin may still be starting, or the socket may be left over from a dead one.
                 failed("registering " + Path.GetFileName(socket), e);
             }
         }

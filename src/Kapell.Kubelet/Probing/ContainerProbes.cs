@@ -3,7 +3,7 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Probing;
 
-/// <summary>The verdicts on one running container, and the tasks that find them.</summary>
+/// <summary>The probe results of one running container, and the tasks that run its probes.</summary>
 internal sealed class ContainerProbes(bool hasStartup, bool readyBefore) : IDisposable
 {
     private readonly Lock _lock = new();
@@ -16,7 +16,7 @@ internal sealed class ContainerProbes(bool hasStartup, bool readyBefore) : IDisp
 
     public List<Task> Tasks { get; } = [];
 
-    /// <summary>Completes when the container has started, as its startup probe says.</summary>
+    /// <summary>Completes when the startup probe succeeds, or at once for a container without one.</summary>
     public Task Started => _started.Task;
 
     public ProbeVerdicts Verdicts
@@ -32,7 +32,7 @@ internal sealed class ContainerProbes(bool hasStartup, bool readyBefore) : IDisp
 
     public CancellationToken StopOf(ProbeKind kind) => kind == ProbeKind.Readiness ? _stop.Token : _stopAllButReadiness.Token;
 
-    /// <returns>Whether this is news.</returns>
+    /// <returns>True if the result changed.</returns>
     public bool Set(ProbeKind kind, bool verdict)
     {
         lock (_lock)
@@ -53,9 +53,8 @@ internal sealed class ContainerProbes(bool hasStartup, bool readyBefore) : IDisp
         }
     }
 
-    /// <summary>
-    /// The pod ends: only whether it still answers matters. // Kubernetes: prober/worker.go: "Graceful shutdown of the pod"
-    /// </summary>
+    /// <summary>Stops the liveness and startup probes of a terminating pod. Only the readiness probe keeps running.</summary>
+    /// <remarks>Kubernetes: pkg/kubelet/prober/worker.go</remarks>
     public void StopLivenessAndStartup()
     {
         _stopAllButReadiness.Cancel();

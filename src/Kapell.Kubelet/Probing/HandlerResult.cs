@@ -1,7 +1,7 @@
 namespace Kapell.Kubelet.Probing;
 
-/// <summary>How one call of a handler ended.</summary>
-/// <param name="Warning">It counts as a success, but somebody should know of the output.</param>
+/// <summary>The result of one probe or lifecycle hook call.</summary>
+/// <param name="Warning">True for a success whose output should be reported in a ProbeWarning event.</param>
 internal readonly record struct HandlerResult(bool Success, string Output, bool Warning = false)
 {
     /// <summary>True when the runtime could not run a probe's command, which says nothing about the container.</summary>

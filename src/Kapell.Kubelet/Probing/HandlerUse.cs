@@ -1,6 +1,6 @@
 namespace Kapell.Kubelet.Probing;
 
-/// <summary>What a handler is called for: a probe judges the answer, a hook only has to reach the container.</summary>
+/// <summary>The purpose of a handler call: a probe checks the HTTP status code, while a hook succeeds on any response.</summary>
 internal enum HandlerUse
 {
     Probe,

@@ -24,7 +24,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     {
         if (handler.Has("exec"))
         {
-            return await ExecAsync(use, handler.Get("exec"), containerId, timeout, cancellation); // The runtime watches the time.
+            return await ExecAsync(use, handler.Get("exec"), containerId, timeout, cancellation); // The runtime enforces the timeout.
         }
 
         using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -43,7 +43,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         }
     }
 
-    /// <summary>A port by number or by the name it has in the container.</summary>
+    /// <summary>Resolves a port number or a named container port; 0 if the name is unknown.</summary>
     public static int Port(JsonElement value, ContainerSpec spec)
     {
         if (value.ValueKind == JsonValueKind.Number)
@@ -113,7 +113,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         }
     }
 
-    // grpc.health.v1.Health/Check: request field 1 is the service, answer field 1 the status, 1 is SERVING.
+    // grpc.health.v1.Health/Check, encoded by hand: request field 1 is the service, response field 1 the status (1 = SERVING).
     private static async Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation)
     {
         string host = podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp;

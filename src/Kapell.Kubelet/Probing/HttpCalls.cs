@@ -8,7 +8,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Probing;
 
-/// <summary>httpGet of probes and hooks. // Kubernetes: pkg/probe/http, pkg/kubelet/lifecycle/handlers.go</summary>
+/// <summary>Runs the httpGet action of probes and hooks.</summary>
+/// <remarks>Kubernetes: pkg/probe/http, pkg/kubelet/lifecycle/handlers.go</remarks>
 internal sealed class HttpCalls : IDisposable
 {
     private const int BodyBytesMax = 10 * 1024;
@@ -19,7 +20,7 @@ internal sealed class HttpCalls : IDisposable
     {
         SocketsHttpHandler handler = new() { AllowAutoRedirect = false, PooledConnectionLifetime = TimeSpan.Zero, UseProxy = false,
             UseCookies = false };
-#pragma warning disable CA5359 // Kubernetes: a probe asks whether the container answers, not who it is; upstream does not verify either.
+#pragma warning disable CA5359 // As upstream, probes do not verify certificates: they check the container's health, not its identity.
         handler.SslOptions.RemoteCertificateValidationCallback = static (_, _, _, _) => true;
 #pragma warning restore CA5359
         _http = new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
@@ -59,7 +60,7 @@ internal sealed class HttpCalls : IDisposable
                     return new HandlerResult(true, "");
                 }
 
-                // Only on the same host: a container must not send the kubelet elsewhere.
+                // Follow redirects only to the same host: a container must not make the kubelet call other hosts.
                 Uri? next = answer.Headers.Location is { } location ? new Uri(uri, location) : null;
                 if (next is null || next.Host != uri.Host || next.Scheme is not ("http" or "https"))
                 {
@@ -81,7 +82,7 @@ internal sealed class HttpCalls : IDisposable
         }
     }
 
-    /// <summary>Go's words for a failed connect.</summary>
+    /// <summary>Formats a connection error the way Go's net.Dial does.</summary>
     public static string Dial(string host, int port, SocketException e)
     {
         string why = e.SocketErrorCode switch

@@ -9,9 +9,9 @@ internal enum ProbeKind
 }
 
 /// <summary>
-/// Turns single results into a verdict: so many in a row of the same kind are needed before the verdict changes.
-/// // Kubernetes: pkg/kubelet/prober/worker.go doProbe
+/// Applies a probe's successThreshold and failureThreshold: the verdict changes only after that many equal results in a row.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/prober/worker.go doProbe</remarks>
 internal sealed class ProbeCounter(int successThreshold, int failureThreshold)
 {
     private bool? _last;

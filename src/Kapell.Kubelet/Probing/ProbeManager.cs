@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Probing;
 
-/// <summary>One task for each probe of each running container; keeps the verdicts and calls back when one changes.</summary>
+/// <summary>Runs one task for each probe of each running container, stores the results, and calls back when one changes.</summary>
 internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, TimeProvider time, ILogger log)
 {
     private static readonly (ProbeKind Kind, string Field)[] Kinds =
@@ -16,15 +16,14 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
 
     private readonly ConcurrentDictionary<string, ContainerProbes> _containers = new(StringComparer.Ordinal);
 
-    /// <summary>The probes of all running containers.</summary>
+    /// <summary>The probe metrics of all running containers.</summary>
     public IEnumerable<ProbeTally> Tallies => _containers.Values.SelectMany(static c => c.Tallies);
 
     public ProbeVerdicts Verdicts(string containerId) =>
         _containers.TryGetValue(containerId, out ContainerProbes? probes) ? probes.Verdicts : ProbeVerdicts.None;
 
     /// <summary>Starts probing a running container; a second call for the same container changes nothing.</summary>
-    /// <param name="readyBefore">The container was ready when an earlier kubelet saw it last: it
-    /// stays so until a probe says otherwise.</param>
+    /// <param name="readyBefore">True if the container was ready before a kubelet restart; it stays ready until a probe fails.</param>
     public void Ensure(Pod pod, ContainerSpec spec, ContainerInfo info, string podIp, bool readyBefore, Action changed)
     {
         if (_containers.ContainsKey(info.Id) || !Kinds.Any(k => spec.Json.Has(k.Field)))
@@ -48,7 +47,7 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
         }
     }
 
-    /// <summary>The pod is being taken down: these containers are not killed or held back by a probe any more.</summary>
+    /// <summary>Stops the liveness and startup probes of a terminating pod's containers.</summary>
     public void StopLivenessAndStartup(IEnumerable<string> containerIds)
     {
         foreach (string id in containerIds)
@@ -108,7 +107,7 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
                     return;
                 }
 
-                // Every period one begins, however long the last one took.
+                // The period is measured from the start of one probe to the start of the next.
                 await time.DelayAsync(period - time.GetElapsedTime(begun), stop);
             }
         }
@@ -118,7 +117,7 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
         }
     }
 
-    /// <returns>Null when the probe itself could not be made: that says nothing about the container.</returns>
+    /// <returns>Whether the probe succeeded; null if it could not be run, which says nothing about the container.</returns>
     private async Task<bool?> AskAsync(Probed target, JsonElement probe, ProbeKind kind, CancellationToken stop)
     {
         try

@@ -16,7 +16,7 @@ internal sealed class ProbeTally(Pod pod, string container, ProbeKind kind)
 
     public static void Write(MetricsText text, IEnumerable<ProbeTally> tallies)
     {
-        // A container's next run may begin before the probes of the last have ended.
+        // A restarted container can briefly have two tallies with the same labels: export only one.
         ProbeTally[] all = [.. tallies.DistinctBy(static t => t._labels).OrderBy(static t => t._labels, StringComparer.Ordinal)];
         text.Histograms("prober_probe_duration_seconds", "Time of a probe that did not fail.",
             all.Select(static t => (t._labels, t._times)));
@@ -25,7 +25,7 @@ internal sealed class ProbeTally(Pod pod, string container, ProbeKind kind)
             .Select(r => ($"{t._labels},{MetricsText.Labels(("pod_uid", t._uid), ("result", r.Key))}", r.Value))));
     }
 
-    /// <param name="success">Null when the probe could not be made.</param>
+    /// <param name="success">Null if the probe could not be run.</param>
     public void Add(bool? success, TimeSpan took)
     {
         _results.AddOrUpdate(success switch { true => "successful", false => "failed", null => "unknown" }, 1, static (_, n) => n + 1);

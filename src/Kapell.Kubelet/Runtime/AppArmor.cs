@@ -5,17 +5,21 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>AppArmor profiles of containers. // Kubernetes: pkg/security/apparmor</summary>
+/// <summary>Resolves the AppArmor profiles of containers.</summary>
+/// <remarks>Kubernetes: pkg/security/apparmor</remarks>
 internal static class AppArmor
 {
     private const string Annotation = "container.apparmor.security.beta.kubernetes.io/";
 
-    /// <summary>Whether the kernel of this machine enforces such profiles.</summary>
+    /// <summary>Whether AppArmor is enabled in this machine's kernel.</summary>
     public static bool IsOn() =>
         File.Exists("/sys/module/apparmor/parameters/enabled")
             && File.ReadAllText("/sys/module/apparmor/parameters/enabled").StartsWith('Y');
 
-    /// <summary>The container's own profile, the old annotation, or the pod's. Null leaves it to the runtime.</summary>
+    /// <summary>
+    /// The profile from the container's securityContext, the legacy annotation, or the pod's securityContext, in that order. Null leaves
+    /// the choice to the runtime.
+    /// </summary>
     public static SecurityProfile? Of(Pod pod, ContainerSpec spec)
     {
         JsonElement own = spec.SecurityContext.Get("appArmorProfile");
@@ -35,7 +39,7 @@ internal static class AppArmor
         return all.ValueKind == JsonValueKind.Object ? Profile(all.Text("type"), all.Text("localhostProfile")) : null;
     }
 
-    /// <summary>Whether one of the pod's containers must be held by a profile.</summary>
+    /// <summary>Whether any of the pod's containers needs a profile other than Unconfined.</summary>
     public static bool IsRequired(Pod pod) =>
         pod.InitContainers.Concat(pod.Containers).Any(c => Of(pod, c) is { ProfileType: not SecurityProfile.Types.ProfileType.Unconfined });
 

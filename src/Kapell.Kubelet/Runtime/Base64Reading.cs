@@ -2,7 +2,7 @@ using System.Text.Json;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>Base64 text out of untrusted JSON.</summary>
+/// <summary>Decodes Base64 strings from untrusted JSON.</summary>
 internal static class Base64Reading
 {
     public static bool TryGetBytesFromBase64Safe(this JsonElement e, out byte[] bytes)

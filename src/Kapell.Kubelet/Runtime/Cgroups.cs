@@ -5,19 +5,24 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>Pod-level cgroups: made before the sandbox, removed after it. The runtime makes the containers' below them.</summary>
+/// <summary>
+/// Manages pod-level cgroups, which are created before the sandbox and removed after it. The runtime creates the containers' cgroups below
+/// them.
+/// </summary>
 internal interface ICgroups
 {
-    /// <summary>Creates or updates; the path is relative to the hierarchy's root and starts with a slash.</summary>
+    /// <summary>Creates or updates a cgroup. The path is relative to the hierarchy's root and starts with a slash.</summary>
     void Ensure(string path, PodLimits limits);
 
-    /// <summary>Removes the group and what is left below it; false while processes are still in it.</summary>
+    /// <summary>Removes a cgroup and its children; returns false while processes remain in them.</summary>
     bool Remove(string path);
 
     bool Exists(string path) => true;
 }
 
-/// <summary>Where a pod's cgroup is: <c>/kubepods/burstable/pod&lt;uid&gt;</c>, guaranteed pods directly under <c>/kubepods</c>.</summary>
+/// <summary>
+/// The cgroup paths of pods: <c>/kubepods/burstable/pod&lt;uid&gt;</c>, with Guaranteed pods directly under <c>/kubepods</c>.
+/// </summary>
 [SupportedOSPlatform("linux")]
 internal static class CgroupPaths
 {
@@ -28,14 +33,14 @@ internal static class CgroupPaths
         _ => $"{root}/kubepods/besteffort/pod{pod.Uid}",
     };
 
-    /// <summary>The cgroup as the file system and the runtime name it.</summary>
+    /// <summary>Converts a cgroup path to its name on disk, which differs with the systemd cgroup driver.</summary>
     public static string OnDisk(KubeletOptions options, string path) => options.SystemdCgroups ? SystemdSlices.PathOf(path) : path;
 
     /// <summary>The cgroup on disk that containerd makes for a container or a sandbox.</summary>
     public static string OfContainer(KubeletOptions options, Pod pod, string id) =>
         OnDisk(options, ForPod(options.CgroupRoot, pod)) + (options.SystemdCgroups ? $"/cri-containerd-{id}.scope" : "/" + id);
 
-    /// <summary>Every place the pod's cgroup can be: of an orphan the class is not known any more.</summary>
+    /// <summary>All possible cgroup paths of a pod, because the QoS class of an orphaned pod is unknown.</summary>
     public static IEnumerable<string> AllFor(string root, string uid) =>
         [$"{root}/kubepods/pod{uid}", $"{root}/kubepods/burstable/pod{uid}", $"{root}/kubepods/besteffort/pod{uid}"];
 
@@ -43,7 +48,7 @@ internal static class CgroupPaths
         File.Exists(Path.Combine(mount, "cgroup.controllers")) ? new CgroupsV2(mount) : new CgroupsV1(mount);
 }
 
-/// <summary>Version 1: one tree for each controller.</summary>
+/// <summary>Manages cgroup v1, which has one hierarchy per controller.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class CgroupsV1(string mount) : ICgroups
 {
@@ -79,7 +84,7 @@ internal sealed class CgroupsV1(string mount) : ICgroups
         }
     }
 
-    // The runtime leaves a group in the hybrid set-up's unified tree too, where we made none.
+    // In hybrid mode the runtime also creates a cgroup in the unified hierarchy, so remove the path from all hierarchies.
     public bool Remove(string path) => Trees().Aggregate(true, (done, tree) => CgroupFolder.Remove(tree + path) && done);
 
     public bool Exists(string path) => Trees().Any(tree => Directory.Exists(tree + path));
@@ -91,7 +96,7 @@ internal sealed class CgroupsV1(string mount) : ICgroups
             .Where(d => new FileInfo(d).LinkTarget is null && File.Exists(Path.Combine(d, "cgroup.procs")))
         : [];
 
-    // A new cpuset is empty and takes no process until it names processors and memory nodes.
+    // A new cpuset accepts no process until its cpuset.cpus and cpuset.mems are set: copy them from the parent.
     private static void InheritCpuset(string parent, string folder)
     {
         foreach (string file in (ReadOnlySpan<string>)["cpuset.cpus", "cpuset.mems"])
@@ -108,7 +113,7 @@ internal sealed class CgroupsV1(string mount) : ICgroups
         CgroupFolder.Write(folder, file, value.ToString(CultureInfo.InvariantCulture));
 }
 
-/// <summary>Version 2: one tree; controllers are switched on from the top down.</summary>
+/// <summary>Manages cgroup v2, which has one unified hierarchy whose controllers are enabled from the top down.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class CgroupsV2(string mount) : ICgroups
 {
@@ -158,14 +163,14 @@ internal sealed class CgroupsV2(string mount) : ICgroups
     }
 }
 
-/// <summary>One folder of a cgroup hierarchy: its files are the kernel's.</summary>
+/// <summary>Operations on one directory of a cgroup file system.</summary>
 [SupportedOSPlatform("linux")]
 internal static class CgroupFolder
 {
-    /// <summary>A limit in the kernel's words.</summary>
+    /// <summary>Formats a limit for a control file; <c>max</c> means unlimited.</summary>
     public static string Most(long value) => value > 0 ? value.ToString(CultureInfo.InvariantCulture) : "max";
 
-    /// <summary>Does nothing where the kernel has no such file.</summary>
+    /// <summary>Writes a control file; does nothing if the kernel does not provide the file.</summary>
     public static void Write(string folder, string file, string value)
     {
         string path = Path.Combine(folder, file);
@@ -175,7 +180,7 @@ internal static class CgroupFolder
         }
     }
 
-    /// <summary>The files go with the folder, only folders are removed.</summary>
+    /// <summary>Removes a cgroup and its children with rmdir; the kernel removes the control files itself.</summary>
     public static bool Remove(string folder)
     {
         if (!Directory.Exists(folder))

@@ -4,13 +4,13 @@ using Kapell.Kubelet.Files;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>The end of a container's log without the CRI prefixes, for termination messages.</summary>
+/// <summary>Reads the end of a container's log without the CRI prefixes, for termination messages.</summary>
 [SupportedOSPlatform("linux")]
 internal static class ContainerLogTail
 {
     private const int ReadBytesMax = 64 * 1024;
 
-    /// <returns>Empty when there is none.</returns>
+    /// <returns>The last lines of the log; empty if the file does not exist.</returns>
     public static string Read(KubeletOptions options, string path, int lines, int bytes)
     {
         using FileStream? file = RegularFile.Open(options.PodLogsDir, path);
@@ -28,7 +28,7 @@ internal static class ContainerLogTail
         StringBuilder text = new();
         foreach (string line in whole.Where(l => l.Length > 0).TakeLast(lines))
         {
-            // "time stream F content"
+            // A CRI log line is "time stream tag content"; the tag is F for a full line and P for a partial one.
             string[] parts = line.Split(' ', 4);
             text.Append(parts.Length == 4 ? parts[3] : line);
             text.Append(parts.Length >= 3 && parts[2] == "P" ? "" : "\n");

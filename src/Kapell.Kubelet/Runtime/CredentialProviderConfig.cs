@@ -6,7 +6,7 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>A program that gives credentials for the images that match one of its patterns.</summary>
+/// <summary>A credential provider plugin: an executable that returns registry credentials for images that match its patterns.</summary>
 internal sealed record CredentialProvider(
     string Name, string ApiVersion, IReadOnlyList<string> Patterns, TimeSpan CacheFor, IReadOnlyList<string> Arguments,
     IReadOnlyList<KeyValuePair<string, string>> Variables);
@@ -16,8 +16,8 @@ internal static class CredentialProviderConfig
 {
     private const string Group = "credentialprovider.kubelet.k8s.io/";
 
-    /// <param name="path">A file or a folder; empty: there are no providers.</param>
-    /// <exception cref="KubeletStartException">With the file and what is wrong.</exception>
+    /// <param name="path">A file or folder; empty to use no providers.</param>
+    /// <exception cref="KubeletStartException">The configuration is invalid; the message names the file and the problem.</exception>
     public static IReadOnlyList<CredentialProvider> Read(string path, string programFolder)
     {
         IEnumerable<string> files = path.Length == 0 ? [] : !Directory.Exists(path) ? [path]

@@ -10,16 +10,17 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// Asks the node's credential providers for the passwords of a registry, and caches each answer for the time and scope that it names.
-/// // Kubernetes: pkg/credentialprovider/plugin
-/// </summary>
+/// <summary>Runs the credential provider plugins for an image, and caches each response by its cacheKeyType and cacheDuration.</summary>
+/// <remarks>Kubernetes: pkg/credentialprovider/plugin</remarks>
 internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> providers, HostPrograms programs, TimeProvider time,
     ILogger log)
 {
     private readonly ConcurrentDictionary<(string Provider, string Scope), (RegistryKeyring Keyring, DateTimeOffset Until)> _cache = new();
 
-    /// <summary>A provider that fails is logged and left out: the image may be public, or another provider may know it.</summary>
+    /// <summary>
+    /// Returns the credentials for an image. A failing provider is logged and skipped: the image may be public, or another provider may
+    /// have credentials.
+    /// </summary>
     public async Task<IReadOnlyList<AuthConfig>> LookupAsync(string image, CancellationToken cancellation)
     {
         string repository = ImageName.Repository(image);
@@ -32,7 +33,7 @@ internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> prov
             }
             catch (Exception e) when (e is IOException or FormatException or JsonException)
             {
-                // A parser's message may quote the answer, and with it a password.
+                // Do not log the JSON parser's message: it may quote the response, including a password.
                 Log.TaskFailed(log, $"asking {provider.Name} for credentials", e is JsonException ? "its answer is not JSON" : e.Message);
             }
         }

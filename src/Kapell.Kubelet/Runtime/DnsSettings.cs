@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>The resolver settings of a pod by its policy. // Kubernetes: pkg/kubelet/network/dns/dns.go GetPodDNS</summary>
+/// <summary>Computes a pod's resolver settings from its dnsPolicy and dnsConfig.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/network/dns/dns.go GetPodDNS</remarks>
 internal static class DnsSettings
 {
     public static DNSConfig For(Pod pod, KubeletOptions options, string hostResolvConf)

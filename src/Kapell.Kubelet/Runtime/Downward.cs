@@ -6,9 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// The downward API: a pod's own fields and resources as text. // Kubernetes: pkg/fieldpath, kubelet podFieldSelectorRuntimeValue
-/// </summary>
+/// <summary>The downward API: formats a pod's own fields and resources as text.</summary>
+/// <remarks>Kubernetes: pkg/fieldpath, pkg/kubelet podFieldSelectorRuntimeValue</remarks>
 internal static class Downward
 {
     public static string Field(Pod pod, string path, IReadOnlyList<string> podIps, KubeletOptions options)
@@ -62,7 +61,8 @@ internal static class Downward
         return open > 0 && path.EndsWith("']", StringComparison.Ordinal) ? (path[..open], path[(open + 2)..^2]) : (path, null);
     }
 
-    // Kubernetes: fieldpath.FormatMap: key="value" lines by key, the value quoted as Go quotes.
+    // One key="value" line per entry, sorted by key, with the value quoted as in Go.
+    // Kubernetes: pkg/fieldpath FormatMap
     private static string Map(IReadOnlyDictionary<string, string> map)
     {
         StringBuilder text = new();

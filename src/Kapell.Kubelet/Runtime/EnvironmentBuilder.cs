@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>A container's environment. // Kubernetes: kubelet_pods.go makeEnvironmentVariables, pkg/kubelet/envvars</summary>
+/// <summary>Builds a container's environment variables.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kubelet_pods.go makeEnvironmentVariables, pkg/kubelet/envvars</remarks>
 internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions options, Func<string, decimal> allocatable)
 {
     private const string ConfigError = "CreateContainerConfigError";
@@ -25,7 +26,8 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
         IReadOnlyDictionary<string, string> services = ServiceVariables.For(
             pod.Namespace, await (pod.IsStatic ? objects.KnownServicesAsync(cancellation) : objects.ServicesAsync(cancellation)),
             pod.Spec.Bool("enableServiceLinks", absent: true));
-        Dictionary<string, string> known = new(services, StringComparer.Ordinal); // What $(NAME) may refer to: nearer sources win.
+        // Values for $(NAME): env overrides envFrom, which overrides service variables.
+        Dictionary<string, string> known = new(services, StringComparer.Ordinal);
         foreach ((string name, string value) in result)
         {
             known[name] = value;
@@ -120,7 +122,7 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
     }
 }
 
-/// <summary>Service variables in the style of Docker links.</summary>
+/// <summary>Builds the service environment variables (<c>NAME_SERVICE_HOST</c>, ...) in the style of Docker links.</summary>
 internal static class ServiceVariables
 {
     public static IReadOnlyDictionary<string, string> For(string ns, IReadOnlyList<KubeObject> services, bool links)
@@ -179,7 +181,7 @@ internal static class ServiceVariables
     private static string Upper(string name) => name.ToUpperInvariant().Replace('-', '_');
 }
 
-/// <summary>Reading of string maps beyond what the machinery offers.</summary>
+/// <summary>Extension methods that read JSON string maps, such as the data of a ConfigMap or Secret.</summary>
 internal static class DataMaps
 {
     public static string? TextMapValue(this JsonElement map, string key) =>

@@ -3,13 +3,13 @@ using System.Text;
 namespace Kapell.Kubelet.Runtime;
 
 /// <summary>
-/// <c>$(NAME)</c> in commands and values: unknown names stay as they stand, <c>$$</c> is a dollar. // Kubernetes:
-/// third_party/forked/golang/expansion
+/// Expands <c>$(NAME)</c> in commands and values. References to unknown names are left unchanged, and <c>$$</c> escapes a dollar sign.
 /// </summary>
+/// <remarks>Kubernetes: third_party/forked/golang/expansion</remarks>
 internal static class Expansion
 {
-    /// <param name="what">Names the text in the error.</param>
-    /// <exception cref="Model.StartException">The result is longer than a process can have.</exception>
+    /// <param name="what">Describes the text in the error message.</param>
+    /// <exception cref="Model.StartException">The result exceeds the kernel's limit for one argument or variable.</exception>
     public static string Expand(string what, string text, IReadOnlyDictionary<string, string> variables)
     {
         if (!text.Contains('$', StringComparison.Ordinal))

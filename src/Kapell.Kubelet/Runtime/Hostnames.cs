@@ -3,14 +3,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>What a pod's machine calls itself. // Kubernetes: kubelet_pods.go GeneratePodHostNameAndDomain, GetNodenameForKernel</summary>
+/// <summary>Computes a pod's hostname and FQDN.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kubelet_pods.go GeneratePodHostNameAndDomain, pkg/kubelet/util GetNodenameForKernel</remarks>
 internal static class Hostnames
 {
     private const int LabelCharsMax = 63;
     private const int KernelCharsMax = 64;
 
-    /// <summary>The name that the kernel shows in the pod.</summary>
-    /// <exception cref="StartException">The full name is asked for and the kernel has no room for it.</exception>
+    /// <summary>The hostname to set in the pod's UTS namespace.</summary>
+    /// <exception cref="StartException">setHostnameAsFQDN is set and the FQDN exceeds the kernel's limit of 64 characters.</exception>
     public static string ForKernel(Pod pod, KubeletOptions options)
     {
         string full = Full(pod, options);
@@ -36,7 +37,7 @@ internal static class Hostnames
         return name.Length <= LabelCharsMax ? name : name[..LabelCharsMax].TrimEnd('-', '.');
     }
 
-    /// <summary>The name in the cluster's DNS; empty without a subdomain.</summary>
+    /// <summary>The pod's FQDN in the cluster's DNS; empty without spec.subdomain.</summary>
     public static string Full(Pod pod, KubeletOptions options) =>
         pod.Spec.Text("subdomain") is { Length: > 0 } subdomain && pod.Spec.Text("hostnameOverride").Length == 0
             ? $"{Short(pod)}.{subdomain}.{pod.Namespace}.svc.{options.ClusterDomain}"

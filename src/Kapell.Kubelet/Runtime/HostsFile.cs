@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>The hosts file a pod's containers share. // Kubernetes: kubelet_pods.go managedHostsFileContent</summary>
+/// <summary>Builds the /etc/hosts file that a pod's containers share.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kubelet_pods.go managedHostsFileContent</remarks>
 internal static class HostsFile
 {
     public static string For(Pod pod, IReadOnlyList<string> podIps, KubeletOptions options)

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>Rotates container logs by size, and removes the links to logs that are gone.</summary>
+/// <summary>Periodically rotates container logs by size and removes dangling log symlinks.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class Housekeeping(CriClient cri, KubeletOptions options, TimeProvider time, ILogger log)
 {

@@ -10,10 +10,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// Makes sure of a container's image by its pull policy, with back-off and upstream's events. // Kubernetes:
-/// pkg/kubelet/images/image_manager.go
-/// </summary>
+/// <summary>Pulls a container's image according to its pull policy, with back-off and upstream's events.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/images/image_manager.go</remarks>
 internal sealed class ImagePuller(
     CriClient cri, KubeletEvents events, IObjectSource objects, CredentialProviders providers, KubeletOptions options, TimeProvider time)
 {
@@ -129,7 +127,7 @@ internal sealed class ImagePuller(
                 .All(p => p.Length > 0 && p.All(c => c is >= 'a' and <= 'z' or >= '0' and <= '9' or '.' or '_' or '-'));
     }
 
-    // No credentials at all, or each that fits until one works.
+    // Tries each matching credential until one works, or pulls anonymously if none matches.
     private async Task<PullImageResponse> PullWithAnyAsync(Pod pod, string name, PodSandboxConfig sandbox, CancellationToken cancellation)
     {
         PullImageRequest request = new() { Image = new ImageSpec { Image = name }, SandboxConfig = sandbox };
@@ -143,7 +141,7 @@ internal sealed class ImagePuller(
             }
             catch (RpcException) when (i + 1 < candidates.Count && !cancellation.IsCancellationRequested)
             {
-                // The next one may be newer: this is how passwords are exchanged without an outage.
+                // Try the next credential: this lets registry passwords be rotated without an outage.
             }
         }
     }

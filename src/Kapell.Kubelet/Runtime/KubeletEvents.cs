@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>Events about pods, their containers and the node. Without an API server (static pods only) they go to the log.</summary>
+/// <summary>Records and logs events about pods, containers and the node. Without an API server they are only logged.</summary>
 internal sealed class KubeletEvents(EventRecorder? recorder, string nodeName, ILogger log)
 {
     public void Normal(Pod pod, string reason, string message, ContainerSpec? container = null) =>
@@ -16,7 +16,8 @@ internal sealed class KubeletEvents(EventRecorder? recorder, string nodeName, IL
     public void Node(string type, string reason, string message)
     {
         Log.NodeEvent(log, type, reason, message);
-        // Kubernetes: kubelet.go: the node's events carry its name as uid.
+        // As upstream, node events use the node's name as the UID of the involved object.
+        // Kubernetes: pkg/kubelet/kubelet.go
         recorder?.Record(new ObjectReference("v1", "Node", "", nodeName, nodeName), type, reason, message);
     }
 

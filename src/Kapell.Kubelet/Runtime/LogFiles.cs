@@ -1,6 +1,6 @@
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>A container's log file and its rotated brothers.</summary>
+/// <summary>Removes a container's log file together with its rotated files.</summary>
 internal static class LogFiles
 {
     public static void Remove(string path)

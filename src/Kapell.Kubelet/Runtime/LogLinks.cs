@@ -3,12 +3,13 @@ using Kapell.Kubelet.Model;
 namespace Kapell.Kubelet.Runtime;
 
 /// <summary>
-/// Links such as <c>/var/log/containers/web-0_shop_nginx-ID.log</c>: log collectors read the pod, its namespace and its container from the
-/// name (pkg/kubelet/kuberuntime/legacy.go).
+/// Maintains symlinks such as <c>/var/log/containers/web-0_shop_nginx-ID.log</c>, from whose names log collectors read the pod, namespace
+/// and container.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/kuberuntime/legacy.go</remarks>
 internal static class LogLinks
 {
-    private const int NameMax = 251; // with the ending, what a file system allows
+    private const int NameMax = 251; // NAME_MAX (255) minus ".log"
 
     public static void Add(KubeletOptions options, Pod pod, string container, string id, string log)
     {
@@ -25,7 +26,7 @@ internal static class LogLinks
         File.CreateSymbolicLink(link, log);
     }
 
-    /// <summary>Deletes links whose log has gone.</summary>
+    /// <summary>Deletes the symlinks whose log file no longer exists.</summary>
     public static void RemoveDead(KubeletOptions options)
     {
         if (options.ContainerLinksDir.Length == 0 || !Directory.Exists(options.ContainerLinksDir))

@@ -9,10 +9,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// Begins a new log file for a container whose log has grown large, and keeps a few old ones, compressed.
-/// // Kubernetes: pkg/kubelet/logs/container_log_manager.go
-/// </summary>
+/// <summary>Rotates container logs that exceed the size limit, and keeps a limited number of old files, compressed.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/logs/container_log_manager.go</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimeProvider time, ILogger log)
 {
@@ -33,7 +31,7 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
-                Log.TaskFailed(log, "rotating the log of container " + container.Id, Log.Text(e)); // The others are still rotated.
+                Log.TaskFailed(log, "rotating the log of container " + container.Id, Log.Text(e)); // Continue with the other containers.
             }
         }
     }
@@ -49,7 +47,7 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
         ReopenContainerLogRequest reopen = new() { ContainerId = container.Id };
         if (!File.Exists(path))
         {
-            // Somebody took it away, or was stopped in the middle of this: the runtime makes a new one.
+            // The log was deleted, or an earlier rotation was interrupted: have the runtime create a new file.
             if (Directory.Exists(Path.GetDirectoryName(path)))
             {
                 await cri.Runtime.ReopenContainerLogAsync(reopen, cancellationToken: cancellation);
@@ -72,15 +70,15 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
         }
         catch (RpcException)
         {
-            File.Move(old, path, overwrite: true); // The container still writes there: its log must keep its name.
+            File.Move(old, path, overwrite: true); // Undo the rename: the runtime is still writing to the old file.
             throw;
         }
     }
 
-    // Two will come to those that stay here: the one that is written and the one before it, which readers may still be at.
+    // Leaves room for two more files: the new log, and the one rotated now, which stays uncompressed for readers that have it open.
     private async Task KeepAFewAsync(string path, CancellationToken cancellation)
     {
-        // Not by a pattern: there "0.log.*" would mean "0.log" too.
+        // Match by prefix: the search pattern "0.log.*" would also match "0.log".
         string[] all = [.. Directory.EnumerateFiles(Path.GetDirectoryName(path)!)
             .Where(f => f.StartsWith(path + ".", StringComparison.Ordinal))];
         foreach (string half in all.Where(f => f.EndsWith(Unfinished, StringComparison.Ordinal) || all.Contains(f + Compressed)))
@@ -107,11 +105,11 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
         {
             if (from is null)
             {
-                File.Delete(path); // Somebody planted it: no log is a link.
+                File.Delete(path); // The file is a planted symlink or special file, not a log.
                 return;
             }
 
-            await using FileStream to = new(path + Unfinished, FileMode.CreateNew); // never through a link
+            await using FileStream to = new(path + Unfinished, FileMode.CreateNew); // CreateNew never follows a symlink.
             await using GZipStream zip = new(to, CompressionLevel.Fastest);
             await from.CopyToAsync(zip, cancellation);
         }

@@ -7,7 +7,7 @@ using Kapell.Kubelet.Runtime;
 
 namespace Kapell.Kubelet;
 
-/// <summary>Takes down what kubelets have running on this machine, for whoever ends a node.</summary>
+/// <summary>Stops the pods and removes the cgroups that kubelets left on this machine, when a node is torn down.</summary>
 [SupportedOSPlatform("linux")]
 public static class NodeCleanup
 {
@@ -15,10 +15,10 @@ public static class NodeCleanup
     private static readonly TimeSpan StartsWithin = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Stops every pod of a runtime: its containers, its network and its mounts. What there is to know about them stays, so a kubelet that
-    /// comes later starts them again.
+    /// Stops every pod sandbox of a runtime, with its containers, network and mounts. The runtime keeps their records, so a later kubelet
+    /// restarts the pods.
     /// </summary>
-    /// <returns>How many were running, and why some could not be stopped.</returns>
+    /// <returns>The number of running pods that were stopped, and a message for each failure.</returns>
     public static async Task<(int Stopped, IReadOnlyList<string> Failures)> StopPodsAsync(string runtimeEndpoint, TimeProvider time,
         CancellationToken stopping)
     {
@@ -31,7 +31,7 @@ public static class NodeCleanup
         {
             try
             {
-                // Also those that have ended: their network may still be there.
+                // Stop sandboxes that are not ready too: their network may still be set up.
                 await cri.Runtime.StopPodSandboxAsync(new StopPodSandboxRequest { PodSandboxId = pod.Id }, cancellationToken: cancellation);
                 Interlocked.Add(ref stopped, pod.State == PodSandboxState.SandboxReady ? 1 : 0);
             }
@@ -46,7 +46,7 @@ public static class NodeCleanup
         return (stopped, failures);
     }
 
-    /// <summary>A runtime that has just been started opens its socket a moment before it knows its pods.</summary>
+    /// <summary>Lists the sandboxes with retries, because a runtime that is starting opens its socket before it can answer.</summary>
     private static async Task<ListPodSandboxResponse> ListAsync(CriClient cri, TimeProvider time, CancellationToken stopping)
     {
         long began = time.GetTimestamp();
@@ -63,8 +63,8 @@ public static class NodeCleanup
         }
     }
 
-    /// <summary>Removes the cgroups of the pods that a kubelet with this folder has had.</summary>
-    /// <param name="last">No other kubelet runs on this machine: the groups above those of the pods go too, when they are empty.</param>
+    /// <summary>Removes the cgroups of the pods recorded in a kubelet's root folder.</summary>
+    /// <param name="last">True if no other kubelet runs on this machine, so the empty parent cgroups are removed too.</param>
     public static void RemoveCgroups(string kubeletFolder, bool last)
     {
         ICgroups cgroups = CgroupPaths.Detect();
@@ -79,7 +79,7 @@ public static class NodeCleanup
 
         if (last)
         {
-            cgroups.Remove("/kubepods"); // stays where processes are left in it
+            cgroups.Remove("/kubepods"); // has no effect while processes remain in the cgroup
         }
     }
 }

@@ -2,9 +2,7 @@ using System.Buffers;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// Takes the machine's own paths out of what a runtime says: who may look at pods need not know where the node keeps them.
-/// </summary>
+/// <summary>Redacts host paths from runtime messages, so that users who can read pods do not learn the node's directory layout.</summary>
 internal static class NodePaths
 {
     private const string Instead = "(a path of the node)";

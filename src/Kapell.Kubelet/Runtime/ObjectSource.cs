@@ -6,30 +6,32 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>What pods refer to: configMaps, secrets, tokens, services. Null when there is no such object.</summary>
+/// <summary>
+/// Reads the API objects that pods refer to: ConfigMaps, Secrets, tokens and Services. A missing object is returned as null.
+/// </summary>
 internal interface IObjectSource
 {
     Task<KubeObject?> GetAsync(GroupVersionResource resource, string ns, string name, CancellationToken cancellation);
 
     Task<JsonObject> TokenAsync(string ns, string serviceAccount, JsonObject request, CancellationToken cancellation);
 
-    /// <summary>All services; waits until they have been read once, for a container's environment cannot be put right later.</summary>
+    /// <summary>Lists all services. Waits for the informer to sync, because a container's environment cannot be corrected later.</summary>
     Task<IReadOnlyList<KubeObject>> ServicesAsync(CancellationToken cancellation);
 
-    /// <summary>The services for a static pod, which may be the API server itself: none while they cannot be read.</summary>
+    /// <summary>Lists the services for a static pod, which may be the API server itself: empty while they cannot be read.</summary>
     Task<IReadOnlyList<KubeObject>> KnownServicesAsync(CancellationToken cancellation) => ServicesAsync(cancellation);
 }
 
 /// <summary>
-/// Reads the API server, remembering each object for a short while so that the containers of a pod, and pods of one Deployment, ask
-/// once. Old answers serve when the server is away: a running pod must not lose its volumes to an outage.
+/// Reads objects from the API server through a short-lived cache, so that the containers of a pod and the pods of a Deployment share one
+/// request. Serves stale entries while the server is unreachable, so that running pods keep their volumes.
 /// </summary>
 internal sealed class ApiObjectSource(KubeClient client, Informer services, TimeProvider time) : IObjectSource
 {
     private static readonly TimeSpan FreshFor = TimeSpan.FromSeconds(2);
     private const int EntriesMax = 2000;
 
-    // An API server that is up answers within this time after the start.
+    // Static pods wait for the service list only until this time; a running API server has answered by then.
     private readonly DateTimeOffset _patientUntil = time.GetUtcNow().AddSeconds(2);
     private readonly ConcurrentDictionary<(GroupVersionResource, string, string), (KubeObject? Object, DateTimeOffset At)> _cache = new();
 
@@ -91,7 +93,7 @@ internal sealed class ApiObjectSource(KubeClient client, Informer services, Time
     }
 }
 
-/// <summary>Without an API server there are no objects: static pods must not refer to any.</summary>
+/// <summary>The empty object source of a kubelet without an API server, whose static pods must not refer to API objects.</summary>
 internal sealed class NoObjects : IObjectSource
 {
     public Task<IReadOnlyList<KubeObject>> ServicesAsync(CancellationToken cancellation) => Task.FromResult<IReadOnlyList<KubeObject>>([]);

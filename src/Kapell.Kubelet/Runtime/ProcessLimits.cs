@@ -4,8 +4,8 @@ using Kapell.Kubelet.Model;
 namespace Kapell.Kubelet.Runtime;
 
 /// <summary>
-/// Limits for a container's command, arguments and environment. The kernel takes at most 128 KiB in one text and 6 MiB in all (execve(2));
-/// checking before the texts are put together keeps one pod from using up the kubelet's memory.
+/// Enforces the limits of execve(2) on a container's command, arguments and environment: 128 KiB per string and 6 MiB in total. Checking
+/// while the strings are expanded keeps one pod from exhausting the kubelet's memory.
 /// </summary>
 internal sealed class ProcessLimits
 {
@@ -25,9 +25,9 @@ internal sealed class ProcessLimits
         _bytes += bytes;
         return _bytes <= AllBytesMax ? text
             : throw new StartException("CreateContainerConfigError",
-                $"the container's command, arguments and environment are longer than {AllBytesMax} bytes, which the kernel does not take");
+                $"the container's command, arguments and environment are longer than {AllBytesMax} bytes, the kernel's limit");
     }
 
     public static StartException TooLong(string what) =>
-        new("CreateContainerConfigError", $"{what} is longer than {TextBytesMax} bytes, which the kernel does not take");
+        new("CreateContainerConfigError", $"{what} is longer than {TextBytesMax} bytes, the kernel's limit");
 }

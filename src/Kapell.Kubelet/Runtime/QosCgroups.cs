@@ -4,15 +4,15 @@ using Kapell.Kubelet.Model;
 namespace Kapell.Kubelet.Runtime;
 
 /// <summary>
-/// Keeps all pods together out of what is reserved, and shares processors between their classes: what guaranteed and burstable pods asked
-/// for is theirs when processors are short, and pods that asked for nothing get what is left.
-/// // Kubernetes: pkg/kubelet/cm/qos_container_manager_linux.go, node_container_manager_linux.go
+/// Maintains the <c>kubepods</c> and QoS cgroups. Keeps pods out of the reserved resources, and sets CPU shares so that under contention
+/// Guaranteed and Burstable pods get their requests and BestEffort pods get the rest.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/qos_container_manager_linux.go, node_container_manager_linux.go</remarks>
 internal sealed class QosCgroups(ICgroups cgroups, KubeletOptions options, MachineInfo machine)
 {
-    private readonly Lock _lock = new(); // around the writes: the newest sum is written last
+    private readonly Lock _lock = new(); // serializes writes, so that the newest sum is written last
 
-    /// <summary>Limits the cgroups of the machine's own services, as <c>--enforce-node-allocatable</c> asks.</summary>
+    /// <summary>Limits the system-reserved and kube-reserved cgroups, as <c>--enforce-node-allocatable</c> specifies.</summary>
     public void LimitReserved()
     {
         foreach (ReservedCgroup reserved in options.ReservedCgroups)
@@ -22,8 +22,8 @@ internal sealed class QosCgroups(ICgroups cgroups, KubeletOptions options, Machi
         }
     }
 
-    /// <summary>Writes what holds now, also when it is what was written last: another program may have changed it.</summary>
-    /// <param name="pods">All that may have running containers; read under the lock.</param>
+    /// <summary>Writes the current limits and shares even if they are unchanged, because another program may have modified them.</summary>
+    /// <param name="pods">The pods that may have running containers; enumerated under the lock.</param>
     public void Update(IEnumerable<Pod> pods)
     {
         lock (_lock)
@@ -39,7 +39,7 @@ internal sealed class QosCgroups(ICgroups cgroups, KubeletOptions options, Machi
         }
     }
 
-    // The limit is above allocatable by the hard threshold, so that eviction comes before the OOM killer.
+    // The limit exceeds allocatable by the hard eviction threshold, so that eviction happens before the OOM killer acts.
     private long Limit(string resource, decimal capacity) => options.LimitsPods && options.Reserved.GetValueOrDefault(resource) > 0
         ? ResourceAmounts.Whole(Math.Max(0, capacity - options.Reserved[resource])) : 0;
 }

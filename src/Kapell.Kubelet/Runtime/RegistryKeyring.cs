@@ -7,17 +7,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// Credentials for image registries, out of pull secrets. More than one may fit an image: the longest path first.
-/// // Kubernetes: pkg/credentialprovider/keyring.go
-/// </summary>
+/// <summary>Registry credentials from image pull secrets. If several match an image, the longest path comes first.</summary>
+/// <remarks>Kubernetes: pkg/credentialprovider/keyring.go</remarks>
 internal sealed class RegistryKeyring
 {
     private const string DefaultRegistry = "index.docker.io";
     private readonly SortedDictionary<string, List<AuthConfig>> _entries = new(
         Comparer<string>.Create((a, b) => string.CompareOrdinal(b, a)));
 
-    /// <summary>Takes the entries of a secret of either type.</summary>
+    /// <summary>Adds the entries of a <c>dockerconfigjson</c> or <c>dockercfg</c> secret.</summary>
     /// <exception cref="JsonException">The secret holds no registry configuration.</exception>
     public void Add(KubeObject secret)
     {
@@ -38,7 +36,7 @@ internal sealed class RegistryKeyring
         }
     }
 
-    /// <param name="image">As a pod writes it: without a registry it is Docker Hub's.</param>
+    /// <param name="image">The image as written in the pod; without a registry, Docker Hub is assumed.</param>
     public IReadOnlyList<AuthConfig> Lookup(string image)
     {
         string name = ImageName.Repository(image);
@@ -48,7 +46,7 @@ internal sealed class RegistryKeyring
         return found.Count == 0 && isDefault && _entries.TryGetValue(DefaultRegistry, out List<AuthConfig>? usual) ? usual : found;
     }
 
-    /// <summary>Takes a map from patterns of images to their credentials.</summary>
+    /// <summary>Adds a JSON map from image patterns to credentials.</summary>
     public void AddAll(JsonElement registries)
     {
         if (registries.ValueKind != JsonValueKind.Object)
@@ -84,7 +82,9 @@ internal sealed class RegistryKeyring
         return path == "/" ? host : host + path;
     }
 
-    /// <summary>The host part by part, where a star stands for one part; the port as it is; the path as a beginning.</summary>
+    /// <summary>
+    /// Whether an image matches a pattern: the host label by label with <c>*</c> as a wildcard, the port exactly, and the path by prefix.
+    /// </summary>
     public static bool Matches(string pattern, string image)
     {
         (string[] wanted, string wantedPort, string wantedPath) = Split(pattern);

@@ -6,9 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// Requests and limits as the kernel's numbers. // Kubernetes: pkg/kubelet/cm/helpers_linux.go, pkg/kubelet/qos/policy.go
-/// </summary>
+/// <summary>Converts requests and limits to cgroup settings and OOM scores.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/helpers_linux.go, pkg/kubelet/qos/policy.go</remarks>
 internal static class ResourceSettings
 {
     public const long PeriodMicroseconds = 100_000;
@@ -25,7 +24,7 @@ internal static class ResourceSettings
     {
         JsonElement requests = spec.Json.Get("resources", "requests");
         JsonElement limits = spec.Json.Get("resources", "limits");
-        // What a container does not limit itself, its pod may. // KEP-2837
+        // KEP-2837: a container without its own limit gets the pod-level limit.
         decimal cpuLimit = ResourceAmounts.Of(limits, "cpu") is > 0 and var cpu ? cpu : PodLevel(pod, "limits", "cpu");
         decimal cpuRequest = ResourceAmounts.Of(requests, "cpu");
         decimal memoryLimit = ResourceAmounts.Of(limits, "memory") is > 0 and var memory ? memory : PodLevel(pod, "limits", "memory");
@@ -63,8 +62,10 @@ internal static class ResourceSettings
         }
     }
 
-    /// <summary>What the pod's own cgroup gets: the sum of its containers', a limit only when every container has one.</summary>
-    /// <param name="pidsMax">Below 1: no limit.</param>
+    /// <summary>
+    /// The settings of the pod's cgroup: the sum over its containers. A limit is set only if the pod or every container has one.
+    /// </summary>
+    /// <param name="pidsMax">The PID limit; below 1 for none.</param>
     public static PodLimits ForPod(Pod pod, long pidsMax, bool cpuQuota = true)
     {
         IReadOnlyDictionary<string, Quantity> limits = PodAmounts.Limits(pod.Spec);
@@ -75,10 +76,10 @@ internal static class ResourceSettings
             allMemory ? ResourceAmounts.Whole(memory) : 0, pidsMax > 0 ? pidsMax : PodLimits.Unlimited);
     }
 
-    /// <summary>What the pod asks of the node, its overhead included.</summary>
+    /// <summary>The pod's effective request for a resource, including its overhead.</summary>
     public static decimal Request(Pod pod, string name) => ResourceAmounts.Of(PodAmounts.Requests(pod.Spec), name);
 
-    /// <summary>What the pod as a whole names; 0 when it leaves that to its containers.</summary>
+    /// <summary>A pod-level request or limit from spec.resources; 0 if it is not set.</summary>
     private static decimal PodLevel(Pod pod, string list, string name) => ResourceAmounts.Of(pod.Spec.Get("resources").Get(list), name);
 
     private static bool HasAll(Pod pod, string name) => PodLevel(pod, "limits", name) > 0
@@ -86,12 +87,13 @@ internal static class ResourceSettings
 }
 
 /// <summary>Limits of a pod's cgroup.</summary>
-/// <param name="Pids">Processes and threads.</param>
+/// <param name="Pids">The maximum number of processes and threads.</param>
 internal readonly record struct PodLimits(long CpuShares, long CpuQuota, long MemoryBytes, long Pids = 0)
 {
-    /// <summary>Takes a limit away that was set before; 0 leaves it.</summary>
+    /// <summary>The value that removes an existing limit, whereas 0 leaves it unchanged.</summary>
     public const long Unlimited = -1;
 
-    /// <summary>The shares for version 2: [2, 262144] onto [1, 10000]. // Kubernetes: cm CpuSharesToCPUWeight</summary>
+    /// <summary>The CPU shares as a cgroup v2 weight: maps [2, 262144] onto [1, 10000].</summary>
+    /// <remarks>Kubernetes: pkg/kubelet/cm CpuSharesToCPUWeight</remarks>
     public long CpuWeight => 1 + ((CpuShares - 2) * 9999 / 262142);
 }

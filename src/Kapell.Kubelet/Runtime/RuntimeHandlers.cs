@@ -4,11 +4,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>The name by which the container runtime knows a pod's RuntimeClass. // Kubernetes: pkg/kubelet/runtimeclass</summary>
+/// <summary>Resolves a pod's RuntimeClass to its runtime handler.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/runtimeclass</remarks>
 internal sealed class RuntimeHandlers(IObjectSource objects)
 {
-    /// <returns>Empty for the runtime's own default.</returns>
-    /// <exception cref="StartException">There is no such class.</exception>
+    /// <returns>The handler's name; empty for the runtime's default.</returns>
+    /// <exception cref="StartException">The RuntimeClass does not exist.</exception>
     public async Task<string> OfAsync(Pod pod, CancellationToken cancellation)
     {
         string name = pod.Spec.Text("runtimeClassName");

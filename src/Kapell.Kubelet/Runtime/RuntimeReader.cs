@@ -12,7 +12,7 @@ using Kapell.Kubelet.Model;
 namespace Kapell.Kubelet.Runtime;
 
 /// <summary>
-/// Labels and annotations by which upstream's kubelet finds its containers again; kept so that either kubelet adopts the other's.
+/// The CRI labels and annotations that identify containers. They match upstream's, so either kubelet can adopt the other's containers.
 /// </summary>
 internal static class RuntimeLabels
 {
@@ -28,10 +28,12 @@ internal static class RuntimeLabels
     public const string ConfigSource = "kubernetes.io/config.source";
 }
 
-/// <summary>One pod as a list of the whole runtime shows it: whose it is, and a text that changes when anything in it does.</summary>
+/// <summary>
+/// One pod in a relist: its identity, and a fingerprint that changes with the state of any of its sandboxes or containers.
+/// </summary>
 internal sealed record RuntimeEntry(string Uid, string Name, string Namespace, string Fingerprint);
 
-/// <summary>Reads pods out of the runtime. Dead containers do not change, so their details are asked for once.</summary>
+/// <summary>Reads the state of pods from the runtime. The status of an exited container never changes, so it is cached.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
 {
@@ -56,7 +58,7 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
         };
     }
 
-    /// <summary>Everything the runtime holds that carries a pod's uid.</summary>
+    /// <summary>Lists all sandboxes and containers that have a pod UID label, grouped by that UID.</summary>
     public async Task<IReadOnlyDictionary<string, RuntimeEntry>> AllAsync(CancellationToken cancellation)
     {
         ListPodSandboxResponse sandboxes = await cri.Runtime.ListPodSandboxAsync(new ListPodSandboxRequest(),
@@ -165,8 +167,9 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
             : (int)s.Metadata.Attempt,
     };
 
-    // Kubernetes: kuberuntime getTerminationMessage: the file first; the log's end when the
-    // file is empty, the policy says so and it failed.
+    // Reads the termination message file. If it is empty, the container failed and the policy is FallbackToLogsOnError, uses the end of the
+    // log.
+    // Kubernetes: pkg/kubelet/kuberuntime getTerminationMessage
     private string TerminationMessage(ContainerStatus s, ContainerInfo info)
     {
         string uid = s.Labels.GetValueOrDefault(RuntimeLabels.PodUid, "");

@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>A pod's sandbox as the runtime is asked for it. // Kubernetes: kuberuntime generatePodSandboxConfig</summary>
+/// <summary>Builds the CRI configuration of a pod's sandbox.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kuberuntime generatePodSandboxConfig</remarks>
 internal static class SandboxConfigs
 {
     public static PodSandboxConfig For(Pod pod, uint attempt, KubeletOptions options, string cgroupParent, string hostResolvConf)

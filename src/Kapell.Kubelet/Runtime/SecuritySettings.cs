@@ -5,9 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>
-/// A container's security context: the container's own fields win over the pod's. // Kubernetes: kuberuntime/security_context.go
-/// </summary>
+/// <summary>Builds a container's CRI security context. The container's fields override the pod's.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kuberuntime/security_context.go</remarks>
 internal static class SecuritySettings
 {
     private static readonly string[] MaskedPaths =
@@ -96,7 +95,9 @@ internal static class SecuritySettings
         pod.Spec.Get("securityContext").Text("supplementalGroupsPolicy") == "Strict" ? SupplementalGroupsPolicy.Strict
             : SupplementalGroupsPolicy.Merge;
 
-    /// <summary>Null without any: the runtime then chooses. Where SELinux is off the runtime ignores it.</summary>
+    /// <summary>
+    /// The SELinux options of a security context; null to let the runtime choose. Without SELinux the runtime ignores them.
+    /// </summary>
     public static SELinuxOption? SeLinux(JsonElement context) =>
         context.Get("seLinuxOptions") is { ValueKind: JsonValueKind.Object } options
         ? new SELinuxOption { User = options.Text("user"), Role = options.Text("role"), Type = options.Text("type"),
@@ -109,7 +110,7 @@ internal static class SecuritySettings
         return (Pick("runAsUser"), Pick("runAsGroup"));
     }
 
-    // Kubernetes: kuberuntime verifyRunAsNonRoot
+    // Kubernetes: pkg/kubelet/kuberuntime verifyRunAsNonRoot
     private static void CheckNonRoot(Pod pod, ContainerSpec spec, JsonElement podContext, JsonElement own, long? user, Image? image)
     {
         bool wanted = own.Has("runAsNonRoot") ? own.Bool("runAsNonRoot") : podContext.Bool("runAsNonRoot");

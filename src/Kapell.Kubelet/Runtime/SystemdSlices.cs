@@ -4,16 +4,20 @@ using Kapell.Kubelet.Files;
 namespace Kapell.Kubelet.Runtime;
 
 /// <summary>
-/// Cgroups as transient slices of systemd. systemd must know their limits, or it resets them when it reloads; the files are written too,
-/// for the controllers that it does not manage. // Kubernetes: pkg/kubelet/cm/cgroup_manager_linux.go
+/// The systemd cgroup driver: manages cgroups as transient slices. Limits are set through systemd, which would otherwise reset them on a
+/// reload, and also written to the files, for the controllers that systemd does not manage.
 /// </summary>
+/// <remarks>Kubernetes: pkg/kubelet/cm/cgroup_manager_linux.go</remarks>
 /// <param name="files">The cgroup file system.</param>
-/// <param name="unified">The machine has cgroups of version 2.</param>
+/// <param name="unified">True on cgroup v2.</param>
 internal sealed class SystemdSlices(ICgroups files, bool unified, HostPrograms programs) : ICgroups
 {
     private const string Infinity = "18446744073709551615";
 
-    /// <summary><c>/kubepods/pod1-2</c> is <c>/kubepods.slice/kubepods-pod1_2.slice</c>: a dash in a slice's name means nesting.</summary>
+    /// <summary>
+    /// Converts a cgroup path to slices: <c>/kubepods/pod1-2</c> becomes <c>/kubepods.slice/kubepods-pod1_2.slice</c>, because a dash in a
+    /// slice's name means nesting.
+    /// </summary>
     public static string PathOf(string path)
     {
         string[] parts = path.Split('/', StringSplitOptions.RemoveEmptyEntries);
@@ -38,7 +42,7 @@ internal sealed class SystemdSlices(ICgroups files, bool unified, HostPrograms p
         }
         catch (IOException)
         {
-            // The unit exists. Any other cause makes the next call fail too, with systemd's words.
+            // Assume that the unit already exists. Any other cause also fails the next call, which reports systemd's error.
             Call("SetUnitProperties", ["sba(sv)", unit, "true", .. properties]);
         }
 
@@ -60,7 +64,7 @@ internal sealed class SystemdSlices(ICgroups files, bool unified, HostPrograms p
     {
         static string Most(long value) => value > 0 ? value.ToString(CultureInfo.InvariantCulture) : Infinity;
 
-        // systemd keeps a quota in whole percent of a CPU.
+        // systemd stores a quota in whole percent of a CPU, so round up.
         long perSecond = limits.CpuQuota <= 0 ? 0
             : Model.ResourceAmounts.Whole(Math.Ceiling(limits.CpuQuota * 100m / ResourceSettings.PeriodMicroseconds) * 10_000);
         string[][] all =
@@ -73,7 +77,7 @@ internal sealed class SystemdSlices(ICgroups files, bool unified, HostPrograms p
         return [all.Length.ToString(CultureInfo.InvariantCulture), .. all.SelectMany(static p => p)];
     }
 
-    // Callers write cgroups under a lock, so this waits; systemd answers within milliseconds.
+    // The busctl call is synchronous because callers hold a lock; systemd answers within milliseconds.
     private void Call(string method, string[] arguments) => programs.RunAsync(
         "busctl", ["call", "org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", method,
             .. arguments],

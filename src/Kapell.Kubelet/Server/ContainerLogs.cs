@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>What a log request asks for; read from the query.</summary>
+/// <summary>The options of a container log request, parsed from its query string.</summary>
 internal sealed record LogRequest
 {
     public bool Follow { get; init; }
@@ -24,10 +24,10 @@ internal sealed record LogRequest
 
     public DateTimeOffset Since { get; init; } = DateTimeOffset.MinValue;
 
-    /// <summary>stdout, stderr, or empty for both.</summary>
+    /// <summary>The stream to return: <c>stdout</c>, <c>stderr</c>, or empty for both.</summary>
     public string Stream { get; init; } = "";
 
-    /// <exception cref="FormatException">A value cannot be read.</exception>
+    /// <exception cref="FormatException">A query parameter is invalid.</exception>
     public static LogRequest Read(IQueryCollection query, DateTimeOffset now)
     {
         bool Flag(string name) => query.TryGetValue(name, out var v) && v.ToString() is "true" or "1" or "";
@@ -54,9 +54,8 @@ internal sealed record LogRequest
     }
 }
 
-/// <summary>
-/// Serves container logs out of the CRI log files, followed until the container ends. // Kubernetes: pkg/kubelet/kuberuntime/logs
-/// </summary>
+/// <summary>Serves container logs from the CRI log files, optionally following them until the container exits.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kuberuntime/logs</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class ContainerLogs(RuntimeReader reader, KubeletOptions options, TimeProvider time)
 {
@@ -88,7 +87,7 @@ internal sealed class ContainerLogs(RuntimeReader reader, KubeletOptions options
             info.LogPath, request, context.Response.Body, cancel => IsRunningAsync(pod.Uid, info.Id, cancel), context.RequestAborted);
     }
 
-    // Kubernetes: kubelet_pods.go validateContainerLogStatus
+    // Kubernetes: pkg/kubelet/kubelet_pods.go validateContainerLogStatus
     private static (ContainerInfo?, string) Choose(Pod pod, RuntimePod runtime, string container, bool previous)
     {
         if (pod.Find(container) is null)
@@ -99,7 +98,7 @@ internal sealed class ContainerLogs(RuntimeReader reader, KubeletOptions options
         ContainerInfo? latest = runtime.Latest(container);
         if (previous)
         {
-            // While a container waits for its next start the run that ended last is the previous one.
+            // While a container waits to be restarted, its latest exited instance is the "previous" one.
             bool waits = latest is { State: RunState.Exited } && WaitingReason(pod, container).Length > 0;
             ContainerInfo? last = waits ? latest : runtime.Previous(container);
             return (last, $"previous terminated container \"{container}\" in pod \"{pod.Name}\" not found");
@@ -118,7 +117,7 @@ internal sealed class ContainerLogs(RuntimeReader reader, KubeletOptions options
         _ => reason,
     };
 
-    /// <summary>Empty when it does not wait.</summary>
+    /// <summary>The reason of the container's Waiting state; empty if it is not waiting.</summary>
     private static string WaitingReason(Pod pod, string container)
     {
         foreach (string list in (ReadOnlySpan<string>)["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"])
@@ -139,18 +138,18 @@ internal sealed class ContainerLogs(RuntimeReader reader, KubeletOptions options
         (await reader.PodAsync(uid, cancellation)).Containers.Any(c => c.Id == id && c.State == RunState.Running);
 }
 
-/// <summary>Takes CRI log lines (<c>time stream tag text</c>) apart and collects what the request wants to see.</summary>
+/// <summary>Parses CRI log lines (<c>time stream tag text</c>) and collects the output that the request selects.</summary>
 internal sealed class LogLines(LogRequest request)
 {
     private long _left = request.LimitBytes;
     private bool _reached = request.Since == DateTimeOffset.MinValue;
-    private bool _inside; // The line before was partial: what follows goes on in the same output line.
+    private bool _inside; // true after a partial line: the next entry continues the same output line
 
     public MemoryStream Output { get; } = new();
 
     public bool Full => _left <= 0;
 
-    /// <returns>How many bytes were consumed; an unfinished line stays unless it is the final one.</returns>
+    /// <returns>The number of bytes consumed. An incomplete last line is consumed only in the final call.</returns>
     public int Take(ReadOnlySpan<byte> bytes, bool final)
     {
         int used = 0;

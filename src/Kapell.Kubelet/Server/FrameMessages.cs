@@ -3,18 +3,18 @@ using Kapell.Base;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// Turns each WebSocket frame that a client sends into a message of its own. Kubernetes' server reads frames, so its clients put the
-/// channel byte before each one, also where several frames make up one message. .NET's reader joins them and hides where one ends.
+/// Rewrites each incoming WebSocket frame into a complete message. Kubernetes' server reads single frames, so its clients prefix every
+/// frame with the channel byte, even within a fragmented message. .NET's WebSocket would hide the frame boundaries.
 /// </summary>
-/// <param name="inner">The upgraded connection; disposed with this.</param>
+/// <param name="inner">The upgraded connection, owned by this stream.</param>
 internal sealed class FrameMessages(Stream inner) : FlowingStream
 {
     private const byte Final = 0x80, Opcode = 0x0F, Masked = 0x80, LastDataOpcode = 2;
-    private int _headerAt; // next byte of the header: 0, 1, then the extended length and the mask
+    private int _headerAt; // position in the frame header: byte 0, byte 1, or 2 for the extended length and the mask
     private int _lengthBytes;
     private int _maskBytes;
-    private ulong _payload; // what is left of it
-    private byte _kind = LastDataOpcode; // of the message that continuation frames belong to
+    private ulong _payload; // payload bytes remaining in the current frame
+    private byte _kind = LastDataOpcode; // opcode of the message that continuation frames belong to
 
     public override bool CanRead => true;
 
@@ -54,7 +54,7 @@ internal sealed class FrameMessages(Stream inner) : FlowingStream
         base.Dispose(disposing);
     }
 
-    /// <summary>Follows RFC 6455 §5.2 through the bytes and changes the first one of each data frame.</summary>
+    /// <summary>Parses the frames (RFC 6455 §5.2) and sets FIN and the message's opcode in the first byte of each data frame.</summary>
     private void Rewrite(Span<byte> bytes)
     {
         for (int i = 0; i < bytes.Length; i++)

@@ -3,19 +3,18 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>A connection that ends when nothing was sent over it for a while, either way.</summary>
+/// <summary>A stream that shuts its connection down after a period without traffic in either direction.</summary>
 internal sealed class IdleLimitedStream : FlowingStream
 {
-    private static readonly TimeSpan LookAgainMax = TimeSpan.FromDays(1); // timers take no more than 49 days
+    private static readonly TimeSpan LookAgainMax = TimeSpan.FromDays(1); // a timer allows at most 49 days
     private readonly NetworkStream _inner;
     private readonly TimeSpan _idleMax;
     private readonly TimeProvider _time;
     private readonly ITimer? _timer;
     private long _usedAt;
 
-    /// <param name="inner">Owned from now on.</param>
-    /// <param name="idleMax">0: for ever.</param>
-    /// <param name="time">For the pause.</param>
+    /// <param name="inner">The connection, owned by this stream.</param>
+    /// <param name="idleMax">The idle timeout; 0 for none.</param>
     public IdleLimitedStream(NetworkStream inner, TimeSpan idleMax, TimeProvider time)
     {
         (_inner, _idleMax, _time, _usedAt) = (inner, idleMax, time, time.GetTimestamp());
@@ -69,11 +68,11 @@ internal sealed class IdleLimitedStream : FlowingStream
 
         try
         {
-            _inner.Socket.Shutdown(SocketShutdown.Both); // Whoever reads now reads the end.
+            _inner.Socket.Shutdown(SocketShutdown.Both); // Pending reads now return EOF.
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            // It has ended already.
+            // The connection is already closed.
         }
     }
 }

@@ -4,17 +4,16 @@ using Kapell.Component.Access;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>
-/// Asks the API server whether a client may use the kubelet, as upstream's webhook mode does; answers are kept for a while.
-/// </summary>
+/// <summary>Authorizes requests to the kubelet with SubjectAccessReviews, like upstream's Webhook mode, and caches the decisions.</summary>
 internal sealed class KubeletAuthorizer(KubeClient? client, KubeletOptions options, TimeProvider time)
 {
     private readonly AccessReviews _reviews = new(client, time) { KeepAllowed = options.KeepAllowed, KeepDenied = options.KeepDenied };
 
     /// <summary>
-    /// The rights on the node that open a path; one of them is enough. Monitoring needs no more than its own, and some paths have a right
-    /// of their own beside <c>proxy</c>, which opens the rest. // Kubernetes: pkg/kubelet/server/auth.go
+    /// The node subresources that authorize a path; any one of them suffices. Monitoring paths have their own subresource, some paths
+    /// accept their own or <c>proxy</c>, and all others require <c>proxy</c>.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/kubelet/server/auth.go</remarks>
     public static string[] SubresourcesOf(string path) => path.Split('/', 3) switch
     {
         ["", "stats", ..] => ["stats"],
@@ -29,7 +28,7 @@ internal sealed class KubeletAuthorizer(KubeClient? client, KubeletOptions optio
         _ => ["proxy"],
     };
 
-    /// <returns>Null when allowed, else upstream's words.</returns>
+    /// <returns>Null if the request is allowed, else upstream's Forbidden message.</returns>
     public async Task<string?> RefusalAsync(ClientIdentity who, string method, string path, CancellationToken cancellation)
     {
         if (options.AuthorizationMode == "AlwaysAllow")

@@ -7,9 +7,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet;
 
-/// <summary>The kubelet as a command: flags in, runs until told to stop, exit code out. Containers outlive it.</summary>
+/// <summary>The <c>kubelet</c> command. Containers keep running after it exits.</summary>
 public static class KubeletCommand
 {
+    /// <summary>Runs a kubelet on this machine until <paramref name="stopping"/> is cancelled.</summary>
+    /// <returns>The exit code; 1 if the kubelet could not start.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
@@ -23,8 +25,10 @@ public static class KubeletCommand
     }
 
     /// <summary>
-    /// On a host of the caller's: with a <see cref="Simulation.SimulatedNode"/> it needs no container runtime and no rights.
+    /// Runs a kubelet on the given host until <paramref name="stopping"/> is cancelled. With a <see cref="Simulation.SimulatedNode"/> it
+    /// needs no container runtime and no privileges.
     /// </summary>
+    /// <returns>The exit code; 1 if the kubelet could not start.</returns>
     [SupportedOSPlatform("linux")]
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, NodeHost host, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output,
@@ -47,7 +51,7 @@ public static class KubeletCommand
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            return 0; // Stopped while it was starting.
+            return 0; // The kubelet was stopped during startup.
         }
         catch (FlagException e)
         {

@@ -8,7 +8,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>The part of <c>/metrics</c> that is read at each scrape: volumes, evictions and certificates.</summary>
+/// <summary>The part of <c>/metrics</c> that is computed at each scrape: volumes, evictions and certificates.</summary>
 [SupportedOSPlatform("linux")]
 internal static class KubeletMetrics
 {

@@ -22,7 +22,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>One run of the kubelet: puts its parts together, opens its ports, and runs until it is stopped or a part ends.</summary>
+/// <summary>One run of the kubelet: builds its components, opens its ports, and runs until it is stopped or a component exits.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider time, Prng random, ILoggerFactory logs)
 {
@@ -110,7 +110,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         }
     }
 
-    /// <summary>The parts that need no API server.</summary>
+    /// <summary>The background loops that run with or without an API server.</summary>
     private List<Func<CancellationToken, Task>> NodeParts(PodServices shared, CriClient cri, NodeAgent agent)
     {
         KubeletOptions options = shared.Options;
@@ -138,7 +138,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         return parts;
     }
 
-    // A port that is taken does not stop the kubelet: several may run on one machine.
+    // A port conflict does not stop the kubelet, because several kubelets may run on one machine. Binding is retried.
     private async Task ServeHealthAsync(IPEndPoint address, CancellationToken stopping)
     {
         for (bool isFirst = true; ; isFirst = false)
@@ -154,7 +154,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             {
                 if (isFirst)
                 {
-                    Log.TaskFailed(_log, "opening --healthz-port, which is tried again", e.Message);
+                    Log.TaskFailed(_log, "opening --healthz-port (will retry)", e.Message);
                 }
             }
 
@@ -171,7 +171,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         }
         catch (Exception e) when (e is IOException or ArgumentException)
         {
-            Log.TaskFailed(_log, "listening for device plugins", e.Message); // Pods without devices run all the same.
+            Log.TaskFailed(_log, "listening for device plugins", e.Message); // Pods without devices can still run.
         }
 
         return socket;
@@ -200,7 +200,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         return null;
     }
 
-    // The first task that ends ends all; an end that nobody asked for is passed on.
+    // When one task ends, all others are cancelled. Errors propagate, except for the cancellation of a requested stop.
     private static async Task UntilStoppedAsync(List<Task> tasks, CancellationTokenSource stop, ProbeManager probes,
         CancellationToken stopping)
     {
@@ -213,7 +213,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         catch (Exception e) when (stopping.IsCancellationRequested
             && e is OperationCanceledException or RpcException { StatusCode: StatusCode.Cancelled })
         {
-            // Stopped as asked.
+            // Cancellation is the normal result of a requested stop.
         }
         finally
         {

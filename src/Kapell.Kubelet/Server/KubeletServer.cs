@@ -24,12 +24,12 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// The kubelet's HTTPS port: logs, exec, attach, port-forward, health and numbers, for clients the authority vouches for.
+/// The kubelet's HTTPS server: logs, exec, attach, port-forward, health and metrics, for authenticated and authorized clients.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class KubeletServer : IAsyncDisposable
 {
-    private const int HeaderBytesMax = 1 << 20; // As Go's servers have it.
+    private const int HeaderBytesMax = 1 << 20; // the default of Go's HTTP server
     private readonly KubeletOptions _options;
     private readonly NodeAgent _agent;
     private readonly TimeProvider _time;
@@ -71,7 +71,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _app.Run(HandleAsync);
     }
 
-    /// <returns>The port: the one asked for, or a free one when that was 0.</returns>
+    /// <returns>The HTTPS port: the configured one, or the one assigned if that was 0.</returns>
     public async Task<int> StartAsync(CancellationToken cancellation)
     {
         try
@@ -100,7 +100,7 @@ internal sealed class KubeletServer : IAsyncDisposable
     private void Configure(KestrelServerOptions kestrel)
     {
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxRequestLineSize = HeaderBytesMax; // The words of a command stand in the address.
+        kestrel.Limits.MaxRequestLineSize = HeaderBytesMax; // An exec command is passed in the URL.
         kestrel.Limits.MaxRequestHeadersTotalSize = HeaderBytesMax;
         kestrel.Limits.MaxRequestBodySize = null; // exec streams have no length.
         kestrel.Limits.MinRequestBodyDataRate = null;
@@ -175,7 +175,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
-            // The client left.
+            // The client disconnected.
         }
         catch (Exception e)
         {

@@ -4,8 +4,8 @@ using Kapell.Kubelet.Files;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>Copies a container's log to a client, and follows it through rotations until the container ends.</summary>
-/// <param name="root">The folder of all logs, which only the kubelet can exchange.</param>
+/// <summary>Copies a container's log to a client, optionally following it across rotations until the container exits.</summary>
+/// <param name="root">The trusted root of all logs, which only the kubelet can replace.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class LogFollower(string root, TimeProvider time)
 {
@@ -50,7 +50,7 @@ internal sealed class LogFollower(string root, TimeProvider time)
                     Array.Resize(ref buffer, Math.Min(buffer.Length * 2, LineBytesMax));
                     if (held == buffer.Length)
                     {
-                        return; // A line beyond any the runtime writes: the file is not a log.
+                        return; // The runtime never writes a line this long: the file is not a log.
                     }
                 }
 
@@ -63,7 +63,7 @@ internal sealed class LogFollower(string root, TimeProvider time)
                 {
                     if (!isDrained)
                     {
-                        // The runtime writes to the next file by now: one more read gets the last lines of this one.
+                        // The log was rotated: read the old file once more for its last lines before switching.
                         isDrained = true;
                         continue;
                     }
@@ -86,7 +86,7 @@ internal sealed class LogFollower(string root, TimeProvider time)
                     return;
                 }
 
-                // One more read after the end was seen, for what was written in between.
+                // After the container has exited, the loop reads once more, to get what was written since the last read.
                 ended = !await isRunning(cancellation);
                 await time.DelayAsync(PollEvery, cancellation);
             }
@@ -107,7 +107,7 @@ internal sealed class LogFollower(string root, TimeProvider time)
         }
     }
 
-    /// <summary>Where the last so many lines begin.</summary>
+    /// <summary>The file offset at which the last <paramref name="lines"/> lines begin.</summary>
     private static long TailStart(FileStream file, long lines)
     {
         long end = file.Length;
@@ -122,7 +122,7 @@ internal sealed class LogFollower(string root, TimeProvider time)
             file.ReadExactly(block, 0, size);
             for (int i = size - 1; i >= 0; i--)
             {
-                // The newline that ends the file ends the last line and begins none.
+                // A newline at the very end of the file does not start another line.
                 if (block[i] == '\n' && at + i != end - 1 && ++seen >= lines)
                 {
                     return lines == 0 ? end : at + i + 1;
@@ -133,7 +133,10 @@ internal sealed class LogFollower(string root, TimeProvider time)
         return lines == 0 ? end : 0;
     }
 
-    /// <summary>The file after this one; null while the container writes here. A slow reader can be several rotations behind.</summary>
+    /// <summary>
+    /// The log file that follows the open one; null if the open file is still the current log. A slow reader can be several rotations
+    /// behind.
+    /// </summary>
     private static string? Next(FileStream file, string path)
     {
         string name = Path.GetFileName(new FileInfo(FileCalls.PathOf(file.SafeFileHandle)).LinkTarget ?? path);
@@ -142,7 +145,7 @@ internal sealed class LogFollower(string root, TimeProvider time)
             return null;
         }
 
-        // Not by a pattern: there "0.log.*" would mean "0.log" too.
+        // Match by prefix: the search pattern "0.log.*" would also match "0.log".
         return Directory.EnumerateFiles(Path.GetDirectoryName(path)!)
             .Where(f => f.StartsWith(path + ".", StringComparison.Ordinal) && !f.EndsWith(".gz", StringComparison.Ordinal)
                 && !f.EndsWith(".tmp", StringComparison.Ordinal))

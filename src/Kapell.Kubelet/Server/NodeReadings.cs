@@ -7,10 +7,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>The file system of one mounted claim.</summary>
+/// <summary>The file system usage of one mounted PersistentVolumeClaim.</summary>
 internal sealed record ClaimUsage(Pod Pod, string Volume, string Claim, FileSystemUsage Usage);
 
-/// <summary>Reads the disks of the node and of claims, for the summary and the metrics.</summary>
+/// <summary>Measures the file systems of the node and of mounted claims, for <c>/stats/summary</c> and the metrics.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NodeReadings(PodServices services, Func<IEnumerable<PodWorker>> workers)
 {
@@ -23,7 +23,9 @@ internal sealed class NodeReadings(PodServices services, Func<IEnumerable<PodWor
     public Task<FileSystemUsage?> ImagesAsync(CancellationToken cancellation) =>
         _disks.ReadAsync(services.RuntimeAbilities.ImageFolder is { Length: > 0 } folder ? folder : services.Options.RootDir, cancellation);
 
-    /// <summary>A claim that is a folder of the node shows the disk that it lies on, as upstream's local volumes do.</summary>
+    /// <summary>
+    /// Measures all mounted claims. A claim backed by a host directory reports its whole file system, like upstream's local volumes.
+    /// </summary>
     public async Task<IReadOnlyList<ClaimUsage>> ClaimsAsync(CancellationToken cancellation)
     {
         async Task<ClaimUsage?> ReadAsync(PodWorker worker, JsonElement volume)

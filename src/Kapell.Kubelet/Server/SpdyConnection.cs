@@ -5,8 +5,8 @@ using System.Threading.Channels;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// The client side of one SPDY/3.1 connection to the runtime's streaming server: opens streams, sends data, and hands out what arrives.
-/// Both sides ignore window updates, as Go's spdystream does; the bounded channels below hold back a fast sender through TCP.
+/// The client side of a SPDY/3.1 connection to the runtime's streaming server. Both sides ignore window updates, as Go's spdystream does;
+/// bounded channels apply backpressure through TCP instead.
 /// </summary>
 internal sealed class SpdyConnection(Stream stream)
 {
@@ -15,7 +15,7 @@ internal sealed class SpdyConnection(Stream stream)
     private readonly SemaphoreSlim _sending = new(1);
     private uint _nextId = 1;
 
-    /// <summary>Opens a stream and waits until the server has it.</summary>
+    /// <summary>Opens a stream and waits for the server's SYN_REPLY.</summary>
     public async Task<SpdyStream> OpenAsync(IReadOnlyList<(string Name, string Value)> headers, CancellationToken cancellation)
     {
         uint id = _nextId;
@@ -40,7 +40,7 @@ internal sealed class SpdyConnection(Stream stream)
         }
     }
 
-    /// <summary>Reads frames until the server ends the connection; then every stream is at its end.</summary>
+    /// <summary>Reads frames until the connection closes, and then ends all streams.</summary>
     public async Task ReadAsync(CancellationToken cancellation)
     {
         byte[] head = new byte[SpdyFrames.HeadBytes];
@@ -65,7 +65,7 @@ internal sealed class SpdyConnection(Stream stream)
         }
         catch (Exception e) when (e is IOException or OperationCanceledException)
         {
-            // The end of the connection, however it came.
+            // A reset or a cancellation is treated like a normal close.
         }
         finally
         {
@@ -115,7 +115,7 @@ internal sealed class SpdyConnection(Stream stream)
                 await SendAsync(SpdyFrames.PingReply(body), cancellation);
                 return true;
             default:
-                // GOAWAY comes before the last data is through; SETTINGS, HEADERS and WINDOW_UPDATE change nothing here.
+                // Ignore GOAWAY, which can arrive before the last data. SETTINGS, HEADERS and WINDOW_UPDATE have no effect here.
                 return true;
         }
     }
@@ -133,7 +133,7 @@ internal sealed class SpdyStream(SpdyConnection connection, uint id, Channel<byt
     public Task WriteAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation) =>
         connection.SendAsync(SpdyFrames.Data(id, bytes.Span, fin: false), cancellation);
 
-    /// <summary>Half-closes: the process in the container sees the end of its input.</summary>
+    /// <summary>Half-closes the stream: the process in the container sees EOF on its input.</summary>
     public Task CloseAsync(CancellationToken cancellation) => connection.SendAsync(SpdyFrames.Data(id, [], fin: true), cancellation);
 
     public void Accept() => _accepted.TrySetResult();
@@ -141,7 +141,7 @@ internal sealed class SpdyStream(SpdyConnection connection, uint id, Channel<byt
     public void End()
     {
         _accepted.TrySetException(new IOException("the container runtime refused a stream"));
-        _ = _accepted.Task.Exception; // Seen by whoever opened the stream, if anybody still waits.
+        _ = _accepted.Task.Exception; // Marks the exception as observed, in case no caller awaits it.
         Incoming.Writer.TryComplete();
     }
 }

@@ -4,8 +4,8 @@ using System.Text;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// SPDY/3.1 frames as bytes, as far as a client of a streaming server needs them. Header blocks go out as stored deflate blocks in one
-/// zlib stream without the preset dictionary, which a zlib reader accepts as it stands; replies' headers carry nothing we need.
+/// Encodes the SPDY/3.1 frames that a streaming client needs. Header blocks are sent as stored (uncompressed) deflate blocks in one zlib
+/// stream without the preset dictionary, which any zlib reader accepts. Reply headers are never needed, so not decoded.
 /// </summary>
 internal static class SpdyFrames
 {
@@ -17,7 +17,7 @@ internal static class SpdyFrames
     public const byte FlagFin = 1;
     private const ushort Version = 3;
 
-    /// <param name="firstBlock">The connection's first header block opens the zlib stream.</param>
+    /// <param name="firstBlock">True for the connection's first header block, which starts the zlib stream.</param>
     public static byte[] OpenStream(uint id, IReadOnlyList<(string Name, string Value)> headers, bool firstBlock)
     {
         using MemoryStream plain = new();
@@ -36,7 +36,7 @@ internal static class SpdyFrames
         }
 
         Stored(block, text);
-        Stored(block, []); // An empty block is zlib's sync flush: the reader hands out what it has.
+        Stored(block, []); // An empty block is zlib's sync flush: the reader returns what it has decoded.
         byte[] frame = new byte[HeadBytes + 10 + block.Length];
         Head(frame, SynStream, 0, (int)(10 + block.Length));
         BinaryPrimitives.WriteUInt32BigEndian(frame.AsSpan(8), id);

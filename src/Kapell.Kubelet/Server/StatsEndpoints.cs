@@ -11,7 +11,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>Numbers of the node and its containers: <c>/stats/summary</c> and <c>/metrics</c> with what is below it.</summary>
+/// <summary>Serves <c>/stats/summary</c>, <c>/metrics</c> and the endpoints below <c>/metrics</c>.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class StatsEndpoints(UsageReader usage, NodeReadings readings, PodServices services, ServerExtras extras) : IDisposable
 {
@@ -67,7 +67,7 @@ internal sealed class StatsEndpoints(UsageReader usage, NodeReadings readings, P
         await context.Response.Body.WriteAsync(JsonBytes.Of(summary), context.RequestAborted);
     }
 
-    /// <summary>The kubelet's own numbers.</summary>
+    /// <summary>Serves <c>/metrics</c>, the kubelet's own metrics.</summary>
     public async Task KubeletAsync(HttpContext context)
     {
         IReadOnlyList<ContainerUsage> all = await usage.ContainersAsync(context.RequestAborted);

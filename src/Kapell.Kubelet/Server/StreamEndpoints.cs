@@ -9,7 +9,7 @@ using Microsoft.Extensions.Primitives;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>exec, attach and port-forward: asks the runtime for a streaming address and joins the client to it.</summary>
+/// <summary>Serves exec, attach and port-forward: gets a streaming URL from the runtime and relays the client's connection to it.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class StreamEndpoints(CriClient cri, RuntimeReader reader, KubeletOptions options, TimeProvider time)
 {
@@ -64,9 +64,9 @@ internal sealed class StreamEndpoints(CriClient cri, RuntimeReader reader, Kubel
     }
 
     /// <summary>
-    /// A WebSocket has two channels for each port, so the ports are known before. upstream:
-    /// cri/streaming/portforward/websocket.go NewV4Options
+    /// Parses the <c>port</c> query parameters. The WebSocket protocol needs the ports up front, because it has two channels per port.
     /// </summary>
+    /// <remarks>Kubernetes: staging/src/k8s.io/kubelet/pkg/cri/streaming/portforward/websocket.go NewV4Options</remarks>
     internal static bool TryPorts(StringValues asked, ICollection<int> ports, out string why)
     {
         why = asked.Count == 0 ? "query parameter \"port\" is required" : "";
@@ -94,7 +94,7 @@ internal sealed class StreamEndpoints(CriClient cri, RuntimeReader reader, Kubel
     {
         if (kind == "attach")
         {
-            // The runtime must be told what the container was made with, not what the client wishes.
+            // For attach, the TTY setting must be the one that the container was created with, not the client's.
             bool tty = spec?.Json.TryGetProperty("tty", out System.Text.Json.JsonElement t) == true
                 && t.ValueKind == System.Text.Json.JsonValueKind.True;
             AttachRequest attach = new() { ContainerId = id, Stdin = streams.Stdin, Stdout = streams.Stdout,
@@ -109,12 +109,12 @@ internal sealed class StreamEndpoints(CriClient cri, RuntimeReader reader, Kubel
     }
 }
 
-/// <summary>Which streams a client wants; both the API server's and the kubelet's own names of the parameters are understood.</summary>
+/// <summary>The streams that a client requests. Both the API server's and the kubelet's parameter names are accepted.</summary>
 internal sealed record StreamSelection(bool Stdin, bool Stdout, bool Stderr, bool Tty)
 {
     public static StreamSelection Read(IQueryCollection query)
     {
-        // The first of several counts.
+        // If a parameter is repeated, its first value is used.
         bool Is(string name, string shortName) =>
             query[name].FirstOrDefault() is "true" or "1" || query[shortName].FirstOrDefault() is "true" or "1";
         return new StreamSelection(Is("stdin", "input"), Is("stdout", "output"), Is("stderr", "error"), Is("tty", "tty"));

@@ -7,8 +7,8 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// Joins a client's upgraded connection to the runtime's streaming server. SPDY and the old WebSocket subprotocols (channel.k8s.io
-/// and its kin) pass through as bytes. The newer ones are not known to every runtime: those are translated.
+/// Relays a client's upgraded connection to the runtime's streaming server. SPDY and the older WebSocket subprotocols (such as
+/// channel.k8s.io) pass through unchanged. Newer ones are translated to SPDY, because not every runtime supports them.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class StreamRelay
@@ -38,7 +38,7 @@ internal static class StreamRelay
     public static bool IsWebSocket(HttpContext context) =>
         context.Request.Headers.Upgrade.ToString().Equals("websocket", StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>Copies both ways until one side ends.</summary>
+    /// <summary>Copies in both directions until one side closes.</summary>
     public static async Task CopyBothAsync(Stream a, Stream b, CancellationToken cancellation)
     {
         using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -62,7 +62,7 @@ internal static class StreamRelay
         }
         catch (Exception e) when (e is IOException or OperationCanceledException or ObjectDisposedException)
         {
-            // A cut connection is how these streams end.
+            // A closed or reset connection is the normal end of a relayed stream.
         }
         finally
         {
@@ -101,14 +101,14 @@ internal static class StreamRelay
     private static string Clean(string? value) => new((value ?? "").Where(c => c is >= ' ' and < (char)127).ToArray());
 }
 
-/// <summary>The head of an HTTP/1.1 answer to an upgrade, and the body when it is a refusal.</summary>
+/// <summary>The status and headers of an HTTP/1.1 upgrade response, and its body if the upgrade was refused.</summary>
 internal sealed record UpgradeAnswer(int Code, IReadOnlyDictionary<string, string> Headers, string Body)
 {
     private const int HeadBytesMax = 16 * 1024;
 
     public string Header(string name) => Headers.GetValueOrDefault(name, "");
 
-    /// <summary>Reads byte by byte up to the empty line: what follows belongs to the upgraded protocol.</summary>
+    /// <summary>Reads the response head byte by byte, because anything after the empty line belongs to the upgraded protocol.</summary>
     public static async Task<UpgradeAnswer> ReadAsync(Stream stream, CancellationToken cancellation)
     {
         byte[] head = new byte[HeadBytesMax];
@@ -117,7 +117,7 @@ internal sealed record UpgradeAnswer(int Code, IReadOnlyDictionary<string, strin
         {
             if (length == head.Length || await stream.ReadAsync(head.AsMemory(length, 1), cancellation) == 0)
             {
-                throw new IOException("the container runtime's streaming server broke off the upgrade");
+                throw new IOException("the container runtime's streaming server sent an incomplete upgrade response");
             }
 
             length++;

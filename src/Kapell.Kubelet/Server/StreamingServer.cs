@@ -3,11 +3,11 @@ using System.Text;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>The runtime's server for exec, attach and port-forward, at the address it gave for one of them.</summary>
-/// <param name="IdleMax">A connection on which nothing is sent for so long ends; 0: never.</param>
+/// <summary>The runtime's streaming server, at the URL that it returned for one exec, attach or port-forward.</summary>
+/// <param name="IdleMax">The connection's idle timeout; 0 for none.</param>
 internal sealed record StreamingServer(Uri Address, TimeSpan IdleMax, TimeProvider Time)
 {
-    /// <summary>Asks for an upgrade; what comes back is the answer's head and the open connection.</summary>
+    /// <summary>Sends an upgrade request, and returns the response and the open connection.</summary>
     public async Task<(UpgradeAnswer Answer, Stream Stream)> UpgradeAsync(
         IEnumerable<(string Name, string Value)> headers, CancellationToken cancellation, string method = "POST")
     {

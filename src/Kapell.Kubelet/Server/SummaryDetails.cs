@@ -7,13 +7,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Server;
 
-/// <summary>Adds disks, networks, volumes and processes to <c>/stats/summary</c>. // k8s.io/kubelet: pkg/apis/stats/v1alpha1</summary>
+/// <summary>Adds file systems, networks, volumes and processes to <c>/stats/summary</c>.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/kubelet/pkg/apis/stats/v1alpha1</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class SummaryDetails(UsageReader usage, NodeReadings readings, PodServices services, string now)
 {
     public async Task AddAsync(JsonObject summary, IReadOnlyList<ContainerUsage> containers, CancellationToken cancellation)
     {
-        // A simulated machine has no disks, and nothing else of this.
+        // A simulated node has no file systems, and none of the other details either.
         if (await readings.RootAsync(cancellation) is not { } root)
         {
             return;
@@ -73,7 +74,7 @@ internal sealed class SummaryDetails(UsageReader usage, NodeReadings readings, P
         (pod["volume"], pod["ephemeral-storage"]) = (volumes, Disk(root, storage.Total));
     }
 
-    /// <param name="part">Null: all that is used of the file system.</param>
+    /// <param name="part">The usage to report; null for that of the whole file system.</param>
     private JsonObject Disk(FileSystemUsage disk, StorageUse? part = null) => new()
     {
         ["time"] = now, ["availableBytes"] = disk.AvailableBytes, ["capacityBytes"] = disk.CapacityBytes,
@@ -81,7 +82,7 @@ internal sealed class SummaryDetails(UsageReader usage, NodeReadings readings, P
         ["inodesUsed"] = part?.Inodes ?? disk.Inodes - disk.InodesFree,
     };
 
-    // The numbers of eth0 also stand at the top, beside the list of all cards.
+    // The statistics of eth0 are repeated at the top level, beside the list of all interfaces.
     private JsonObject Network(IReadOnlyList<NetworkUsage> cards)
     {
         static JsonObject Card(NetworkUsage card) => new()

@@ -5,8 +5,8 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// exec and attach for WebSocket clients: channels 0 to 4 (stdin, stdout, stderr, error, resize) become SPDY streams. v5 adds the
-/// half-close: channel 255 and the number of the channel that ends. // KEP-4006
+/// Serves exec and attach to WebSocket clients (KEP-4006) by mapping channels 0 to 4 (stdin, stdout, stderr, error, resize) to SPDY
+/// streams. v5 adds a half-close: a message on channel 255 that holds the number of the channel to close.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class WebSocketCommand
@@ -43,7 +43,7 @@ internal static class WebSocketCommand
             }
             catch (Exception e) when (e is WebSocketException or IOException)
             {
-                // One side is gone: the other is told by the end of its connection.
+                // One side disconnected; closing the other connection passes that on.
             }
             finally
             {
@@ -58,7 +58,7 @@ internal static class WebSocketCommand
         SemaphoreSlim sending = new(1);
         Task<SpdyStream> Open(string type) => spdy.OpenAsync([("streamtype", type)], cancellation);
         List<Task> outgoing = [];
-        // The order is that of client-go's v2 to v4 protocols, which the server counts by.
+        // Open the streams in the order of client-go's v2 to v4 protocols; the server waits until it has them all.
         SpdyStream error = await Open("error");
         SpdyStream? stdin = wanted.Stdin ? await Open("stdin") : null;
         outgoing.Add(PumpAsync(error, Error, socket, sending, cancellation));
@@ -80,7 +80,7 @@ internal static class WebSocketCommand
         if (done.IsCompleted && socket.State is WebSocketState.Open or WebSocketState.CloseReceived)
         {
             await socket.CloseOutputAsync(WebSocketCloseStatus.NormalClosure, "", cancellation);
-            // Giving up the read aborts the connection, and with it what is still on its way: first let the client answer the close.
+            // Cancelling the read aborts the connection and drops data in flight, so give the client time to answer the close frame.
             receiving.CancelAfter(CloseTimeout);
         }
         else
@@ -109,7 +109,7 @@ internal static class WebSocketCommand
         }
     }
 
-    // A message may come in parts; only its first byte is the channel.
+    // A message may arrive in several parts; only its first byte is the channel number.
     private static async Task ReceiveAsync(WebSocket socket, SpdyStream? stdin, SpdyStream? resize, CancellationToken cancellation)
     {
         byte[] buffer = new byte[BufferBytes];
@@ -149,7 +149,7 @@ internal static class WebSocketCommand
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)
         {
-            // The client left, or the command ended.
+            // The client disconnected, or the command exited.
         }
     }
 }

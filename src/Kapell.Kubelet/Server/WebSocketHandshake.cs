@@ -7,8 +7,8 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// The server's half of RFC 6455 §4.2, by hand: the port-forward subprotocol has a slash in its name, which the framework refuses as
-/// no token.
+/// The server side of the WebSocket handshake (RFC 6455 §4.2), implemented by hand because .NET rejects the port-forward subprotocol: its
+/// name contains a slash, so it is not a valid token.
 /// </summary>
 internal static class WebSocketHandshake
 {
@@ -21,7 +21,7 @@ internal static class WebSocketHandshake
     public static async Task<WebSocket> AcceptAsync(HttpContext context, string protocol)
     {
         string key = context.Request.Headers["Sec-WebSocket-Key"].ToString();
-#pragma warning disable CA5350 // The handshake's digest is SHA-1 by definition; nothing rests on it.
+#pragma warning disable CA5350 // RFC 6455 prescribes SHA-1 for the handshake; it has no security role.
         string accept = Convert.ToBase64String(SHA1.HashData(Encoding.ASCII.GetBytes(key + Magic)));
 #pragma warning restore CA5350
         context.Response.Headers.Upgrade = "websocket";

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.Kubelet.Server;
 
 /// <summary>
-/// Port-forward over WebSocket: the messages are the bytes of a SPDY connection, carried to the runtime as they are. // KEP-4006
+/// Port-forward over WebSocket (KEP-4006): the messages carry the bytes of a SPDY connection, which are relayed unchanged.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class WebSocketPortForward
@@ -32,7 +32,7 @@ internal static class WebSocketPortForward
             Task back = ToClientAsync(stream, socket, over.Token);
             if (await Task.WhenAny(there, back) == back)
             {
-                over.CancelAfter(CloseTimeout); // The client answers our close; cutting it short could lose what is on its way.
+                over.CancelAfter(CloseTimeout); // Wait for the client's close frame: aborting could drop data in flight.
             }
             else
             {
@@ -55,7 +55,7 @@ internal static class WebSocketPortForward
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)
         {
-            // The end of the tunnel.
+            // The tunnel was closed.
         }
     }
 
@@ -73,7 +73,7 @@ internal static class WebSocketPortForward
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)
         {
-            // The end of the tunnel.
+            // The tunnel was closed.
         }
     }
 }

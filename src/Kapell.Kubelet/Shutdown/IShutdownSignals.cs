@@ -1,13 +1,13 @@
 namespace Kapell.Kubelet.Shutdown;
 
-/// <summary>The machine's announcements of a shutdown, and the means to delay it.</summary>
+/// <summary>Notifies of system shutdowns and delays them.</summary>
 internal interface IShutdownSignals
 {
     /// <summary>Delays a shutdown by at most the given time, until the result is disposed.</summary>
-    /// <exception cref="IOException">The machine does not let a shutdown be delayed.</exception>
+    /// <exception cref="IOException">The inhibitor lock cannot be acquired.</exception>
     Task<IDisposable> DelayAsync(TimeSpan most, CancellationToken cancellation);
 
-    /// <summary>True when a shutdown begins, false when it is called off.</summary>
-    /// <exception cref="IOException">The announcements cannot be heard any more.</exception>
+    /// <summary>Yields true when a shutdown begins and false when it is cancelled.</summary>
+    /// <exception cref="IOException">The subscription to shutdown notifications was lost.</exception>
     IAsyncEnumerable<bool> ListenAsync(CancellationToken cancellation);
 }

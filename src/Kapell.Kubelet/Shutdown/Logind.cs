@@ -7,8 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Shutdown;
 
-/// <summary>systemd-logind's inhibitor lock and its signal PrepareForShutdown, through systemd's own tools.</summary>
-/// <param name="settingsFolder">logind's folder of drop-ins.</param>
+/// <summary>Uses systemd-logind's inhibitor lock and its PrepareForShutdown signal, through systemd's command-line tools.</summary>
+/// <param name="settingsFolder">logind's drop-in folder.</param>
 internal sealed class Logind(HostPrograms programs, string settingsFolder = "/etc/systemd/logind.conf.d") : IShutdownSignals
 {
     private const string Service = "org.freedesktop.login1";
@@ -17,7 +17,7 @@ internal sealed class Logind(HostPrograms programs, string settingsFolder = "/et
     {
         await AllowDelayAsync(most, cancellation);
 
-        // The lock lasts as long as cat, which ends with its input: so also when the kubelet is killed.
+        // The lock is held while cat runs. cat exits when its stdin closes, so the lock is released even if the kubelet is killed.
         Process holder = programs.Start(
             "systemd-inhibit", ["--what=shutdown", "--mode=delay", "--who=kubelet", "--why=Pods need time to stop", "sh", "-c",
                 "echo; exec cat"]);
@@ -44,7 +44,7 @@ internal sealed class Logind(HostPrograms programs, string settingsFolder = "/et
             {
                 using JsonDocument message = JsonDocument.Parse(line);
 
-                // A signal with a destination reaches a monitor whoever sent it; logind's are broadcast.
+                // Accept only broadcast signals, as logind's are. One with a destination reaches a monitor regardless of its sender.
                 if (message.RootElement.Text("member") == "PrepareForShutdown" && !message.RootElement.Has("destination"))
                 {
                     yield return message.RootElement.Get("payload").Items("data").FirstOrDefault().ValueKind == JsonValueKind.True;
@@ -59,7 +59,7 @@ internal sealed class Logind(HostPrograms programs, string settingsFolder = "/et
         }
     }
 
-    // logind waits five seconds unless it is told otherwise. The file's name is upstream's.
+    // Raises logind's InhibitDelayMaxSec (five seconds by default) if needed. The drop-in has the same name as upstream's.
     private async Task AllowDelayAsync(TimeSpan most, CancellationToken cancellation)
     {
         string answer = await programs.RunAsync(

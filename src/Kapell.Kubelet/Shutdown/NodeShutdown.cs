@@ -5,10 +5,9 @@ using Kapell.Kubelet.Pods;
 
 namespace Kapell.Kubelet.Shutdown;
 
-/// <summary>
-/// Delays a shutdown of the machine and stops the pods meanwhile, those of low priority first. // Kubernetes: pkg/kubelet/nodeshutdown
-/// </summary>
-/// <param name="workers">The workers of the pods that were let in and may still run.</param>
+/// <summary>Graceful node shutdown: delays the machine's shutdown while it terminates the pods, lowest priority first.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/nodeshutdown</remarks>
+/// <param name="workers">The workers of admitted pods that may still be running.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class NodeShutdown(PodServices services, IShutdownSignals machine, Func<IEnumerable<PodWorker>> workers)
 {
@@ -44,7 +43,7 @@ internal sealed class NodeShutdown(PodServices services, IShutdownSignals machin
             {
                 services.IsShuttingDown = begins;
                 services.NodeChanged.Raise();
-                services.Events.Node("Normal", "Shutdown", begins ? "The node is shutting down" : "The shutdown was called off");
+                services.Events.Node("Normal", "Shutdown", begins ? "The node is shutting down" : "The shutdown was cancelled");
                 if (begins)
                 {
                     await StopPodsAsync(cancellation);

@@ -3,13 +3,13 @@ using System.Net;
 
 namespace Kapell.Kubelet.Simulation;
 
-/// <summary>Hands out the addresses of an IPv4 range in turn. Not safe for concurrent use.</summary>
+/// <summary>Allocates the addresses of an IPv4 range round-robin. Not thread-safe.</summary>
 internal sealed class PodAddresses(IPNetwork range)
 {
     private readonly HashSet<uint> _used = [];
-    private uint _next = 2; // The first belongs to the bridge, as the real plug-in has it.
+    private uint _next = 2; // The first address is the bridge's, as with the CNI bridge plugin.
 
-    /// <returns>Null when all are taken.</returns>
+    /// <returns>A free address, or null if the range is exhausted.</returns>
     public string? Take()
     {
         uint size = 1u << (32 - range.PrefixLength);

@@ -4,19 +4,21 @@ using Kapell.Kubelet.Cri;
 
 namespace Kapell.Kubelet.Simulation;
 
-/// <summary>Lets calls to a runtime fail or hang on purpose, by the method's name (<c>CreateContainer</c>, or <c>*</c> for all).</summary>
+/// <summary>
+/// Injects failures and hangs into CRI calls, selected by method name (such as <c>CreateContainer</c>, or <c>*</c> for all).
+/// </summary>
 public sealed class RuntimeFaults
 {
     private readonly ConcurrentDictionary<string, Fault> _faults = new(StringComparer.Ordinal);
 
-    /// <summary>From now on these calls fail with this text; the runtime does not hear of them.</summary>
+    /// <summary>Makes calls of the method fail with the given message, without reaching the runtime.</summary>
     public void Fail(string method, string text) => _faults[method] = new Fault(text, null);
 
-    /// <summary>From now on these calls wait, until <see cref="Heal"/> or until who called gives up.</summary>
+    /// <summary>Makes calls of the method block until <see cref="Heal"/> is called or the caller cancels.</summary>
     public void Hang(string method) =>
         _faults[method] = new Fault("", new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
 
-    /// <summary>Ends the fault; calls that hang go on to the runtime.</summary>
+    /// <summary>Removes the method's fault; blocked calls proceed to the runtime.</summary>
     public void Heal(string method)
     {
         if (_faults.TryRemove(method, out Fault? fault))

@@ -4,55 +4,56 @@ using Kapell.Base;
 namespace Kapell.Kubelet.Simulation;
 
 /// <summary>
-/// What a simulated container does. As text: <c>exit=1,after=30s,ready-after=5s</c>; what is not said stays as it is here.
+/// The behavior of a simulated container. Its text form is like <c>exit=1,after=30s,ready-after=5s</c>; omitted keys keep their defaults.
 /// </summary>
 public sealed record SimulatedBehavior
 {
-    /// <summary>Runs until it is stopped, is ready at once, ends at once when asked.</summary>
+    /// <summary>The default behavior: the container is ready at once, runs until it is stopped, and then exits at once.</summary>
     public static readonly SimulatedBehavior Forever = new();
 
-    /// <summary><c>after</c>: how long it runs; null runs until it is stopped.</summary>
+    /// <summary><c>after</c>: how long the container runs; null to run until it is stopped.</summary>
     public TimeSpan? RunsFor { get; init; }
 
-    /// <summary><c>exit</c>: the exit code; alone it means that the container ends at once.</summary>
+    /// <summary><c>exit</c>: the container's exit code. Without <c>after</c>, the container exits at once.</summary>
     public int ExitCode { get; init; }
 
     /// <summary>
-    /// <c>stop</c>: how long it takes to end after the stop signal; longer than the grace period means that it is killed.
+    /// <c>stop</c>: how long the container takes to exit after the stop signal. If that exceeds the grace period, it is killed.
     /// </summary>
     public TimeSpan StopsIn { get; init; }
 
-    /// <summary><c>ready-after</c>: probes fail before it has run so long.</summary>
+    /// <summary><c>ready-after</c>: probes fail until the container has run this long.</summary>
     public TimeSpan ReadyAfter { get; init; }
 
-    /// <summary><c>sick-after</c>: probes fail once it has run so long; null means never.</summary>
+    /// <summary><c>sick-after</c>: probes fail once the container has run this long; null for never.</summary>
     public TimeSpan? SickAfter { get; init; }
 
-    /// <summary><c>exec</c>: the exit code of commands that are run in it.</summary>
+    /// <summary><c>exec</c>: the exit code of commands executed in the container.</summary>
     public int ExecExitCode { get; init; }
 
-    /// <summary><c>output</c>: what such commands print.</summary>
+    /// <summary><c>output</c>: the stdout of commands executed in the container.</summary>
     public string ExecOutput { get; init; } = "";
 
-    /// <summary><c>log</c>: the line that it prints when it starts.</summary>
+    /// <summary><c>log</c>: a line that the container logs when it starts.</summary>
     public string Log { get; init; } = "";
 
-    /// <summary><c>start-error</c>: starting fails with these words.</summary>
+    /// <summary><c>start-error</c>: if set, starting the container fails with this message.</summary>
     public string StartError { get; init; } = "";
 
-    /// <summary><c>pull</c>: how long its image takes to arrive.</summary>
+    /// <summary><c>pull</c>: how long pulling the container's image takes.</summary>
     public TimeSpan PullTakes { get; init; }
 
-    /// <summary><c>pull-error</c>: pulling its image fails with these words.</summary>
+    /// <summary><c>pull-error</c>: if set, pulling the container's image fails with this message.</summary>
     public string PullError { get; init; } = "";
 
-    /// <summary><c>cpu</c>: how many thousandths of a processor it uses.</summary>
+    /// <summary><c>cpu</c>: the container's CPU usage in millicores.</summary>
     public int MilliCpu { get; init; } = 1;
 
-    /// <summary><c>memory</c>: how many bytes it uses.</summary>
+    /// <summary><c>memory</c>: the container's memory usage in bytes.</summary>
     public long MemoryBytes { get; init; } = 1 << 20;
 
-    /// <exception cref="FormatException">With the part that is wrong.</exception>
+    /// <summary>Parses comma-separated <c>key=value</c> pairs and applies them to <paramref name="start"/>, or to the defaults.</summary>
+    /// <exception cref="FormatException">A key is unknown or a value is invalid.</exception>
     public static SimulatedBehavior Parse(string text, SimulatedBehavior? start = null)
     {
         SimulatedBehavior result = start ?? Forever;
@@ -75,7 +76,7 @@ public sealed record SimulatedBehavior
                 "pull-error" => result with { PullError = value },
                 "cpu" => result with { MilliCpu = Number(part, value) },
                 "memory" => result with { MemoryBytes = Number(part, value) },
-                _ => throw new FormatException($"\"{part}\" says nothing about a simulated container"),
+                _ => throw new FormatException($"\"{part}\" is not a setting of a simulated container"),
             };
         }
 

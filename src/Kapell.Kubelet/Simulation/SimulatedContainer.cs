@@ -3,7 +3,7 @@ using Kapell.Kubelet.Cri.V1;
 
 namespace Kapell.Kubelet.Simulation;
 
-/// <summary>A container that exists only as these numbers. What it is doing follows from the time, so nothing has to run for it.</summary>
+/// <summary>A container of the simulated runtime. Its state is computed from the time, so no process or timer runs for it.</summary>
 internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, ContainerConfig config, SimulatedBehavior behavior,
     DateTimeOffset createdAt)
 {
@@ -37,7 +37,7 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
         _exitCode = Behavior.ExitCode;
     }
 
-    /// <summary>In the format of container runtimes: time, stream, <c>F</c> for a full line, text.</summary>
+    /// <summary>Writes the configured log line in the CRI format: time, stream, <c>F</c> for a full line, text.</summary>
     public void WriteLog(DateTimeOffset now)
     {
         if (Behavior.Log.Length > 0)
@@ -48,12 +48,12 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
         }
     }
 
-    /// <summary>Its process could not be started. // containerd: the container then counts as ended</summary>
+    /// <summary>Records a failed start. As in containerd, the container is then in the Exited state.</summary>
     public void FailToStart(DateTimeOffset now) => (_endsAt, _exitCode) = (now, CannotStart);
 
     /// <summary>
-    /// Asks it to end; after the grace period it is killed. One that was never started stays as it is, as with containerd: there is no
-    /// process to end.
+    /// Requests a graceful stop; the container is killed if it outlasts the grace period. As in containerd, a container that was never
+    /// started keeps its state, because it has no process to stop.
     /// </summary>
     public void Stop(DateTimeOffset now, TimeSpan grace)
     {
@@ -75,7 +75,7 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
         : _startedAt is null ? ContainerState.ContainerCreated
         : ContainerState.ContainerRunning;
 
-    /// <summary>Whether a probe finds it well.</summary>
+    /// <summary>Whether the container's probes succeed.</summary>
     public bool IsWell(DateTimeOffset now) =>
         State(now) == ContainerState.ContainerRunning && now - _startedAt >= Behavior.ReadyAfter
             && !(now - _startedAt >= Behavior.SickAfter);

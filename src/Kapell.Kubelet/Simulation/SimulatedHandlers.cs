@@ -5,7 +5,9 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Simulation;
 
-/// <summary>Probes and hooks of simulated containers: nothing is called over a network, the container's rule answers.</summary>
+/// <summary>
+/// Runs the probes and hooks of simulated containers. Network handlers make no connection; the container's behavior decides the result.
+/// </summary>
 internal sealed class SimulatedHandlers(SimulatedRuntime runtime, Handlers real) : IHandlers
 {
     public Task<HandlerResult> RunAsync(
@@ -14,7 +16,7 @@ internal sealed class SimulatedHandlers(SimulatedRuntime runtime, Handlers real)
     {
         if (handler.Has("exec") || handler.Has("sleep"))
         {
-            return real.RunAsync(use, handler, spec, containerId, podIp, timeout, cancellation); // These go to the runtime, or only wait.
+            return real.RunAsync(use, handler, spec, containerId, podIp, timeout, cancellation); // exec and sleep need no network.
         }
 
         bool well = runtime.IsWell(containerId);

@@ -10,25 +10,28 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Kubelet.Simulation;
 
 /// <summary>
-/// A node without containers, cgroups or network: give it to <see cref="KubeletCommand"/> and a whole kubelet runs in this process, as
-/// anybody, on any clock. It outlives the kubelet, as a container runtime does: a second kubelet finds the pods of the first.
+/// A node without real containers, cgroups or network. Passed to <see cref="KubeletCommand"/>, it runs a whole kubelet in-process,
+/// unprivileged and on any clock. Like a container runtime it outlives the kubelet: a restarted kubelet finds the earlier one's pods.
 /// </summary>
 public sealed class SimulatedNode : NodeHost
 {
     private readonly SimulatedRuntime _runtime;
 
-    /// <param name="podRange">Pods get their addresses from this range, such as 10.244.3.0/24; each node needs its own.</param>
+    /// <summary>Creates a simulated node whose containers follow the given rules.</summary>
+    /// <param name="podRange">The range of pod IP addresses, such as 10.244.3.0/24; each node needs its own.</param>
     public SimulatedNode(SimulationRules rules, IPNetwork podRange, TimeProvider time) =>
         _runtime = new SimulatedRuntime(rules, podRange, time);
 
-    /// <summary>Calls that are to fail or hang; none at first.</summary>
+    /// <summary>The faults injected into the node's CRI calls; initially none.</summary>
     public RuntimeFaults Faults { get; } = new();
 
+    /// <summary>The node's CPU capacity in cores.</summary>
     public decimal Cpus { get; init; } = 64;
 
+    /// <summary>The node's memory capacity in bytes.</summary>
     public decimal MemoryBytes { get; init; } = 256L << 30;
 
-    /// <summary>What a test says is left; a signal that is not there is no trouble.</summary>
+    /// <summary>The eviction signals, as set by a test. A missing signal causes no pressure.</summary>
     internal Dictionary<string, NodeSignal> Left { get; } = new(StringComparer.Ordinal);
 
     internal override IReadOnlyDictionary<string, NodeSignal> Signals(KubeletOptions options, string imageFolder) => Left;
@@ -61,7 +64,7 @@ public sealed class SimulatedNode : NodeHost
     {
         public void MountMemory(string target, string options)
         {
-            // The folder itself will do: nothing in it is secret.
+            // A simulated node holds no real secrets, so the plain folder is used instead of a tmpfs.
         }
 
         public Task MountAsync(string type, string source, string target, IReadOnlyList<string> options, CancellationToken cancellation) =>
@@ -69,7 +72,7 @@ public sealed class SimulatedNode : NodeHost
 
         public void Bind(SafeFileHandle source, string target)
         {
-            // No container looks.
+            // No real container reads the target, so no bind mount is needed.
         }
 
         public void UnmountAll(string path)
@@ -79,7 +82,7 @@ public sealed class SimulatedNode : NodeHost
 
         public void ChangeOwner(SafeFileHandle file, int user, int group)
         {
-            // Only a superuser may.
+            // Changing the owner needs root, and a simulated node runs unprivileged.
         }
     }
 
@@ -87,7 +90,7 @@ public sealed class SimulatedNode : NodeHost
     {
         public void Ensure(string path, PodLimits limits)
         {
-            // Nothing runs that could be limited.
+            // A simulated node has no processes to limit.
         }
 
         public bool Remove(string path) => true;

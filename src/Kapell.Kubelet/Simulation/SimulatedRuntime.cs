@@ -12,21 +12,21 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Simulation;
 
 /// <summary>
-/// A container runtime in memory: it answers the calls of the runtime interface as containerd does, but starts no process, and writes no
-/// file but the logs that the rules ask for. What containers do is what the rules say; time is the caller's.
+/// An in-memory container runtime that answers CRI calls as containerd does. Starts no process and writes no file except the configured log
+/// lines. Containers follow the <see cref="SimulationRules"/> on the caller's clock.
 /// </summary>
 internal sealed class SimulatedRuntime(SimulationRules rules, IPNetwork podRange, TimeProvider time) : UnaryInvoker
 {
     public const string Name = "simulated";
     private static readonly TimeSpan StopLook = TimeSpan.FromSeconds(1);
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, SimulatedSandbox> _sandboxes = new(StringComparer.Ordinal); // under _lock, as all below
+    private readonly Dictionary<string, SimulatedSandbox> _sandboxes = new(StringComparer.Ordinal); // under _lock, like all fields below
     private readonly Dictionary<string, SimulatedContainer> _containers = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Image> _images = new(StringComparer.Ordinal);
     private readonly PodAddresses _addresses = new(podRange);
     private long _lastId;
 
-    /// <summary>Whether a network probe finds this container well.</summary>
+    /// <summary>Whether the container's network probes succeed.</summary>
     public bool IsWell(string containerId)
     {
         lock (_lock)
@@ -162,7 +162,7 @@ internal sealed class SimulatedRuntime(SimulationRules rules, IPNetwork podRange
         return new RunPodSandboxResponse { PodSandboxId = sandbox.Id };
     }
 
-    // Safe to repeat, as the interface demands.
+    // Idempotent, as the CRI requires.
     private void StopSandbox(string id, DateTimeOffset now)
     {
         if (!_sandboxes.TryGetValue(id, out SimulatedSandbox? sandbox) || !sandbox.Ready)
@@ -227,7 +227,7 @@ internal sealed class SimulatedRuntime(SimulationRules rules, IPNetwork podRange
             container.Stop(time.GetUtcNow(), BoundedTime.Seconds(request.Timeout));
         }
 
-        // Another call may stop it sooner, so look now and then.
+        // Poll, because another call may shorten the grace period.
         while (container.EndsAt is { } end && end - time.GetUtcNow() is var left && left > TimeSpan.Zero)
         {
             await time.DelayAsync(left < StopLook ? left : StopLook, cancellation);

@@ -4,27 +4,30 @@ using System.Globalization;
 namespace Kapell.Kubelet.Simulation;
 
 /// <summary>
-/// Says what each simulated container does: the pod's annotation first, then the rule for its image, then what its command says
-/// (<c>true</c>, <c>false</c>, <c>sleep 5</c>, <c>exit 3</c>), else it runs forever. May be shared by many nodes and changed at any time.
+/// Decides each simulated container's behavior, by precedence: the pod's annotation, the rule for its image, its command (<c>true</c>,
+/// <c>false</c>, <c>sleep 5</c>, <c>exit 3</c>). Otherwise it runs forever. May be shared by many nodes and changed at any time.
 /// </summary>
 public sealed class SimulationRules
 {
-    /// <summary>An annotation of a pod, for all its containers; <c>simulation.kapell/NAME</c> is for one of them.</summary>
+    /// <summary>The pod annotation that sets the behavior of all its containers; <c>simulation.kapell/NAME</c> sets that of one.</summary>
     public const string Annotation = "simulation.kapell/behavior";
 
     private const string ContainerAnnotation = "simulation.kapell/";
     private readonly ConcurrentDictionary<string, SimulatedBehavior> _images = new(StringComparer.Ordinal);
 
-    /// <param name="image">An image's name as pods write it, or without its tag for all of them.</param>
+    /// <summary>Sets the behavior of containers that use an image, and returns these rules for chaining.</summary>
+    /// <param name="image">The image as written in pods, or without its tag to match all tags.</param>
     public SimulationRules ForImage(string image, SimulatedBehavior behavior)
     {
         _images[image] = behavior;
         return this;
     }
 
-    /// <param name="behavior">As <see cref="SimulatedBehavior.Parse"/> reads it.</param>
+    /// <summary>Sets the behavior of containers that use an image from its text form, and returns these rules for chaining.</summary>
+    /// <param name="behavior">The behavior in the format of <see cref="SimulatedBehavior.Parse"/>.</param>
     public SimulationRules ForImage(string image, string behavior) => ForImage(image, SimulatedBehavior.Parse(behavior));
 
+    /// <summary>Returns the behavior set for an image, or <see cref="SimulatedBehavior.Forever"/> if no rule matches.</summary>
     public SimulatedBehavior OfImage(string image)
     {
         int colon = image.LastIndexOf(':');
@@ -33,7 +36,8 @@ public sealed class SimulationRules
             : SimulatedBehavior.Forever;
     }
 
-    /// <exception cref="FormatException">The annotation cannot be read.</exception>
+    /// <summary>Returns a container's behavior, given its name, image and command and its pod's annotations.</summary>
+    /// <exception cref="FormatException">The behavior annotation is invalid.</exception>
     public SimulatedBehavior Of(string container, string image, IEnumerable<string> command,
         IReadOnlyDictionary<string, string> annotations)
     {
@@ -50,7 +54,7 @@ public sealed class SimulationRules
 
     private static SimulatedBehavior FromCommand(string[] command)
     {
-        // A shell's script may end with what matters: "echo hello; exit 3".
+        // For a shell script, the last command decides the behavior, as in "echo hello; exit 3".
         string last = command is [_, "-c", string script, ..] ? script : string.Join(' ', command);
         string[] words = last.Split([';', '&', '\n'], StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
             .LastOrDefault("").Split(' ');

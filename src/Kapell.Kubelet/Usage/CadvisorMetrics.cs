@@ -3,10 +3,8 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>
-/// Numbers of the machine, its containers and their pods under the names that cadvisor gave them, for the dashboards that everybody has.
-/// // Kubernetes: vendor/github.com/google/cadvisor/metrics/prometheus.go
-/// </summary>
+/// <summary>Writes machine, pod and container metrics under cAdvisor's names, so that existing dashboards work.</summary>
+/// <remarks>Kubernetes: vendor/github.com/google/cadvisor/metrics/prometheus.go</remarks>
 internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgroups)
 {
     public void Write(MetricsText text, IReadOnlyList<ContainerUsage> containers, IReadOnlyList<SandboxUsage> sandboxes, DateTimeOffset now)
@@ -103,7 +101,7 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
             n => n.SendDrops);
     }
 
-    // Where there is no cgroup, as on a simulated node, the runtime's own numbers must do.
+    // Fall back to the runtime's statistics if the container has no cgroup, as on a simulated node.
     private static Entry Of(ContainerUsage c) => new(Labels(c), c.Kernel ?? new CgroupUsage
     {
         CpuSeconds = c.CpuSeconds, WorkingSetBytes = (long)c.WorkingSetBytes, MemoryBytes = (long)(c.Stats.Memory?.UsageBytes?.Value ?? 0),

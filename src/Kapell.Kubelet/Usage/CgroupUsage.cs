@@ -1,6 +1,6 @@
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>What the processes of one cgroup, and of those below it, use. What the kernel does not tell is 0.</summary>
+/// <summary>The resource usage of a cgroup and its children. Values that the kernel does not report are 0.</summary>
 internal sealed record CgroupUsage
 {
     public double CpuSeconds { get; init; }
@@ -17,12 +17,12 @@ internal sealed record CgroupUsage
 
     public long MemoryBytes { get; init; }
 
-    /// <summary>0 without a limit.</summary>
+    /// <summary>The memory limit in bytes; 0 if unlimited.</summary>
     public long MemoryLimit { get; init; }
 
     public long MemoryBytesMost { get; init; }
 
-    /// <summary>The memory that cannot be had back at once: without files that nobody has used lately.</summary>
+    /// <summary>The working set: memory usage minus the inactive file cache.</summary>
     public long WorkingSetBytes { get; init; }
 
     public long RssBytes { get; init; }

@@ -3,15 +3,15 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>Reads the numbers that the kernel keeps of each cgroup, in either version of its file system.</summary>
+/// <summary>Reads a cgroup's usage statistics, on cgroup v1 or v2.</summary>
 internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
 {
     private const double TicksPerSecond = 100; // USER_HZ, the same on every architecture that .NET runs on
-    private const long NoLimit = 1L << 62; // version 1 shows the largest multiple of a page
+    private const long NoLimit = 1L << 62; // cgroup v1 reports "no limit" as the largest page-aligned long
     private readonly bool _unified = File.Exists(Path.Combine(mount, "cgroup.controllers"));
 
-    /// <param name="path">From the hierarchy's root, with a slash at the beginning.</param>
-    /// <returns>Null when there is no such cgroup.</returns>
+    /// <param name="path">The path from the hierarchy's root, with a leading slash.</param>
+    /// <returns>The usage, or null if the cgroup does not exist.</returns>
     public CgroupUsage? Read(string path)
     {
         string any = _unified ? mount + path : Path.Combine(mount, "memory") + path;
@@ -19,8 +19,8 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
     }
 
     /// <summary>
-    /// What is left below the cgroup's memory limit; null without one. Cached files count as free, as in MemAvailable: the kernel drops
-    /// them before it kills anything.
+    /// The memory available below the cgroup's limit; null without a limit. The page cache counts as available, as in MemAvailable, because
+    /// the kernel reclaims it before an OOM kill.
     /// </summary>
     public NodeSignal? MemoryLeft(string path)
     {
@@ -38,7 +38,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
         return new NodeSignal(Math.Clamp(limit - used, 0, limit), limit);
     }
 
-    /// <summary>One process of the cgroup itself, or 0.</summary>
+    /// <summary>The PID of one process directly in the cgroup, or 0 if the cgroup is empty.</summary>
     public int FirstProcess(string path) =>
         (int)First(File.Exists((_unified ? mount : Path.Combine(mount, "memory")) + path + "/cgroup.procs")
             ? (_unified ? mount : Path.Combine(mount, "memory")) + path + "/cgroup.procs"
@@ -94,7 +94,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
         };
     }
 
-    // "8:0 Read 4096" in one file for bytes and in another for calls.
+    // cgroup v1 has lines like "8:0 Read 4096", in one file for bytes and in another for operations.
     private static List<DiskUsage> Disks(string bytes, string calls)
     {
         Dictionary<(string, string), long> Read(string file) => Lines(file).Select(l => l.Split(' ')).Where(w => w.Length == 3)
@@ -110,7 +110,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
         ];
     }
 
-    // "8:0 rbytes=4096 wbytes=0 rios=1 wios=0 ..."
+    // Each line of io.stat looks like "8:0 rbytes=4096 wbytes=0 rios=1 wios=0 ...".
     private static List<DiskUsage> UnifiedDisks(string file)
     {
         List<DiskUsage> disks = [];

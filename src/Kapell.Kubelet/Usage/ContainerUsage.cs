@@ -2,7 +2,7 @@ using Kapell.Kubelet.Cri.V1;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>One running container: what the runtime says of it, and what the kernel does where there is one.</summary>
+/// <summary>The usage of one running container: the runtime's statistics, and the cgroup's if it has one.</summary>
 internal sealed record ContainerUsage(
     string Id, string Name, string Pod, string Namespace, string PodUid, string Image, string Cgroup, DateTimeOffset StartedAt,
     ContainerStats Stats, CgroupUsage? Kernel)

@@ -3,8 +3,11 @@ using Kapell.Client;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>Measures file systems. A dead network file system blocks the call for good, so each path has one call at a time.</summary>
-/// <param name="measure">Null for a path that cannot be seen.</param>
+/// <summary>
+/// Measures file systems with a timeout. An unreachable network file system blocks the call forever, so only one call per path is in
+/// flight.
+/// </summary>
+/// <param name="measure">Measures a path; returns null if that fails.</param>
 internal sealed class FileSystemReader(Func<string, FileSystemUsage?> measure, TimeProvider time)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);

@@ -1,4 +1,4 @@
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>The size of a file system and what is left of it. Blocks that only root may use are neither available nor used.</summary>
+/// <summary>The capacity and usage of a file system. Blocks reserved for root are neither available nor used.</summary>
 internal sealed record FileSystemUsage(long AvailableBytes, long CapacityBytes, long UsedBytes, long InodesFree, long Inodes);

@@ -2,13 +2,13 @@ using System.Globalization;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>What went through one network card.</summary>
+/// <summary>The traffic counters of one network interface.</summary>
 internal sealed record NetworkUsage(
     string Interface, long ReceivedBytes, long ReceivedPackets, long ReceiveErrors, long ReceiveDrops, long SentBytes, long SentPackets,
     long SendErrors,
     long SendDrops)
 {
-    /// <summary>The cards in the network of a process, without its loopback.</summary>
+    /// <summary>The interfaces in a process's network namespace, except loopback.</summary>
     public static IReadOnlyList<NetworkUsage> Of(int process)
     {
         string file = $"/proc/{process}/net/dev";
@@ -23,7 +23,7 @@ internal sealed record NetworkUsage(
         }
     }
 
-    // "eth0: bytes packets errs drop fifo frame compressed multicast | bytes packets errs drop ..."
+    // Parses a line of /proc/PID/net/dev: "eth0: bytes packets errs drop fifo frame compressed multicast | bytes packets errs drop ...".
     private static NetworkUsage? Read(string line)
     {
         string[] halves = line.Split(':', 2);

@@ -2,15 +2,15 @@ using System.Globalization;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>What all of a node uses, the system's own processes too.</summary>
+/// <summary>The CPU and memory usage of the whole node, including system processes.</summary>
 internal sealed record NodeUsage(double CpuSeconds, double WorkingSetBytes, double AvailableBytes)
 {
     private const double TicksPerSecond = 100; // USER_HZ
 
-    /// <summary>Of this machine.</summary>
+    /// <summary>Reads this machine's usage from /proc.</summary>
     public static NodeUsage Read()
     {
-        // "cpu user nice system idle iowait irq softirq steal ..."
+        // The first line of /proc/stat is "cpu user nice system idle iowait irq softirq steal ...".
         double[] ticks = [.. File.ReadLines("/proc/stat").First().Split(' ', StringSplitOptions.RemoveEmptyEntries).Skip(1).Select(Number)];
         double busy = ticks.Take(8).Where((_, i) => i is not (3 or 4)).Sum();
         double available = Memory("MemAvailable:");

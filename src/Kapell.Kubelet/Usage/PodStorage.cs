@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>Bytes and inodes that something takes of a disk.</summary>
+/// <summary>Disk usage in bytes and inodes.</summary>
 internal readonly record struct StorageUse(long Bytes, long Inodes)
 {
     public static StorageUse operator +(StorageUse a, StorageUse b) => new(a.Bytes + b.Bytes, a.Inodes + b.Inodes);
@@ -24,7 +24,7 @@ internal sealed record PodStorage(
 
     public StorageUse Total => StorageUse.Sum([.. Layers.Values, .. Logs.Values, .. Volumes.Values]);
 
-    /// <summary>Walks the pod's folders; the runtime has measured the layers.</summary>
+    /// <summary>Measures the pod's log and emptyDir folders. The sizes of writable layers come from the runtime.</summary>
     [SupportedOSPlatform("linux")]
     public static PodStorage Measure(KubeletOptions options, Pod pod, IEnumerable<ContainerUsage> containers) => new(
         containers.GroupBy(static c => c.Name).ToDictionary(static g => g.Key, static g => StorageUse.Sum(g.Select(static c => c.Layer))),

@@ -2,7 +2,8 @@ using Kapell.Base;
 
 namespace Kapell.Kubelet.Usage;
 
-/// <summary>The few numbers that metrics-server lives on. // Kubernetes: pkg/kubelet/metrics/collectors/resource_metrics.go</summary>
+/// <summary>Writes <c>/metrics/resource</c>, the metrics that metrics-server reads.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/metrics/collectors/resource_metrics.go</remarks>
 internal static class ResourceMetrics
 {
     public static void Write(MetricsText text, NodeUsage node, IReadOnlyList<ContainerUsage> containers)

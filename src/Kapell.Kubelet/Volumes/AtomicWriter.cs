@@ -5,10 +5,10 @@ using Kapell.Kubelet.Files;
 namespace Kapell.Kubelet.Volumes;
 
 /// <summary>
-/// Writes a whole set of files into a volume such that a reader sees the old set or the new one, never a mixture: the files lie in
-/// a folder of their own, the link <c>..data</c> is swapped in one rename, and the visible names are links through it.
-/// // Kubernetes: pkg/volume/util/atomic_writer.go
+/// Updates all files of a volume atomically, so a reader never sees a mix of old and new: the files are written to a new folder, the
+/// <c>..data</c> symlink is swapped by one rename, and the visible names are symlinks through it.
 /// </summary>
+/// <remarks>Kubernetes: pkg/volume/util/atomic_writer.go</remarks>
 [SupportedOSPlatform("linux")]
 internal static class AtomicWriter
 {
@@ -18,7 +18,7 @@ internal static class AtomicWriter
         | UnixFileMode.GroupRead
         | UnixFileMode.GroupExecute | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
 
-    /// <returns>False when the volume already holds exactly this.</returns>
+    /// <returns>False if the volume already had exactly this content.</returns>
     public static bool Write(string volume, IReadOnlyDictionary<string, PayloadFile> payload, DateTimeOffset now, FileOwner owner)
     {
         foreach (string path in payload.Keys)
@@ -37,10 +37,10 @@ internal static class AtomicWriter
         string name = ".." + now.UtcDateTime.ToString("yyyy_MM_dd_HH_mm_ss.fffffff", CultureInfo.InvariantCulture);
         if (name == old)
         {
-            name += "_"; // Written twice in the same moment.
+            name += "_"; // Two writes had the same timestamp.
         }
 
-        folder.Delete(name); // Left by a kubelet that was stopped while it wrote.
+        folder.Delete(name); // An interrupted write may have left this folder.
         using (OpenFolder fresh = folder.Make(name, FolderMode))
         {
             owner.Take(fresh);

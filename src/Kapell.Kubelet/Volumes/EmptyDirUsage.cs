@@ -6,13 +6,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>
-/// Whether a pod's empty directories on disk hold more than they may. // Kubernetes: pkg/kubelet/eviction emptyDirLimitEviction
-/// </summary>
+/// <summary>Checks a pod's disk-backed emptyDir volumes against their sizeLimit.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/eviction emptyDirLimitEviction</remarks>
 [SupportedOSPlatform("linux")]
 internal static class EmptyDirUsage
 {
-    /// <summary>The message of the eviction, or null. A volume in memory has its limit from the kernel.</summary>
+    /// <summary>The eviction message if a volume exceeds its limit, else null. The kernel enforces the limit of a tmpfs volume.</summary>
     public static string? Excess(Pod pod, string podDir)
     {
         foreach (JsonElement volume in pod.Spec.Items("volumes"))

@@ -4,10 +4,8 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>
-/// Gives a volume's files to the group that the pod names (fsGroup), and single files to a user.
-/// // Kubernetes: volume_linux.go SetVolumeOwnership
-/// </summary>
+/// <summary>Applies the pod's fsGroup to a volume's files, and sets the owning user of single files.</summary>
+/// <remarks>Kubernetes: pkg/volume/volume_linux.go SetVolumeOwnership</remarks>
 /// <param name="writable">Whether the group may write.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class FileOwner(IHostFiles files, int? group, bool writable)
@@ -25,10 +23,11 @@ internal sealed class FileOwner(IHostFiles files, int? group, bool writable)
         }
     }
 
-    /// <summary>The volume and all that lies in it from before.</summary>
+    /// <summary>Applies the fsGroup recursively to a volume and its existing content.</summary>
     /// <param name="folder">The volume.</param>
-    /// <param name="policy">The pod's fsGroupChangePolicy: with <c>OnRootMismatch</c> a volume that
-    /// belongs to the group already is left alone.</param>
+    /// <param name="policy">
+    /// The pod's fsGroupChangePolicy: <c>OnRootMismatch</c> skips a volume whose root already has the right group and mode.
+    /// </param>
     public void TakeAll(OpenFolder folder, string policy)
     {
         UnixFileMode wanted = Mask | Enter | UnixFileMode.SetGroup;
@@ -46,7 +45,7 @@ internal sealed class FileOwner(IHostFiles files, int? group, bool writable)
                 File.SetUnixFileMode(path, File.GetUnixFileMode(path) | Mask | (isFolder ? Enter | UnixFileMode.SetGroup : 0));
             }
         });
-        Take(folder); // Last, so that a change that was cut short is made again.
+        Take(folder); // Change the root last, so that OnRootMismatch repeats an interrupted change.
     }
 
     public void Take(SafeFileHandle file, int? user)
@@ -57,7 +56,7 @@ internal sealed class FileOwner(IHostFiles files, int? group, bool writable)
         }
     }
 
-    /// <summary>The mode of a file that is to have the given one.</summary>
+    /// <summary>Adds the fsGroup's permission bits to a file mode.</summary>
     public UnixFileMode ModeOf(UnixFileMode mode) => group is null ? mode : mode | Mask;
 
     private UnixFileMode Mask => writable ? Read | Write : Read;

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>hostPath volumes and their declared types. // Kubernetes: pkg/volume/hostpath checkTypeInternal</summary>
+/// <summary>Checks a hostPath volume against its declared type, and creates the path if the type allows.</summary>
+/// <remarks>Kubernetes: pkg/volume/hostpath checkTypeInternal</remarks>
 [SupportedOSPlatform("linux")]
 internal static class HostPaths
 {
@@ -49,7 +50,7 @@ internal static class HostPaths
                     type switch { "Socket" => "a socket file", "CharDevice" => "a character device", _ => "a block device" });
                 break;
             case "":
-                // Upstream leaves a missing path to the runtime, which makes a folder of it.
+                // Upstream leaves a missing path to the runtime, which creates a directory there.
                 if (!Path.Exists(path))
                 {
                     Directory.CreateDirectory(path, FolderMode);

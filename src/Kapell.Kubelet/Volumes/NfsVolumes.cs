@@ -5,12 +5,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>Folders of NFS servers (pkg/volume/nfs). The machine needs <c>mount.nfs</c>.</summary>
+/// <summary>Mounts NFS volumes. The host needs <c>mount.nfs</c>.</summary>
+/// <remarks>Kubernetes: pkg/volume/nfs</remarks>
 internal sealed class NfsVolumes(KubeletOptions options, IHostFiles files)
 {
-    /// <param name="name">Of the volume: the folder on the host.</param>
-    /// <param name="nfs">Server, path, and whether it is only read.</param>
-    /// <param name="mountOptions">Of the PersistentVolume.</param>
+    /// <param name="name">The volume's name, used for its folder on the host.</param>
+    /// <param name="nfs">The NFS volume source: server, path and readOnly.</param>
+    /// <param name="mountOptions">The PersistentVolume's mount options.</param>
     /// <exception cref="IOException">The mount fails.</exception>
     public async Task<string> SetUpAsync(Pod pod, string name, JsonElement nfs, IEnumerable<string> mountOptions,
         CancellationToken cancellation)

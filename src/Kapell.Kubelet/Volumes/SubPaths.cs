@@ -6,10 +6,10 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Kubelet.Volumes;
 
 /// <summary>
-/// Makes a part of a volume the source of a mount. Containers may exchange folders and links in the volume at any moment, so each part of
-/// the path is opened from the one before, and what was reached is mounted by its open handle, never by its path.
-/// // Kubernetes: pkg/volume/util/subpath/subpath_linux.go
+/// Prepares subPath mounts. A container can swap directories and symlinks in the volume at any time, so each path component is opened
+/// relative to the previous one, and the result is bind-mounted by its handle, never by its path.
 /// </summary>
+/// <remarks>Kubernetes: pkg/volume/util/subpath/subpath_linux.go</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
 {
@@ -19,10 +19,9 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
     private const int LinkType = 0xA000;
     private const UnixFileMode Permissions = (UnixFileMode)0x1FF | UnixFileMode.SetGroup;
 
-    /// <param name="mayCreate">Whether a missing folder is made, as the volume's own permissions are.</param>
-    /// <returns>A path that shows this part and that no container can change.</returns>
-    /// <exception cref="VolumeException">The path leads out of the volume, or to nothing. The
-    /// message names no place of the machine.</exception>
+    /// <param name="mayCreate">Whether to create missing directories, with the volume's own permissions.</param>
+    /// <returns>A host path with the subPath bind-mounted on it, which no container can redirect.</returns>
+    /// <exception cref="VolumeException">The path is invalid or leaves the volume. The message contains no host path.</exception>
     public string Mount(string podUid, string container, int mountIndex, string volumeName, string volume, string subPath, bool mayCreate)
     {
         if (Path.IsPathRooted(subPath) || subPath.Split('/').Contains(".."))
@@ -34,7 +33,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
         bool folder = (FileCalls.Look(source).Mode & TypeMask) == FolderType;
         string target = Path.Combine(options.PodDir(podUid), "volume-subpaths", volumeName, container,
             mountIndex.ToString(CultureInfo.InvariantCulture));
-        files.UnmountAll(target); // A container that starts again may mean another folder by now.
+        files.UnmountAll(target); // After a container restart, the subPath may resolve to another folder.
         Directory.CreateDirectory(Path.GetDirectoryName(target)!);
         if (File.Exists(target) && folder)
         {
@@ -58,7 +57,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
         return target;
     }
 
-    /// <summary>Walks the path inside the volume. Links count as long as they stay inside.</summary>
+    /// <summary>Resolves the path inside the volume. Symlinks are followed only if they are relative and stay inside it.</summary>
     private static SafeFileHandle Open(string volume, string subPath, bool mayCreate)
     {
         Stack<SafeFileHandle> way = new([FileCalls.OpenFolder(volume)]);
@@ -124,7 +123,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
         }
     }
 
-    /// <summary>The last part first, as a stack takes them.</summary>
+    /// <summary>The path's components in reverse order, for pushing onto a stack.</summary>
     private static IEnumerable<string> Parts(string path) =>
         path.Split('/', StringSplitOptions.RemoveEmptyEntries).Where(p => p != ".").Reverse();
 }

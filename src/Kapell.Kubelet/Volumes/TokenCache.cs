@@ -8,20 +8,19 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>
-/// Service account tokens of this node's pods, renewed well before they end. // Kubernetes: pkg/kubelet/token/token_manager.go
-/// </summary>
+/// <summary>Caches the service account tokens of this node's pods, and renews each after 80 % of its lifetime or 24 hours.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/token/token_manager.go</remarks>
 internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan AgeMax = TimeSpan.FromHours(24);
     private readonly ConcurrentDictionary<string, Token> _tokens = new(StringComparer.Ordinal);
 
-    /// <exception cref="VolumeException">There is no token, and no old one that is still good.</exception>
+    /// <exception cref="VolumeException">The token request failed, and no unexpired token is cached.</exception>
     public async Task<string> GetAsync(Pod pod, string audience, long seconds, CancellationToken cancellation) =>
         (await TimedAsync(pod, audience, seconds, cancellation)).Text;
 
-    /// <summary>The token, and when it ends.</summary>
-    /// <exception cref="VolumeException">There is no token, and no old one that is still good.</exception>
+    /// <summary>Returns a token and its expiry time.</summary>
+    /// <exception cref="VolumeException">The token request failed, and no unexpired token is cached.</exception>
     public async Task<(string Text, DateTimeOffset EndsAt)> TimedAsync(Pod pod, string audience, long seconds,
         CancellationToken cancellation)
     {

@@ -8,14 +8,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>Gives a container its part of the pod's volumes. // Kubernetes: kubelet_pods.go makeMounts</summary>
+/// <summary>Builds a container's CRI mounts from its volumeMounts.</summary>
+/// <remarks>Kubernetes: pkg/kubelet/kubelet_pods.go makeMounts</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features, RuntimeHandlers handlers, ILogger log)
 {
     private const string ConfigError = "CreateContainerConfigError";
 
-    /// <param name="volumes">Where each volume is on the host.</param>
-    /// <exception cref="StartException">A mount cannot be made. The message names no place of the machine.</exception>
+    /// <param name="volumes">The host path of each volume, by name.</param>
+    /// <exception cref="StartException">A mount cannot be prepared. The message contains no host path.</exception>
     public async Task<IReadOnlyList<Mount>> ForAsync(
         Pod pod, ContainerSpec spec, IReadOnlyDictionary<string, string> volumes, IReadOnlyDictionary<string, string> environment,
         CancellationToken cancellation)
@@ -30,7 +31,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
                 throw new StartException(ConfigError, $"cannot find volume \"{name}\" to mount into container \"{spec.Name}\"");
             }
 
-            // What the kubelet writes, containers only read: else they could plant links where it writes next time.
+            // Volumes that the kubelet writes are always mounted read-only, or a container could plant symlinks for the next write.
             bool fromApi = IsObjectVolume(pod, name);
             string path = mount.Text("mountPath");
             mounts.Add(new Mount
@@ -51,7 +52,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
         return mounts;
     }
 
-    // Kubernetes: kubelet_pods.go resolveRecursiveReadOnly
+    // Kubernetes: pkg/kubelet/kubelet_pods.go resolveRecursiveReadOnly
     private static bool IsRecursive(JsonElement mount, string name, bool supported) => mount.Text("recursiveReadOnly") switch
     {
         "Enabled" when !supported =>

@@ -7,13 +7,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>
-/// Gives a volume's files to the pod's group, once for each pod: what its containers do with their files after that is theirs to decide.
-/// </summary>
+/// <summary>Applies the pod's fsGroup to a volume only once per pod, so that later permission changes by its containers are kept.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeOwnership(KubeletOptions options, IHostFiles files)
 {
-    /// <param name="volume">Null for a volume of the pod's own.</param>
+    /// <param name="volume">The PersistentVolume; null for an inline volume.</param>
     public void Take(Pod pod, string name, string path, KubeObject? volume)
     {
         JsonElement context = pod.Spec.Get("securityContext");
@@ -23,8 +21,8 @@ internal sealed class VolumeOwnership(KubeletOptions options, IHostFiles files)
             return;
         }
 
-        // Databases refuse files that a group may write. People who come from k3s have volumes
-        // there that nobody touches after the first time.
+        // local-path volumes default to OnRootMismatch: databases refuse group-writable files, and k3s users expect the permissions in such
+        // volumes to stay untouched after the first mount.
         bool isOurs = volume?.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPath.LocalPathProvisioner.Provisioner;
         string policy = context.Text("fsGroupChangePolicy") is { Length: > 0 } given ? given : isOurs ? "OnRootMismatch" : "Always";
         using (OpenFolder open = OpenFolder.Open(path))

@@ -7,7 +7,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Volumes;
 
-/// <summary>The files of configMap, secret, downwardAPI and projected volumes.</summary>
+/// <summary>Builds the files of configMap, secret, downwardAPI and projected volumes.</summary>
 internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, KubeletOptions options, Func<string, decimal> allocatable)
 {
     private const long DefaultMode = 0x1A4; // 0644
@@ -77,7 +77,7 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, K
             case "serviceAccountToken":
                 string token = await tokens.GetAsync(pod, source.Text("audience"), source.Long("expirationSeconds", 3600), cancellation);
                 int? user = CommonUser(pod);
-                // The group's right to read comes with fsGroup.
+                // With a known user or an fsGroup the token gets mode 0600; applying the fsGroup later adds group read access.
                 bool narrow = user is not null || pod.Spec.Get("securityContext").Has("fsGroup");
                 files[source.Text("path")] = new PayloadFile(Encoding.UTF8.GetBytes(token), narrow ? Private : (UnixFileMode)mode, user);
                 break;
@@ -146,10 +146,8 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, K
         return data;
     }
 
-    /// <summary>
-    /// The one user that all containers run as, or null. A token's file then belongs to that user
-    /// alone. // Kubernetes: volume/util FsUserFrom
-    /// </summary>
+    /// <summary>The user that all containers run as, or null if runAsUser differs or is unset. That user owns the token files.</summary>
+    /// <remarks>Kubernetes: pkg/volume/util FsUserFrom</remarks>
     private static int? CommonUser(Pod pod)
     {
         JsonElement all = pod.Spec.Get("securityContext");

@@ -4,14 +4,14 @@ using System.Net;
 
 namespace Kapell.Kubelet.Simulation.Fleet;
 
-/// <summary>The addresses of the pods of all simulated nodes: 254 for each node. Safe for concurrent use.</summary>
+/// <summary>Allocates the pod IP addresses of all simulated nodes, 254 per node. Thread-safe.</summary>
 internal sealed class FleetAddresses
 {
     private const int PerNode = 255;
-    private readonly Lock _gate = new(); // around the field below
+    private readonly Lock _gate = new(); // guards _taken
     private readonly Dictionary<int, BitArray> _taken = [];
 
-    /// <returns>Null when the node has none left.</returns>
+    /// <returns>A free address, or null if the node's range is exhausted.</returns>
     public string? Take(int node)
     {
         lock (_gate)
@@ -30,7 +30,7 @@ internal sealed class FleetAddresses
         }
     }
 
-    /// <summary>The address belongs to a pod that was there before.</summary>
+    /// <summary>Marks an address as used by a pod from an earlier run.</summary>
     public void Keep(int node, string address) => Set(node, address, true);
 
     public void GiveBack(int node, string address) => Set(node, address, false);

@@ -2,7 +2,7 @@ using Kapell.Kubelet.Model;
 
 namespace Kapell.Kubelet.Simulation.Fleet;
 
-/// <summary>One run of a container that exists only as these numbers.</summary>
+/// <summary>One instance of a simulated container; its state is computed from the time.</summary>
 internal sealed record FleetContainer(ContainerSpec Spec, SimulatedBehavior Behavior, string Id, int Restarts, DateTimeOffset StartedAt,
     DateTimeOffset? EndsAt, int ExitCode)
 {
@@ -10,11 +10,11 @@ internal sealed record FleetContainer(ContainerSpec Spec, SimulatedBehavior Beha
 
     public bool IsRunning(DateTimeOffset now) => !(now >= EndsAt);
 
-    /// <summary>Whether a probe finds it well.</summary>
+    /// <summary>Whether the container's probes succeed.</summary>
     public bool IsWell(DateTimeOffset now) =>
         IsRunning(now) && now >= StartedAt + Behavior.ReadyAfter && !(now >= StartedAt + Behavior.SickAfter);
 
-    /// <summary>Asks it to end; after the grace period it is killed.</summary>
+    /// <summary>Requests a graceful stop; the container is killed if it outlasts the grace period.</summary>
     public FleetContainer Stop(DateTimeOffset now, TimeSpan grace)
     {
         if (!IsRunning(now))
@@ -40,7 +40,7 @@ internal sealed record FleetContainer(ContainerSpec Spec, SimulatedBehavior Beha
         };
     }
 
-    /// <summary>The next moment at which something about it changes by itself.</summary>
+    /// <summary>The next time at which the container exits or its probe results change.</summary>
     public DateTimeOffset? NextChange(DateTimeOffset now)
     {
         DateTimeOffset?[] moments = [EndsAt, StartedAt + Behavior.ReadyAfter, StartedAt + Behavior.SickAfter];

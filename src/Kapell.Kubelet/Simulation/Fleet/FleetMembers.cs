@@ -1,9 +1,9 @@
 namespace Kapell.Kubelet.Simulation.Fleet;
 
-/// <summary>The numbers of the nodes that there are. Safe for concurrent use.</summary>
+/// <summary>The set of existing simulated nodes, by node number. Thread-safe.</summary>
 internal sealed class FleetMembers
 {
-    private readonly Lock _gate = new(); // around the field below
+    private readonly Lock _gate = new(); // guards _numbers
     private readonly SortedSet<int> _numbers = [];
 
     public int Count
@@ -41,8 +41,8 @@ internal sealed class FleetMembers
         }
     }
 
-    /// <summary>Takes the lowest numbers that are free.</summary>
-    /// <returns>The new ones.</returns>
+    /// <summary>Adds nodes with the lowest free numbers.</summary>
+    /// <returns>The numbers of the new nodes.</returns>
     public int[] Grow(int by)
     {
         lock (_gate)

@@ -9,13 +9,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Simulation.Fleet;
 
-/// <summary>
-/// Registers the simulated nodes, and renews their leases in turn, spread evenly over the time that a kubelet takes for its own.
-/// </summary>
+/// <summary>Registers the simulated nodes and renews their leases, spread evenly over a real kubelet's renewal interval.</summary>
 internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimeProvider time, ILogger log)
 {
     private const string LeaseNamespace = "kube-node-lease";
-    private const int AtOnce = 256; // real kubelets do not wait for each other
+    private const int AtOnce = 256; // high, because real kubelets send their requests independently
     private const int LeaseSeconds = 40;
     private const int StatusEveryRounds = 30;
     private static readonly TimeSpan Round = TimeSpan.FromSeconds(10);
@@ -27,7 +25,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
 
     public FleetMembers Members { get; } = new();
 
-    /// <summary>Finds out which nodes there are to be. Before the pods are played.</summary>
+    /// <summary>Determines the initial set of nodes. Must complete before pods are simulated.</summary>
     public async Task BeginAsync(CancellationToken stopping)
     {
         while (true)
@@ -52,16 +50,16 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
         await await Task.WhenAny(KeepAsync(stopping), RegisterNewAsync(stopping));
     }
 
-    /// <summary>More nodes, which register at once.</summary>
+    /// <summary>Adds nodes, which register at once.</summary>
     public void Grow(int by)
     {
         foreach (int number in Members.Grow(by))
         {
-            _new.Writer.TryWrite(number); // there is room for all
+            _new.Writer.TryWrite(number); // cannot fail: the channel holds NodesMax entries
         }
     }
 
-    /// <summary>Ends a node. Its pods must be gone, or the garbage collector ends them.</summary>
+    /// <summary>Deletes a node and its lease. Pods that are still on the node are left to the pod garbage collector.</summary>
     public async Task RemoveAsync(int number, CancellationToken cancellation)
     {
         if (!Members.Remove(number))
@@ -74,7 +72,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
         await DeleteAsync(Resources.Leases, new ObjectKey(LeaseNamespace, name), cancellation);
     }
 
-    /// <summary>The node as it registers.</summary>
+    /// <summary>Builds the Node object that a simulated node registers.</summary>
     public JsonObject Describe(int number)
     {
         (KubeletOptions kubelet, MachineInfo machine) = About(number);
@@ -132,7 +130,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
         }
     }
 
-    /// <param name="work">Gets the place in the list, and the node's number.</param>
+    /// <param name="work">Receives the index in the list and the node's number.</param>
     private async Task EachAsync(int[] numbers, Func<int, int, CancellationToken, Task> work, CancellationToken stopping) =>
         await Parallel.ForAsync(0, numbers.Length, new ParallelOptions { MaxDegreeOfParallelism = AtOnce, CancellationToken = stopping },
             async (i, token) =>
@@ -143,7 +141,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
             {
-                Log.TaskFailed(log, "simulated node " + options.NameOf(numbers[i]), Log.Text(e)); // The next round comes in seconds.
+                Log.TaskFailed(log, "simulated node " + options.NameOf(numbers[i]), Log.Text(e)); // The next round retries.
             }
         });
 
@@ -200,7 +198,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
         }
     }
 
-    /// <summary>An earlier run may have had more nodes. They stay only where an autoscaler decides how many there are.</summary>
+    /// <summary>Adopts the nodes of an earlier run and deletes the surplus. With an autoscaler, nodes up to its limit are kept.</summary>
     private async Task TakeOverAsync(CancellationToken cancellation)
     {
         if (options.Alone.Length > 0)
@@ -234,7 +232,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The object was already deleted.
         }
     }
 

@@ -3,25 +3,28 @@ using System.Net;
 
 namespace Kapell.Kubelet.Simulation.Fleet;
 
-/// <summary>What the simulated nodes are like.</summary>
+/// <summary>The number, size and addresses of the simulated nodes.</summary>
 internal sealed record FleetOptions
 {
-    /// <summary>A label and a taint of the nodes: only pods that ask for them come, or a real program would only seem to run.</summary>
+    /// <summary>
+    /// The label and taint of simulated nodes. The taint keeps off pods that do not opt in, since real workloads would only appear to run.
+    /// </summary>
     public const string Label = "kapell.io/simulated";
 
-    /// <summary>One node for each range of 256 pod addresses.</summary>
+    /// <summary>The maximum number of nodes; each has a /24 of pod addresses.</summary>
     public const int NodesMax = 65_536;
 
     private const string Prefix = "simulated-";
-    private const int AloneFirst = NodesMax / 2; // Lone nodes have the addresses of the far end of a fleet.
+    private const int AloneFirst = NodesMax / 2; // Lone nodes use the upper half of the node numbers and addresses.
 
     public required int Nodes { get; init; }
 
-    /// <summary>How many an autoscaler may make of them; 0: they stay as many as they are.</summary>
+    /// <summary>The number of nodes that an autoscaler may scale up to; 0 for a fixed number.</summary>
     public int NodesLimit { get; init; }
 
     /// <summary>
-    /// The name of a single node that takes every pod, as on a machine that runs no containers; empty for a fleet beside real nodes.
+    /// The name of a single untainted node that accepts every pod, for a machine that cannot run containers. Empty for a fleet beside real
+    /// nodes.
     /// </summary>
     public string Alone { get; init; } = "";
 
@@ -38,7 +41,7 @@ internal sealed record FleetOptions
 
     public string NameOf(int number) => Alone.Length > 0 ? Alone : Prefix + number.ToString(CultureInfo.InvariantCulture);
 
-    /// <returns>-1 when the name is none of the fleet's.</returns>
+    /// <returns>The node's number, or -1 if the name is not that of a simulated node.</returns>
     public int NumberOf(string name) =>
         Alone.Length > 0 ? (name == Alone ? First : -1) :
         name.StartsWith(Prefix, StringComparison.Ordinal)
@@ -47,13 +50,15 @@ internal sealed record FleetOptions
 
     public string ProviderIdOf(int number) => "simulated://" + NameOf(number);
 
-    /// <summary>In 240.0.0.0/4, which no network uses: a packet to a simulated pod must reach nobody.</summary>
+    /// <summary>
+    /// A node's IP address, in the reserved range 240.0.0.0/4, so that packets to simulated nodes and pods reach no real host.
+    /// </summary>
     public static string AddressOf(int number) => Text(0xF0000000u + (uint)number + 1);
 
-    /// <summary>The node's pods have the addresses of 241.A.B.0/24 and on.</summary>
+    /// <summary>The base address of a node's pod CIDR: consecutive /24 ranges starting at 241.0.0.0.</summary>
     public static uint PodsOf(int number) => 0xF1000000u + ((uint)number << 8);
 
-    // Several lone nodes know nothing of each other, and want different addresses. FNV-1a
+    // FNV-1a of the node's name, so that lone nodes, which do not know of each other, most likely get different addresses.
     private static uint NameHash(string name) =>
         name.Aggregate(2166136261u, static (hash, letter) => unchecked((hash ^ letter) * 16777619u));
 

@@ -8,8 +8,8 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Simulation.Fleet;
 
 /// <summary>
-/// A pod of a simulated node. What its containers do follows from their rules and the time; what is to start or to stop is decided by the
-/// code that decides it for real containers. Not safe for concurrent use.
+/// A pod on a simulated node. Its containers' states follow from their rules and the time; <see cref="PodPlanner"/> decides what to start
+/// and stop, as for real containers. Not thread-safe.
 /// </summary>
 internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset firstSeen)
 {
@@ -22,16 +22,16 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
 
     public string Ip { get; } = ip;
 
-    /// <summary>The status that the API server got last.</summary>
+    /// <summary>The status last sent to the API server, as JSON.</summary>
     public string Sent { get; set; } = "";
 
-    /// <summary>What the API server made of it.</summary>
+    /// <summary>The API server's version and digest of the status last sent.</summary>
     public ServerStatus? Server { get; set; }
 
-    /// <summary>All containers of a pod that is being deleted have ended.</summary>
+    /// <summary>Whether the pod is terminating and all of its containers have exited.</summary>
     public bool IsGone(DateTimeOffset now) => _stopping && _latest.Values.All(c => !c.IsRunning(now));
 
-    /// <summary>Takes over what an earlier process of ours said about the pod.</summary>
+    /// <summary>Restores the containers' states from the status that an earlier run reported.</summary>
     public void Adopt(Pod pod)
     {
         JsonElement status = pod.Object.Status;
@@ -57,8 +57,8 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
         }
     }
 
-    /// <summary>Brings the pod to where it is to be now.</summary>
-    /// <returns>Its status, and when to look again.</returns>
+    /// <summary>Advances the pod to its state at the given time.</summary>
+    /// <returns>The pod's status, and when the next step is due.</returns>
     public (JsonObject Status, DateTimeOffset? Next) Step(Pod pod, string hostIp, DateTimeOffset now)
     {
         DateTimeOffset? next = null;
@@ -132,7 +132,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
         return next;
     }
 
-    /// <returns>When to try again; null when it has started.</returns>
+    /// <returns>When to retry; null if the container has started.</returns>
     private DateTimeOffset? Start(Pod pod, ContainerSpec spec, DateTimeOffset now)
     {
         SimulatedBehavior behavior = BehaviorOf(pod, spec);
@@ -165,7 +165,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
 
         _errors.Remove(spec.Name);
         int restarts = last is null ? 0 : last.Restarts + 1;
-        // An init container that nobody gave a task has none.
+        // An ordinary init container without a configured run time exits at once.
         TimeSpan? runs = behavior.RunsFor ?? (spec is { Kind: ContainerKind.Init, IsSidecar: false } ? TimeSpan.Zero : null);
         _latest[spec.Name] = new FleetContainer(spec, behavior, IdOf(pod, spec, restarts), restarts, now, now + runs, behavior.ExitCode);
         return null;

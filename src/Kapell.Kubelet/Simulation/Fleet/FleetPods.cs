@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Simulation.Fleet;
 
-/// <summary>Plays the pods of all simulated nodes from one queue, and tells the API server what a kubelet would.</summary>
+/// <summary>Simulates the pods of all simulated nodes from one work queue, and reports their statuses as a kubelet would.</summary>
 internal sealed class FleetPods : IReconciler<ObjectKey>
 {
     private const int Workers = 128;
@@ -44,7 +44,7 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
     public async Task RunAsync(CancellationToken stopping)
     {
         await _informer.WaitForSyncAsync(stopping);
-        // Before a new pod takes the address of one from an earlier run.
+        // Reserve the addresses of pods from an earlier run before any new pod is given one.
         foreach (KubeObject pod in _informer.List()
             .Where(p => NodeOf(p) >= 0 && !new Pod(p).IsTerminal && p.Status.Text("podIP").Length > 0))
         {
@@ -94,7 +94,7 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsGoneOrReplaced)
         {
-            return ReconcileResult.Done; // Another pod has its name by now, or none.
+            return ReconcileResult.Done; // The pod was deleted or replaced.
         }
 
         return next is { } at ? ReconcileResult.After(at - now + Slack) : ReconcileResult.Done;

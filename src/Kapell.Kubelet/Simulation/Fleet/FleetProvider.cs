@@ -18,15 +18,15 @@ using NodeMessage = Kapell.Autoscaler.Protocol.Node;
 namespace Kapell.Kubelet.Simulation.Fleet;
 
 /// <summary>
-/// Lets an autoscaler add and remove simulated nodes, ours or upstream's: the server's side of the externalgrpc protocol, with one group.
-/// Whoever reaches it may do so, and therefore it is served on this machine only.
+/// Serves the cluster autoscaler's externalgrpc protocol with one node group, so that Kapell's or upstream's autoscaler can add and remove
+/// simulated nodes. Has no authentication, so it listens only on loopback or a Unix socket.
 /// </summary>
 internal sealed class FleetProvider : IAsyncDisposable
 {
     private const string GroupId = "simulated";
     private const string UnixScheme = "unix://";
     private const string Service = "/clusterautoscaler.cloudprovider.v1.externalgrpc.CloudProvider/";
-    private const int FrameBytes = 5; // packed or not, and the length
+    private const int FrameBytes = 5; // gRPC message prefix: compression flag and length
     private const int RequestBytesMax = 4 << 20;
     private readonly FleetNodes _nodes;
     private readonly FleetOptions _options;
@@ -54,18 +54,18 @@ internal sealed class FleetProvider : IAsyncDisposable
         _application.Run(HandleAsync);
     }
 
-    /// <exception cref="FlagException">Others could reach it.</exception>
+    /// <exception cref="FlagException">The address is neither a Unix socket nor a loopback address with a port.</exception>
     public static async Task<FleetProvider> StartAsync(string address, FleetNodes nodes, FleetOptions options,
         CancellationToken cancellation)
     {
         if (address.StartsWith(UnixScheme + "/", StringComparison.Ordinal))
         {
-            File.Delete(address[UnixScheme.Length..]); // of an earlier run
+            File.Delete(address[UnixScheme.Length..]); // a stale socket from an earlier run
         }
         else if (!IPEndPoint.TryParse(address, out IPEndPoint? port) || !IPAddress.IsLoopback(port.Address) || port.Port == 0)
         {
             throw new FlagException(
-                $"--provider-address={address}: must be {UnixScheme}/PATH or 127.0.0.1:PORT, since whoever reaches it may add and remove "
+                $"--provider-address={address}: must be {UnixScheme}/PATH or 127.0.0.1:PORT, since any of its clients may add and remove "
                     + $"nodes");
         }
 
@@ -81,7 +81,7 @@ internal sealed class FleetProvider : IAsyncDisposable
         using MemoryStream body = new();
         await context.Request.Body.CopyToAsync(body, context.RequestAborted);
         context.Response.ContentType = "application/grpc";
-        IHeaderDictionary trailers = context.Features.Get<IHttpResponseTrailersFeature>()!.Trailers; // HTTP/2 has them
+        IHeaderDictionary trailers = context.Features.Get<IHttpResponseTrailersFeature>()!.Trailers; // not null over HTTP/2
         try
         {
             string path = context.Request.Path.Value ?? "";
@@ -89,7 +89,7 @@ internal sealed class FleetProvider : IAsyncDisposable
                 : await AnswerAsync(path[Service.Length..], body.ToArray().AsMemory(FrameBytes), context.RequestAborted);
             if (answer is null)
             {
-                (trailers["grpc-status"], trailers["grpc-message"]) = ("12", "simulated nodes have no answer to this");
+                (trailers["grpc-status"], trailers["grpc-message"]) = ("12", "method not implemented for simulated nodes");
                 return;
             }
 
@@ -105,7 +105,7 @@ internal sealed class FleetProvider : IAsyncDisposable
         }
     }
 
-    /// <returns>Null for a method that is optional, and not served.</returns>
+    /// <returns>The response; null for an optional method that is not implemented.</returns>
     private async Task<IMessage?> AnswerAsync(string method, ReadOnlyMemory<byte> body, CancellationToken cancellation)
     {
         switch (method)
@@ -136,7 +136,7 @@ internal sealed class FleetProvider : IAsyncDisposable
                 Grow(NodeGroupIncreaseSizeRequest.Parser.ParseFrom(body.Span).Delta);
                 return new NodeGroupIncreaseSizeResponse();
             case "NodeGroupDecreaseTargetSize":
-                return new NodeGroupDecreaseTargetSizeResponse(); // every node that was asked for comes
+                return new NodeGroupDecreaseTargetSizeResponse(); // The target size always equals the actual size.
             case "NodeGroupDeleteNodes":
                 foreach (ExternalGrpcNode gone in NodeGroupDeleteNodesRequest.Parser.ParseFrom(body.Span).Nodes)
                 {

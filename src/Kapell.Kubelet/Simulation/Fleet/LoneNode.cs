@@ -4,13 +4,14 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Simulation.Fleet;
 
 /// <summary>
-/// A simulated node that takes every pod, in the place of a kubelet. It needs nothing of the machine, so it also runs where containers do
-/// not. A <see cref="SimulatedNode"/> is a whole kubelet, with volumes, logs and commands, and needs Linux.
+/// A simulated node that replaces a kubelet and accepts every pod. It needs nothing from the machine, so it also runs where containers do
+/// not. In contrast, a <see cref="SimulatedNode"/> runs a whole kubelet, with volumes, logs and exec, and needs Linux.
 /// </summary>
 public static class LoneNode
 {
-    /// <summary>Runs until <paramref name="stopping"/>.</summary>
-    /// <param name="args">Of a kubelet. The node's name and the way to the API server are taken from them.</param>
+    /// <summary>Runs the node until <paramref name="stopping"/> is cancelled.</summary>
+    /// <param name="args">A kubelet's arguments; only <c>--hostname-override</c> and <c>--kubeconfig</c> are read.</param>
+    /// <returns>The exit code; 1 if the node could not start.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, SimulationRules rules, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output,
         CancellationToken stopping)

@@ -12,21 +12,22 @@ public static class SimulatedNodesCommand
 {
     private const int ZonesUsual = 3;
 
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the simulated nodes until <paramref name="stopping"/> is cancelled.</summary>
+    /// <returns>The exit code; 2 if the command could not start.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell simulated-nodes",
-            "Registers nodes that exist only as data, and plays the pods that come to them: they start, become ready, run and end by "
+            "Registers nodes that exist only as data, and simulates the pods scheduled to them: they start, become ready, run and end by "
                 + "rules.\n" +
             $"What a pod does follows from its annotation {SimulationRules.Annotation} (such as after=30s,exit=1), the rule for its image, "
                 + $"or its command.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
-        FlagValue<int> nodes = flags.Int("nodes", 1, $"How many; at most {FleetOptions.NodesMax}.");
-        FlagValue<string> cpu = flags.String("node-cpu", "32", "Processors of each.");
-        FlagValue<string> memory = flags.String("node-memory", "128Gi", "Memory of each.");
-        FlagValue<int> pods = flags.Int("node-pods", 110, "Pods that each takes; at most 250.");
-        FlagValue<int> limit = flags.Int("max-nodes", 0, "How many an autoscaler may make of them; 0: as many as --nodes.");
+        FlagValue<int> nodes = flags.Int("nodes", 1, $"Number of nodes; at most {FleetOptions.NodesMax}.");
+        FlagValue<string> cpu = flags.String("node-cpu", "32", "CPUs per node.");
+        FlagValue<string> memory = flags.String("node-memory", "128Gi", "Memory per node.");
+        FlagValue<int> pods = flags.Int("node-pods", 110, "Pods per node; at most 250.");
+        FlagValue<int> limit = flags.Int("max-nodes", 0, "The most nodes an autoscaler may scale to; 0: same as --nodes.");
         FlagValue<string> provider = flags.String("provider-address", "",
             "Where an autoscaler can add and remove nodes: unix:///PATH or 127.0.0.1:PORT, with upstream's externalgrpc protocol; empty "
                 + "for nowhere.");
@@ -46,7 +47,7 @@ public static class SimulatedNodesCommand
                 NodesLimit = provider.Value.Length > 0 ? InRange("max-nodes", Math.Max(nodes.Value, limit.Value), FleetOptions.NodesMax)
                     : 0,
                 PodsPerNode = InRange("node-pods", pods.Value, 250), Cpus = Amount("node-cpu", cpu.Value),
-                // The nodes of a group are all alike.
+                // The nodes of an autoscaler's node group must be identical, so they share one zone.
                 MemoryBytes = Amount("node-memory", memory.Value), Zones = provider.Value.Length > 0 ? 1 : ZonesUsual,
             };
             await RunAsync(options, provider.Value, ReadRules(rules.Value), Kubeconfig.LoadRestConfig(kubeconfig.Value), time, seed, logs,
@@ -54,7 +55,7 @@ public static class SimulatedNodesCommand
         });
     }
 
-    /// <param name="providerAddress">Empty: no autoscaler adds nodes.</param>
+    /// <param name="providerAddress">The address of the externalgrpc server; empty to serve no autoscaler.</param>
     internal static async Task RunAsync(
         FleetOptions options, string providerAddress, SimulationRules rules, RestConfig config, TimeProvider time, ulong seed,
         ILoggerFactory logs, CancellationToken stopping)
@@ -74,7 +75,7 @@ public static class SimulatedNodesCommand
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // Asked to stop.
+            // Cancellation is the normal result of a requested stop.
         }
         finally
         {
