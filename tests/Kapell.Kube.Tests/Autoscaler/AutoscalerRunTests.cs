@@ -66,7 +66,7 @@ public sealed class AutoscalerRunTests
             TestContext.Current.CancellationToken);
         File.Delete(kubeconfig);
         Assert.Equal(2, code);
-        Assert.Contains("whoever reaches it may add and remove nodes", output.ToString(), StringComparison.Ordinal);
+        Assert.Contains("any of its clients may add and remove nodes", output.ToString(), StringComparison.Ordinal);
     }
 
     private static int Count(JsonObject list) => list["items"]!.AsArray().Count;

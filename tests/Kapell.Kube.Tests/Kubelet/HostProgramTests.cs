@@ -43,7 +43,7 @@ public sealed class HostProgramTests : IDisposable
     }
 
     [Theory]
-    [InlineData("echo expired >&2; exit 3", "cloud ended with 3: expired")]
+    [InlineData("echo expired >&2; exit 3", "cloud exited with code 3: expired")]
     [InlineData("echo secret", "its answer is not JSON")]
     [InlineData("echo {}", "is not a CredentialProviderResponse")]
     public async Task A_provider_that_fails_gives_no_credentials(string script, string logged)

@@ -44,7 +44,7 @@ public sealed class PodConfigTests
         StartException refused =
             await Assert.ThrowsAsync<StartException>(
                 () => builder.BuildAsync(pod, pod.Containers[0], [], TestContext.Current.CancellationToken));
-        Assert.Equal("the variable A17 is longer than 131072 bytes, which the kernel does not take", refused.Message);
+        Assert.Equal("the variable A17 is longer than 131072 bytes, the kernel's limit", refused.Message);
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 20_000_000);
     }
 
