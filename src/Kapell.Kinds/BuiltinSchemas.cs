@@ -3,19 +3,20 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.ApiServer.OpenApi;
 
 /// <summary>
-/// The schema embedded in the program: the build writes it from the models (tools/Kapell.SchemaGen). Types of APIs that are served on
-/// request only stand in <c>beta.json</c>.
+/// The schemas of the built-in API types, embedded in the program. tools/Kapell.SchemaGen generates them during the build; <c>beta.json</c>
+/// holds the types of APIs that are off by default.
 /// </summary>
 public static class BuiltinSchemas
 {
     private const string Start = "{\"types\":{";
     private static readonly Lazy<SchemaSet> Loaded = new(Load);
 
+    /// <summary>The schemas of all built-in types, loaded on first use.</summary>
     public static SchemaSet Set => Loaded.Value;
 
     private static SchemaSet Load()
     {
-        // Both are {"types":{...}}, so a comma in place of two braces makes them one.
+        // Both files have the form {"types":{...}}: merge them by replacing the first file's closing braces with a comma.
         byte[] models = Read("Kapell.Schema.json");
         return SchemaSet.Read((byte[])[.. models.AsSpan(0, models.Length - 2), (byte)',',
             .. Read("Kapell.Schema.Beta.json").AsSpan(Start.Length)]);

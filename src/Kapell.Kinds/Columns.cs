@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds;
 
-/// <summary>Columns and cells that many kinds show (upstream: pkg/printers/internalversion).</summary>
+/// <summary>Table columns and cells that many kinds share in <c>kubectl get</c>.</summary>
+/// <remarks>Kubernetes: pkg/printers/internalversion</remarks>
 internal static class Columns
 {
     public const string None = "<none>";
@@ -23,10 +24,10 @@ internal static class Columns
 
     public static PrinterColumn Selector { get; } = new("Selector", "string", "A label query over pods.", 1);
 
-    /// <summary>The last columns of all that make pods from a template.</summary>
+    /// <summary>The last columns of every workload with a pod template.</summary>
     public static IReadOnlyList<PrinterColumn> OfTemplate { get; } = [Age, Containers, Images, Selector];
 
-    /// <summary>The cells below <see cref="OfTemplate"/>.</summary>
+    /// <summary>The cells for the columns of <see cref="OfTemplate"/>.</summary>
     public static object?[] CellsOfTemplate(JsonElement o, DateTimeOffset now)
     {
         JsonElement spec = o.Get("spec"), pod = spec.Get("template", "spec");
@@ -43,12 +44,14 @@ internal static class Columns
 
     public static string ContainerImages(JsonElement podSpec) => string.Join(',', podSpec.Items("containers").Select(c => c.Text("image")));
 
-    /// <summary>A map of labels as <c>a=b,c=d</c>, sorted (apimachinery: labels.FormatLabels).</summary>
+    /// <summary>Formats labels as <c>a=b,c=d</c>, sorted by key.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels FormatLabels</remarks>
     public static string Labels(IReadOnlyDictionary<string, string> labels) => labels.Count == 0
         ? None
         : string.Join(',', labels.OrderBy(p => p.Key, StringComparer.Ordinal).Select(p => p.Key + "=" + p.Value));
 
-    /// <summary>A label selector object as text (apimachinery: metav1.FormatLabelSelector).</summary>
+    /// <summary>Formats a label selector object as text.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/apis/meta/v1 FormatLabelSelector</remarks>
     public static string LabelSelector(JsonElement selector)
     {
         List<(string Key, string Text)> parts = [];

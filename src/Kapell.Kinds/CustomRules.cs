@@ -7,9 +7,10 @@ using Kapell.Machinery.Structural;
 namespace Kapell.Kinds;
 
 /// <summary>
-/// The expressions of a custom resource's schema (x-kubernetes-validations; apiserver/schema/cel). A rule that speaks of <c>oldSelf</c> is
-/// about changes, and is asked only when there was a value before.
+/// Evaluates the CEL validation rules (x-kubernetes-validations) of a custom resource. A transition rule, one that uses <c>oldSelf</c>,
+/// runs only if there is an old value or optionalOldSelf is set.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel</remarks>
 internal sealed class CustomRules
 {
     private const long CostMax = 10_000_000;
@@ -19,8 +20,8 @@ internal sealed class CustomRules
 
     public bool IsEmpty => _rules.Count == 0;
 
-    /// <summary>Compiles one rule as the definition's validation does.</summary>
-    /// <exception cref="CelException">What is wrong with it.</exception>
+    /// <summary>Compiles one rule with <c>self</c> and <c>oldSelf</c> declared; CRD validation uses the same method.</summary>
+    /// <exception cref="CelException">The rule does not compile.</exception>
     public static CelProgram Compile(string expression, StructuralSchema schema) =>
         CelProgram.Compile(expression, new Dictionary<string, CelDeclaration> { ["self"] = new(schema), ["oldSelf"] = new(schema) });
 
@@ -36,7 +37,7 @@ internal sealed class CustomRules
         return errors;
     }
 
-    /// <param name="seen">What the rules see of the value.</param>
+    /// <param name="seen">The schema of <c>self</c> as the rules see it.</param>
     private void Compile(StructuralSchema schema, StructuralSchema seen)
     {
         if (schema.Json["x-kubernetes-validations"] is JsonArray { Count: > 0 } rules)
@@ -55,7 +56,7 @@ internal sealed class CustomRules
 
     private void Walk(JsonNode? value, JsonNode? old, StructuralSchema schema, FieldPath path, List<FieldError> errors, ref long left)
     {
-        // What did not change is not judged anew, so that a stricter schema does not block other changes.
+        // Validation ratcheting: unchanged values are skipped, so that a stricter schema does not block other changes.
         if (value is null || (old is not null && JsonNode.DeepEquals(value, old)))
         {
             return;
@@ -89,7 +90,7 @@ internal sealed class CustomRules
         }
     }
 
-    // Only the items of a keyed list can be told to be the same as before.
+    // An item can be correlated with its old value only in a list of type map.
     private static JsonNode? Twin(JsonNode? item, JsonArray? old, StructuralSchema schema) => schema.ListType != "map" ? null
         : old?.FirstOrDefault(o => schema.ListMapKeys.All(k => JsonNode.DeepEquals((o as JsonObject)?[k], (item as JsonObject)?[k])));
 
@@ -135,7 +136,7 @@ internal sealed class CustomRules
         }
         catch (CelException)
         {
-            // Then the fixed words say it.
+            // If messageExpression fails, fall back to the static message.
         }
 
         return rule.Json.Text("message") is { Length: > 0 } message ? message : "failed rule: " + text;

@@ -8,12 +8,13 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.ApiServer.Registry.CustomResources;
 
-/// <summary>One version of a custom resource as a type: how its objects are read, filled in and checked. Immutable.</summary>
+/// <summary>One version of a custom resource, with the pruning, defaulting and validation of its objects. Immutable.</summary>
 public sealed class CustomType
 {
     private readonly TypeSchema _metadata;
     private readonly CustomRules _rules;
 
+    /// <summary>Creates the type and compiles the validation rules of its schema.</summary>
     /// <param name="metadata">The schema of every object's metadata.</param>
     public CustomType(string schemaName, GroupVersionKind kind, StructuralSchema schema, TypeSchema metadata)
     {
@@ -24,21 +25,23 @@ public sealed class CustomType
         Kind = kind;
     }
 
+    /// <summary>The group, version and kind of the objects.</summary>
     public GroupVersionKind Kind { get; }
 
+    /// <summary>The openAPIV3Schema of this version.</summary>
     public StructuralSchema Schema { get; }
 
-    /// <summary>The group and version in which objects are written now.</summary>
+    /// <summary>The apiVersion of the CRD's current storage version.</summary>
     public required string StoredApiVersion { get; init; }
 
-    /// <summary>Null when versions differ in their name only.</summary>
+    /// <summary>The conversion webhook; null if the versions differ only in apiVersion.</summary>
     public WebhookConversion? Conversion { get; init; }
 
-    /// <summary>For server-side apply and managed fields.</summary>
+    /// <summary>The schema in the form that server-side apply and managedFields use.</summary>
     public TypeSchema Typed { get; }
 
-    /// <summary>Drops what the schema does not declare.</summary>
-    /// <param name="strict">What was dropped, in the words of upstream's strict decoder.</param>
+    /// <summary>Decodes the metadata and prunes the fields that the schema does not declare.</summary>
+    /// <param name="strict">One message per dropped field, worded as by upstream's strict decoder.</param>
     /// <exception cref="StatusException">400 when the metadata cannot be read.</exception>
     public JsonObject Read(JsonObject raw, out List<string> strict)
     {
@@ -54,13 +57,15 @@ public sealed class CustomType
         return raw;
     }
 
+    /// <summary>Fills absent fields with the schema's defaults.</summary>
     public void Default(JsonObject obj) => Defaulting.Apply(obj, Schema);
 
-    /// <param name="old">Null for a new object. What is as it was before is not judged anew.</param>
+    /// <summary>Validates an object against the schema and then against its CEL rules.</summary>
+    /// <param name="old">The stored object, or null on create. Unchanged values are not validated again (ratcheting).</param>
     public List<FieldError> Validate(JsonObject obj, JsonObject? old)
     {
         List<FieldError> errors = ValueValidation.Validate(obj, Schema, FieldPath.Root, old);
-        // The expressions count on the types.
+        // CEL rules assume correct types, so they run only after the schema validation has passed.
         return errors.Count > 0 ? errors : _rules.Check(obj, old, Schema);
     }
 }

@@ -4,13 +4,13 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Tables;
 
-/// <summary>
-/// Durations as <c>kubectl get</c> shows them: two units at most, fewer digits the longer (apimachinery: duration.HumanDuration).
-/// </summary>
+/// <summary>Formats durations as <c>kubectl get</c> does: at most two units, with less precision for longer durations.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/duration HumanDuration</remarks>
 public static class HumanDuration
 {
     private const string Unknown = "<unknown>";
 
+    /// <summary>Formats a duration, such as <c>90s</c>, <c>5m30s</c> or <c>3h</c>.</summary>
     public static string Format(TimeSpan duration)
     {
         long seconds = (long)duration.TotalSeconds;
@@ -18,7 +18,7 @@ public static class HumanDuration
         long hours = (long)duration.TotalHours;
         return seconds switch
         {
-            // Up to two seconds of disagreement between two clocks read as "now".
+            // Tolerate a clock skew of less than two seconds: show it as 0s.
             < -1 => "<invalid>",
             < 0 => "0s",
             < 120 => $"{seconds}s",
@@ -33,13 +33,14 @@ public static class HumanDuration
         };
     }
 
-    /// <summary>How long ago an RFC 3339 text was; <c>&lt;unknown&gt;</c> when it is empty or no time.</summary>
+    /// <summary>Formats the time since an RFC 3339 timestamp; <c>&lt;unknown&gt;</c> if the timestamp is empty or invalid.</summary>
     public static string Since(string time, DateTimeOffset now) =>
         TryParse(time, out DateTimeOffset then) ? Format(now - then) : Unknown;
 
-    /// <summary>The AGE cell of any object.</summary>
+    /// <summary>Formats the time since an object's creationTimestamp, for the AGE column.</summary>
     public static string Age(JsonElement anObject, DateTimeOffset now) => Since(anObject.Get("metadata").Text("creationTimestamp"), now);
 
+    /// <summary>Parses a timestamp and converts it to UTC; one without an offset is taken as UTC.</summary>
     public static bool TryParse(string time, out DateTimeOffset value) =>
         DateTimeOffset.TryParse(time, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal,
             out value);

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds;
 
-/// <summary>Resource quantities inside objects: their canonical text.</summary>
+/// <summary>Reads resource quantities in JSON objects and rewrites them in canonical form.</summary>
 internal static class Quantities
 {
     public static bool TryGet(JsonObject? list, string name, out Quantity value)
@@ -25,7 +25,7 @@ internal static class Quantities
 
     public static void CanonicalizeField(JsonObject? o, string name)
     {
-        // What does not parse stays for decoding or validation to refuse.
+        // An invalid quantity is left unchanged; decoding or validation reports it.
         if (TextOf(o?[name]) is { } text && Quantity.TryParse(text, out Quantity value))
         {
             string canonical = value.ToCanonicalString();

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Registry;
 
-/// <summary>How a name may be spelled (apimachinery validation).</summary>
+/// <summary>The format that metadata.name must have for a resource.</summary>
 public enum NameRule
 {
     /// <summary>RFC 1123 subdomain, at most 253 characters: most resources.</summary>
@@ -18,187 +18,213 @@ public enum NameRule
     /// <summary>RFC 1035 label: services.</summary>
     Dns1035Label,
 
-    /// <summary>Anything that can stand as one path segment: RBAC objects.</summary>
+    /// <summary>Any valid URL path segment: RBAC objects.</summary>
     PathSegment,
 }
 
 /// <summary>
-/// One column of a server-side Table (metav1.TableColumnDefinition). Priority 0 is always shown, above only with <c>-o wide</c>.
+/// One column of a server-side Table (metav1.TableColumnDefinition). Columns of priority 0 are always shown, others only with <c>-o
+/// wide</c>.
 /// </summary>
 public sealed record PrinterColumn(string Name, string Type, string Description, int Priority = 0, string Format = "");
 
-/// <summary>What a strategy may know of the request it serves.</summary>
+/// <summary>The details of a request that a resource's prepare functions can use.</summary>
 /// <param name="Namespace">Empty for cluster-scoped resources.</param>
-/// <param name="UserName">Who asks.</param>
+/// <param name="UserName">The name of the authenticated user.</param>
 /// <param name="Now">The server's time, one reading for the whole request.</param>
 public sealed record RequestFacts(string Namespace, string UserName, DateTimeOffset Now)
 {
-    /// <summary>All that is known of who asks.</summary>
+    /// <summary>The authenticated user, with groups and extra attributes.</summary>
     public UserInfo User { get; init; } = new() { Name = UserName };
 
-    /// <summary>Makes a new UUID. Default: one made of <see cref="Now"/>.</summary>
+    /// <summary>Generates a UUID. The default derives it from <see cref="Now"/>.</summary>
     public Func<string> NewUid { get; init; } = () => new Guid(0, 0, 0, BitConverter.GetBytes(Now.UtcTicks)).ToString();
 }
 
 /// <summary>
-/// Everything the generic registry needs to know about one resource, as data and pure functions over JSON objects. Adding a
-/// resource is adding one of these to <c>BuiltinResources</c>; nothing else in the server names a kind. Order on create:
-/// strict decoding by <see cref="SchemaName"/>, <see cref="Default"/>, metadata filling, <see cref="PrepareForCreate"/>, admission,
-/// <see cref="Validate"/> (with the generic metadata validation), storage. On update the same with <see cref="PrepareForUpdate"/>
-/// and <see cref="ValidateUpdate"/>. The functions get objects whose field types already match the schema; they may change the
-/// object they are given and never keep it.
+/// Describes one resource to the generic registry, as data and pure functions over JSON objects. To add a resource, add a definition to
+/// <c>BuiltinResources</c>.
 /// </summary>
+/// <remarks>
+/// Order on create: strict decoding by <see cref="SchemaName"/>, <see cref="Default"/>, metadata filling, <see cref="PrepareForCreate"/>,
+/// admission, <see cref="Validate"/> (with the generic metadata validation), storage. An update does the same with <see
+/// cref="PrepareForUpdate"/> and <see cref="ValidateUpdate"/>. The functions receive objects whose field types already match the schema;
+/// they may modify the object but must not keep a reference to it.
+/// </remarks>
 public sealed record ResourceDefinition
 {
-    /// <summary>Empty for the core group.</summary>
+    /// <summary>The API group; empty for the core group.</summary>
     public required string Group { get; init; }
 
+    /// <summary>The API version without the group, such as <c>v1</c>.</summary>
     public required string Version { get; init; }
 
+    /// <summary>The kind of the objects, such as <c>Pod</c>.</summary>
     public required string Kind { get; init; }
 
+    /// <summary>The resource's name in URLs and RBAC rules, such as <c>pods</c>.</summary>
     public required string Plural { get; init; }
 
+    /// <summary>The singular name in discovery, such as <c>pod</c>.</summary>
     public required string Singular { get; init; }
 
+    /// <summary>The abbreviations that kubectl accepts, such as <c>po</c>.</summary>
     public IReadOnlyList<string> ShortNames { get; init; } = [];
 
+    /// <summary>The categories in discovery, such as <c>all</c> for <c>kubectl get all</c>.</summary>
     public IReadOnlyList<string> Categories { get; init; } = [];
 
+    /// <summary>True if the objects are namespaced, false if they are cluster-scoped.</summary>
     public required bool Namespaced { get; init; }
 
+    /// <summary>The API verbs that the resource supports.</summary>
     public IReadOnlyList<string> Verbs { get; init; } =
         ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
 
     /// <summary>Name of the type in the embedded schema: <c>io.k8s.api.core.v1.Pod</c>.</summary>
     public required string SchemaName { get; init; }
 
-    /// <summary>For a custom resource: its type. It takes the place of the embedded schema.</summary>
+    /// <summary>The type of a custom resource, used instead of the embedded schema; null for built-in resources.</summary>
     public CustomType? Custom { get; init; }
 
-    /// <summary>Below <c>/registry/</c>, as upstream: <c>pods</c>, <c>services/specs</c>, <c>minions</c>.</summary>
+    /// <summary>
+    /// The key prefix below <c>/registry/</c>, the same as upstream's: <c>pods</c>, <c>services/specs</c>, <c>minions</c>.
+    /// </summary>
     public required string StorageKey { get; init; }
 
     /// <summary>Other API groups that serve the same stored objects. Rules with <c>matchPolicy: Equivalent</c> match any of them.</summary>
     public IReadOnlyList<string> EquivalentGroups { get; init; } = [];
 
+    /// <summary>The format that metadata.name must have.</summary>
     public NameRule NameRule { get; init; } = NameRule.Dns1123Subdomain;
 
-    /// <summary>Life in the store from each write on (events: one hour); null for ever.</summary>
+    /// <summary>How long an object is kept after its last write (one hour for events); null if it never expires.</summary>
     public TimeSpan? TimeToLive { get; init; }
 
     /// <summary>Fills absent fields with upstream's defaults. Idempotent; also run on objects read for a patch.</summary>
     public Action<JsonObject>? Default { get; init; }
 
-    /// <summary>Clears what a creator may not set (status), sets <c>metadata.generation</c> to 1 where the kind has one.</summary>
+    /// <summary>Prepares a new object: clears the status and sets <c>metadata.generation</c> to 1 where the kind has one.</summary>
     public Action<JsonObject, RequestFacts>? PrepareForCreate { get; init; }
 
-    /// <summary><see cref="PrepareForCreate"/> writes the object's name into its content.</summary>
+    /// <summary>True if <see cref="PrepareForCreate"/> copies the object's name into other fields.</summary>
     public bool RepeatsName { get; init; }
 
-    /// <summary>(new, old): keeps what this request may not change (status) and raises the generation when the spec changed.</summary>
+    /// <summary>Prepares an update, given (new, old): restores the status and raises the generation if the spec changed.</summary>
     public Action<JsonObject, JsonObject, RequestFacts>? PrepareForUpdate { get; init; }
 
+    /// <summary>Validates an object on create and on update.</summary>
     public Func<JsonObject, List<FieldError>>? Validate { get; init; }
 
-    /// <summary>What only a new object is asked for; runs after <see cref="Validate"/>.</summary>
+    /// <summary>Additional validation on create; runs after <see cref="Validate"/>.</summary>
     public Func<JsonObject, List<FieldError>>? ValidateCreate { get; init; }
 
-    /// <summary>(new, old): immutability and transition rules; runs after <see cref="Validate"/>.</summary>
+    /// <summary>Checks immutability and transition rules, given (new, old); runs after <see cref="Validate"/>.</summary>
     public Func<JsonObject, JsonObject, List<FieldError>>? ValidateUpdate { get; init; }
 
-    /// <summary>Non-fatal advice sent as <c>Warning: 299</c> headers.</summary>
+    /// <summary>Returns warnings about a valid object, which are sent as <c>Warning: 299</c> headers.</summary>
     public Func<JsonObject, List<string>>? Warnings { get; init; }
 
-    /// <summary>PUT on a name that does not exist creates it (upstream: AllowCreateOnUpdate; leases, endpoints, events, RBAC).</summary>
+    /// <summary>True if a PUT creates a missing object, as for leases, endpoints, events and RBAC.</summary>
+    /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest AllowCreateOnUpdate</remarks>
     public bool CreateOnUpdate { get; init; }
 
-    /// <summary>An update without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).</summary>
+    /// <summary>True if an update without resourceVersion is accepted.</summary>
+    /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest AllowUnconditionalUpdate</remarks>
     public bool UnconditionalUpdate { get; init; } = true;
 
     /// <summary>
-    /// (object, seconds asked for or null) to seconds of grace before the object may vanish; null: the
-    /// kind knows no grace (upstream: CheckGracefulDelete).
+    /// Returns the deletion grace period in seconds, given the object and the requested period or null. Null if the kind has no graceful
+    /// deletion.
     /// </summary>
+    /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest CheckGracefulDelete</remarks>
     public Func<JsonObject, long?, long>? GracePeriodSeconds { get; init; }
 
     /// <summary>Changes the object when it is marked for deletion (a namespace's phase).</summary>
     public Action<JsonObject>? PrepareForDelete { get; init; }
 
     /// <summary>
-    /// True while the object has to stay for a reason beside <c>metadata.finalizers</c> (a namespace's <c>spec.finalizers</c>).
+    /// Returns true while something besides <c>metadata.finalizers</c> blocks the removal, such as a namespace's <c>spec.finalizers</c>.
     /// </summary>
     public Func<JsonObject, bool>? HoldsDeletion { get; init; }
 
-    /// <summary>A delete that removes at once answers with the object instead of a Status (upstream: ReturnDeletedObject).</summary>
+    /// <summary>True if an immediate delete returns the object instead of a Status.</summary>
+    /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/generic/registry ReturnDeletedObject</remarks>
     public bool ReturnDeletedObject { get; init; }
 
-    /// <summary>
-    /// A delete that names no propagation leaves the dependents alone; for all other kinds they go too (upstream:
-    /// DefaultGarbageCollectionPolicy).
-    /// </summary>
+    /// <summary>True if a delete without propagationPolicy orphans the dependents; otherwise they are garbage-collected.</summary>
+    /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest DefaultGarbageCollectionPolicy</remarks>
     public bool OrphansDependents { get; init; }
 
-    /// <summary>Warns the caller when <see cref="OrphansDependents"/> decided.</summary>
+    /// <summary>The warning sent when a delete orphans dependents because of <see cref="OrphansDependents"/>.</summary>
     public string? OrphansWarning { get; init; }
 
+    /// <summary>The subresources, such as <c>status</c> and <c>scale</c>.</summary>
     public IReadOnlyList<SubresourceDefinition> Subresources { get; init; } = [];
 
-    /// <summary>Field selectors beside metadata.name and metadata.namespace: name to value ("" when absent).</summary>
+    /// <summary>
+    /// The fields that field selectors support besides metadata.name and metadata.namespace, each with a function that reads its value (""
+    /// if absent).
+    /// </summary>
     public IReadOnlyDictionary<string, Func<JsonElement, string>> SelectableFields { get; init; } =
         new Dictionary<string, Func<JsonElement, string>>();
 
     /// <summary>
-    /// What a selector by any other field is answered (upstream: AddFieldLabelConversionFunc of the kind); null: the words for kinds
-    /// that know no fields beside name and namespace.
+    /// Returns the error message for a selector on an unsupported field. If null, the generic message is used, which names only
+    /// metadata.name and metadata.namespace.
     /// </summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/runtime AddFieldLabelConversionFunc</remarks>
     public Func<string, string>? UnknownField { get; init; }
 
     /// <summary>Columns of <c>kubectl get</c>; null means Name and Age.</summary>
     public IReadOnlyList<PrinterColumn>? Columns { get; init; }
 
-    /// <summary>(object, now) to one cell per column: string, long or null.</summary>
+    /// <summary>Builds a table row from the object and the current time: one cell per column, each a string, long or null.</summary>
     public Func<JsonElement, DateTimeOffset, object?[]>? Row { get; init; }
 
-    /// <summary>
-    /// For a second API group over the same stored objects (events.k8s.io over events): stored form to this version, and back.
-    /// </summary>
+    /// <summary>Converts a stored object to this version in place, for example a core Event to events.k8s.io.</summary>
     public Action<JsonObject>? FromStorage { get; init; }
 
+    /// <summary>Converts an object of this version to the stored form in place; the inverse of <see cref="FromStorage"/>.</summary>
     public Action<JsonObject>? ToStorage { get; init; }
 
+    /// <summary>The group, version and kind of the objects.</summary>
     public GroupVersionKind GroupVersionKind => new(Group, Version, Kind);
 
+    /// <summary>The group, version and plural name of the resource.</summary>
     public GroupVersionResource GroupVersionResource => new(Group, Version, Plural);
 
+    /// <summary>The group and plural name of the resource, without a version.</summary>
     public GroupResource GroupResource => new(Group, Plural);
 }
 
 /// <summary>
-/// A subresource that reads and writes part of the same stored object (<c>status</c>, <c>scale</c>). Those that do something else
-/// (binding, eviction, log, exec, token) are endpoints of their own in Http; here they only appear in discovery.
+/// A subresource that reads and writes part of its parent object (<c>status</c>, <c>scale</c>). Other subresources (binding, eviction, log,
+/// exec, token) have their own HTTP endpoints and are defined here only for discovery.
 /// </summary>
 public sealed record SubresourceDefinition
 {
+    /// <summary>The last segment of the subresource's URL, such as <c>status</c>.</summary>
     public required string Name { get; init; }
 
+    /// <summary>The kind that the subresource accepts and returns.</summary>
     public required GroupVersionKind Kind { get; init; }
 
+    /// <summary>The API verbs that the subresource supports.</summary>
     public required IReadOnlyList<string> Verbs { get; init; }
 
-    /// <summary>(new, old): keeps everything but the part this subresource owns.</summary>
+    /// <summary>Prepares an update, given (new, old): restores every field that this subresource may not change.</summary>
     public Action<JsonObject, JsonObject, RequestFacts>? PrepareForUpdate { get; init; }
 
+    /// <summary>Validates an update through this subresource, given (new, old).</summary>
     public Func<JsonObject, JsonObject, List<FieldError>>? ValidateUpdate { get; init; }
 
-    /// <summary>
-    /// For a subresource with a kind of its own (Scale): parent to this view, or null when the subresource is the parent itself.
-    /// </summary>
+    /// <summary>Builds the subresource's own kind (Scale) from the parent; null if the subresource returns the parent itself.</summary>
     public Func<JsonObject, JsonObject>? View { get; init; }
 
     /// <summary>Validates the changed view; its errors are about <see cref="Kind"/>, not about the parent.</summary>
     public Func<JsonObject, List<FieldError>>? ValidateView { get; init; }
 
-    /// <summary>(parent, view): writes the changed view back into the parent.</summary>
+    /// <summary>Writes the changed view back into the parent, given (parent, view).</summary>
     public Action<JsonObject, JsonObject>? Merge { get; init; }
 }

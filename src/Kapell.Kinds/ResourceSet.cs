@@ -4,12 +4,13 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>All resources of one server, by group and plural name and by kind.</summary>
+/// <summary>The resources of one API server, indexed by group, version and plural name or kind.</summary>
 public sealed class ResourceSet
 {
     private readonly Dictionary<GroupVersionResource, ResourceDefinition> _byResource = [];
     private readonly Dictionary<GroupVersionKind, ResourceDefinition> _byKind = [];
 
+    /// <summary>Indexes the definitions. If several have the same group, version and kind, a lookup by kind finds the first.</summary>
     public ResourceSet(IReadOnlyList<ResourceDefinition> all)
     {
         All = all;
@@ -20,14 +21,17 @@ public sealed class ResourceSet
         }
     }
 
+    /// <summary>All definitions, in discovery order.</summary>
     public IReadOnlyList<ResourceDefinition> All { get; }
 
+    /// <summary>Looks up a definition by group, version and plural name.</summary>
     public bool TryGet(GroupVersionResource resource, [NotNullWhen(true)] out ResourceDefinition? definition) =>
         _byResource.TryGetValue(resource, out definition);
 
+    /// <summary>Looks up a definition by group, version and kind.</summary>
     public bool TryGet(GroupVersionKind kind, [NotNullWhen(true)] out ResourceDefinition? definition) =>
         _byKind.TryGetValue(kind, out definition);
 
-    /// <summary>Any version of it: the first in discovery order.</summary>
+    /// <summary>Returns the resource's first version in discovery order; null if the resource is unknown.</summary>
     public ResourceDefinition? Find(string group, string plural) => All.FirstOrDefault(d => d.Group == group && d.Plural == plural);
 }

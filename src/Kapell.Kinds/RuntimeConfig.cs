@@ -1,15 +1,15 @@
 namespace Kapell.ApiServer.Registry;
 
 /// <summary>
-/// <c>--runtime-config</c>: switches APIs on and off. A resource counts before its version, a version before all of its stage
-/// (<c>api/ga</c>, <c>api/beta</c>, <c>api/alpha</c>), and that before <c>api/all</c>. Stable
-/// APIs are on unless said otherwise, all others off.
+/// The <c>--runtime-config</c> flag, which enables and disables APIs. The most specific key wins: resource, then group version, then stage
+/// (<c>api/ga</c>, <c>api/beta</c>, <c>api/alpha</c>), then <c>api/all</c>. By default only stable APIs are on.
 /// </summary>
 public sealed class RuntimeConfig
 {
     private readonly Dictionary<string, bool> _says = new(StringComparer.Ordinal);
 
-    /// <param name="words">Such as <c>api/beta=true</c>, <c>apps/v1/deployments=false</c> or <c>v1=true</c>.</param>
+    /// <summary>Parses the flag's entries; throws <c>FlagException</c> for an invalid value or for disabling v1.</summary>
+    /// <param name="words">Entries such as <c>api/beta=true</c>, <c>apps/v1/deployments=false</c> or <c>v1=true</c>.</param>
     public RuntimeConfig(IReadOnlyList<string> words)
     {
         foreach (string word in words)
@@ -31,7 +31,7 @@ public sealed class RuntimeConfig
         }
     }
 
-    /// <summary>What nobody serves here, so that the server can say so.</summary>
+    /// <summary>Returns the keys that match no known API, so that the server can report them.</summary>
     public IEnumerable<string> Unknown(IReadOnlyList<ResourceDefinition> known)
     {
         HashSet<string> keys = ["api/all", "api/ga", "api/beta", "api/alpha",
@@ -39,11 +39,12 @@ public sealed class RuntimeConfig
         return _says.Keys.Where(k => !keys.Contains(k));
     }
 
+    /// <summary>True if the resource is enabled.</summary>
     public bool Serves(ResourceDefinition resource)
     {
         string version = VersionOf(resource);
         bool isBeta = resource.Version.Contains("beta", StringComparison.Ordinal);
-        // The core group answers for namespaces, pods and services, which the rest is built on.
+        // api/all and api/ga do not disable the core group: everything else depends on namespaces, pods and services.
         return Says($"{version}/{resource.Plural}") ?? Says(version) ?? (resource.Group.Length == 0 ? true : (bool?)null)
             ?? Says(isBeta ? "api/beta" : "api/ga") ?? Says("api/all") ?? !isBeta;
     }

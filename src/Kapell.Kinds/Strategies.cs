@@ -4,29 +4,32 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds;
 
-/// <summary>The preparations most kinds share: status belongs to its subresource, the generation counts changes of the spec.</summary>
+/// <summary>
+/// The create and update strategies that most kinds share: the status changes only through its subresource, and the generation counts
+/// changes of the spec.
+/// </summary>
 internal static class Strategies
 {
     private static readonly string[] GetPatchUpdate = ["get", "patch", "update"];
 
-    /// <summary>A new object has no status and is at generation 1.</summary>
+    /// <summary>Removes the status of a new object and sets its generation to 1.</summary>
     public static void CreateWithSpecAndStatus(JsonObject created, RequestFacts facts)
     {
         created.Remove("status");
         created.ObjectOrNew("metadata")["generation"] = 1L;
     }
 
-    /// <summary>The same, with the status that an object begins with.</summary>
+    /// <summary>Returns a create strategy that sets the generation to 1 and the given initial status.</summary>
     public static Action<JsonObject, RequestFacts> CreateWithStatus(Func<JsonObject> status) => (created, facts) =>
     {
         CreateWithSpecAndStatus(created, facts);
         created["status"] = status();
     };
 
-    /// <summary>An empty status, for kinds that always show one: a JSON patch may then add to it.</summary>
+    /// <summary>Sets an empty status, for kinds that always have one, so that a JSON patch can add fields to it.</summary>
     public static void CreateWithEmptyStatus(JsonObject created, RequestFacts facts) => created["status"] = new JsonObject();
 
-    /// <summary>Status as it was; the generation one higher when the spec means something else than before.</summary>
+    /// <summary>Restores the old status and raises the generation if the spec changed semantically.</summary>
     public static void UpdateWithSpecAndStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         updated.TakeFrom("status", old);
@@ -35,7 +38,7 @@ internal static class Strategies
 
     public static void UpdateWithoutStatus(JsonObject updated, JsonObject old, RequestFacts facts) => updated.TakeFrom("status", old);
 
-    /// <summary>For kinds that count generations: only the server does.</summary>
+    /// <summary>Sets the generation from the stored object, plus one if it changed; the client's value is ignored.</summary>
     public static void CountGeneration(JsonObject updated, JsonObject old, bool same)
     {
         long now = (old.Object("metadata").Long("generation")) + (same ? 0 : 1);
@@ -45,7 +48,7 @@ internal static class Strategies
         }
     }
 
-    /// <summary>The <c>status</c> subresource: everything but the status (and metadata) stays.</summary>
+    /// <summary>The update strategy of the <c>status</c> subresource: restores the old spec and generation.</summary>
     public static void UpdateStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         updated.TakeFrom("spec", old);
@@ -60,7 +63,7 @@ internal static class Strategies
         }
     }
 
-    /// <summary>The <c>status</c> subresource of kinds whose labels it may not touch either (upstream: apps/v1).</summary>
+    /// <summary>Like <see cref="UpdateStatus"/>, but also restores the labels, as upstream does in apps/v1.</summary>
     public static void UpdateStatusKeepingLabels(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         UpdateStatus(updated, old, facts);
@@ -79,7 +82,7 @@ internal static class Strategies
             ValidateUpdate = validate,
         };
 
-    /// <summary>A subresource served elsewhere: here it only has to be known.</summary>
+    /// <summary>Declares a subresource for discovery only; a separate HTTP endpoint serves it.</summary>
     public static SubresourceDefinition Elsewhere(string name, GroupVersionKindOf kind, params string[] verbs) =>
         new() { Name = name, Kind = kind.Value, Verbs = verbs };
 }

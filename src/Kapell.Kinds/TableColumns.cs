@@ -6,9 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds;
 
-/// <summary>
-/// Columns and cells of a resource's Table; Name and Age where the definition says nothing (upstream: printers/tableconvertor).
-/// </summary>
+/// <summary>The columns and cells of a resource's Table; Name and Age if its definition declares none.</summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest/table.go</remarks>
 internal static class TableColumns
 {
     private static readonly PrinterColumn[] Default =

@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds;
 
-/// <summary>Checks many kinds make, with upstream's words (apimachinery api/validation, pkg/apis/core/validation).</summary>
+/// <summary>Validation checks that many kinds share, with upstream's error messages.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/validation, pkg/apis/core/validation</remarks>
 internal static class Validating
 {
     public const string NotNegative = "must be greater than or equal to 0";
@@ -42,7 +43,7 @@ internal static class Validating
     public static void Messages(List<FieldError> errors, FieldPath path, string value, IReadOnlyList<string> messages) =>
         errors.AddRange(messages.Select(m => FieldError.Invalid(path, value, m)));
 
-    /// <summary>A name that must be there and be spelled right.</summary>
+    /// <summary>Validates a required name with the given format rule.</summary>
     public static void RequiredName(List<FieldError> errors, FieldPath path, string value, Func<string, IReadOnlyList<string>> rule)
     {
         if (value.Length == 0)
@@ -65,13 +66,13 @@ internal static class Validating
         RequiredName(errors, path, name, static n => Names.IsDns1123Subdomain(n.ToLowerInvariant()));
     }
 
-    /// <summary>A name that only has to fit into a URL's path.</summary>
+    /// <summary>Validates a required name that must be a valid URL path segment.</summary>
     public static void PathSegment(List<FieldError> errors, FieldPath path, JsonObject? o, string name)
     {
         RequiredName(errors, path.Child(name), o.Text(name), Names.IsPathSegment);
     }
 
-    /// <summary>A field that may be absent, but not empty.</summary>
+    /// <summary>Validates an optional field with the given rule; an empty string is validated too.</summary>
     public static void Optional(List<FieldError> errors, FieldPath path, JsonObject? o, string name,
         Func<string, IReadOnlyList<string>> rule)
     {
@@ -112,10 +113,10 @@ internal static class Validating
         }
     }
 
-    /// <summary>The amount as upstream's rolling updates read it: a number, or the number before the percent sign.</summary>
+    /// <summary>Returns the number of an int-or-percent value, without the percent sign; 0 if it is neither.</summary>
     public static long IntOrPercentValue(JsonNode? value) => value.AsLong() ?? PercentOf(value) ?? 0;
 
-    /// <summary>A selector that must be there, choose something, and match the template's labels.</summary>
+    /// <summary>Reports an error unless the selector is valid and matches the template's labels.</summary>
     public static void SelectorMatches(List<FieldError> errors, FieldPath labelsPath, JsonObject? selector, JsonObject? labels)
     {
         Dictionary<string, string> map = labels?.ToDictionary(p => p.Key, p => p.Value.AsText() ?? "", StringComparer.Ordinal) ?? [];
@@ -148,7 +149,8 @@ internal static class Validating
         }
     }
 
-    /// <summary>Go's net.ParseCIDR, with upstream's words (validation.IsValidCIDR).</summary>
+    /// <summary>Validates a CIDR as Go's net.ParseCIDR does.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation IsValidCIDR</remarks>
     public static void Cidr(List<FieldError> errors, FieldPath path, string value)
     {
         if (!TryCidr(value, out _))
@@ -157,7 +159,7 @@ internal static class Validating
         }
     }
 
-    /// <summary>Reads a subnet; bits behind the prefix do not count.</summary>
+    /// <summary>Parses a CIDR and clears its host bits.</summary>
     public static bool TryCidr(string value, out System.Net.IPNetwork network)
     {
         network = default;
@@ -178,7 +180,8 @@ internal static class Validating
         return true;
     }
 
-    /// <summary>Addresses no traffic from outside can have (core validation: ValidateNonSpecialIP).</summary>
+    /// <summary>Refuses unspecified, loopback and link-local addresses.</summary>
+    /// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateNonSpecialIP</remarks>
     public static void NotSpecialIP(List<FieldError> errors, FieldPath path, string value)
     {
         if (!IsIP(value, out _))
@@ -205,9 +208,10 @@ internal static class Validating
     }
 
     /// <summary>
-    /// Dotted quads have four decimal parts, and no zone stands behind an IPv6 address. Leading zeros are taken, as in upstream's older
-    /// fields (netutils.ParseIPSloppy): <c>010.0.0.1</c> is 10.0.0.1.
+    /// True for an IPv4 address of four decimal parts or an IPv6 address without a zone. Leading zeros are accepted, as in upstream's older
+    /// fields: <c>010.0.0.1</c> is 10.0.0.1.
     /// </summary>
+    /// <remarks>Kubernetes: k8s.io/utils/net ParseIPSloppy</remarks>
     public static bool IsIP(string value, out bool v6)
     {
         v6 = value.Contains(':');
@@ -222,7 +226,7 @@ internal static class Validating
                 && int.Parse(p, CultureInfo.InvariantCulture) <= 255);
     }
 
-    // .NET reads a number with a leading zero as an octal one.
+    // IPv4 is parsed by hand, because .NET reads a part with a leading zero as octal.
     private static System.Net.IPAddress AddressOf(string value) =>
         value.Contains(':', StringComparison.Ordinal) ? System.Net.IPAddress.Parse(value)
         : new System.Net.IPAddress([.. value.Split('.').Select(static p => byte.Parse(p, CultureInfo.InvariantCulture))]);

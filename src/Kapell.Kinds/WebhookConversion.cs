@@ -2,8 +2,8 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.ApiServer.Registry.CustomResources;
 
-/// <summary>How a definition has its objects converted between versions that differ in more than their name.</summary>
-/// <param name="Client">webhook.clientConfig.</param>
-/// <param name="ReviewVersions">The versions of ConversionReview that the webhook reads, best first.</param>
-/// <param name="StoredApiVersion">GROUP/VERSION of what the store holds.</param>
+/// <summary>The conversion webhook of a CRD, which converts custom resources between versions.</summary>
+/// <param name="Client">The CRD's spec.conversion.webhook.clientConfig.</param>
+/// <param name="ReviewVersions">The ConversionReview versions that the webhook accepts, in order of preference.</param>
+/// <param name="StoredApiVersion">The apiVersion of the storage version.</param>
 public sealed record WebhookConversion(JsonObject Client, IReadOnlyList<string> ReviewVersions, string StoredApiVersion);

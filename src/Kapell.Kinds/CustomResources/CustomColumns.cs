@@ -7,10 +7,11 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.CustomResources;
 
-/// <summary>The columns that a definition declares for <c>kubectl get</c> (upstream: customresource/tableconvertor).</summary>
+/// <summary>The additionalPrinterColumns that a CRD declares for <c>kubectl get</c>.</summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/registry/customresource/tableconvertor</remarks>
 internal static class CustomColumns
 {
-    /// <summary>Beside the name; without any the age is shown.</summary>
+    /// <summary>Returns the columns after Name; Age alone if the version declares none.</summary>
     public static IReadOnlyList<(PrinterColumn Column, SimpleJsonPath Path)> Of(JsonObject version)
     {
         (PrinterColumn, SimpleJsonPath)[] declared =

@@ -8,13 +8,13 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.CustomResources;
 
-/// <summary>Turns a CustomResourceDefinition into the records by which the generic registry serves its versions. Pure.</summary>
+/// <summary>Converts a CRD into one <see cref="ResourceDefinition"/> per served version. Has no side effects.</summary>
 internal static class CustomDefinitions
 {
     private const string MetadataType = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
     private static readonly string[] GetPatchUpdate = ["get", "patch", "update"];
 
-    /// <summary>True once its names are accepted: from then on it is served, until it is gone.</summary>
+    /// <summary>True once the CRD's names are accepted; from then on its resource is served until the CRD is removed.</summary>
     public static bool IsEstablished(JsonObject crd) => HasCondition(crd, "Established");
 
     public static bool HasCondition(JsonObject crd, string type) =>
@@ -28,7 +28,7 @@ internal static class CustomDefinitions
         return [.. spec.Items("versions").Where(v => v.Bool("served")).Select(v => One(crd, spec, v, storage, terminating))];
     }
 
-    /// <summary>The definition by which all stored objects can be found, whatever versions are served.</summary>
+    /// <summary>Returns the definition of the storage version, which finds all stored objects even if no version is served.</summary>
     public static ResourceDefinition Stored(JsonObject crd)
     {
         JsonObject spec = crd.Object("spec") ?? [];
@@ -57,7 +57,8 @@ internal static class CustomDefinitions
         List<string> verbs = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
         if (terminating)
         {
-            // What is going must not grow (upstream: serveResource answers create with 405).
+            // A terminating CRD accepts no new objects: create is answered with 405.
+            // Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver serveResource
             verbs.Remove("create");
         }
 
@@ -87,7 +88,7 @@ internal static class CustomDefinitions
         spec.Object("conversion", "webhook", "clientConfig") ?? [],
         [.. spec.Object("conversion", "webhook").Texts("conversionReviewVersions")], spec.Text("group") + "/" + storage);
 
-    /// <summary>Conversion without a webhook changes the version's name only. What the schema got since is filled in.</summary>
+    /// <summary>Converts without a webhook: sets apiVersion, then prunes and defaults by the current schema.</summary>
     private static void FromStorage(JsonObject o, GroupVersionKind kind, CustomType type)
     {
         o["apiVersion"] = kind.ApiVersion;
@@ -112,7 +113,7 @@ internal static class CustomDefinitions
         o.ObjectOrNew("metadata")["generation"] = 1L;
     }
 
-    // Everything but metadata, and a status with its own subresource, is what somebody wants: each change of it is a generation.
+    // Any change raises the generation, except one to metadata or to a status that has its own subresource.
     private static void PrepareForUpdate(JsonObject updated, JsonObject old, bool hasStatus)
     {
         if (hasStatus)

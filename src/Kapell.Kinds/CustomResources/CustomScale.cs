@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.CustomResources;
 
-/// <summary>The scale subresource of a custom resource: a Scale made of the fields that the definition names.</summary>
+/// <summary>The scale subresource of a custom resource: a Scale built from the field paths in the CRD.</summary>
 internal static class CustomScale
 {
     public static SubresourceDefinition Of(JsonObject scale, bool hasStatus)

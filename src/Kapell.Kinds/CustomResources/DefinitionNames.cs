@@ -3,13 +3,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.CustomResources;
 
-/// <summary>
-/// Decides whether a definition may have the names that it wants, and writes that into its status (apiextensions: controller/status/naming
-/// and controller/establish). Pure.
-/// </summary>
+/// <summary>Checks a CRD's names for conflicts within its group and records the result in its status. Does no I/O.</summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/controller/status, controller/establish</remarks>
 internal static class DefinitionNames
 {
-    /// <summary>Changes the status to what it should be.</summary>
+    /// <summary>Updates acceptedNames and the NamesAccepted and Established conditions.</summary>
     /// <param name="others">The other definitions of the same group.</param>
     public static void Settle(JsonObject crd, IEnumerable<JsonObject> others, DateTimeOffset now)
     {

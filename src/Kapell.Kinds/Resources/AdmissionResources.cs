@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>admissionregistration.k8s.io/v1: webhooks and policies that decide over other objects.</summary>
+/// <summary>admissionregistration.k8s.io/v1: admission webhook configurations, admission policies and their bindings.</summary>
 internal static class AdmissionResources
 {
     public const string Group = "admissionregistration.k8s.io";

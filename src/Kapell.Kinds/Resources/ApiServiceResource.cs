@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>apiregistration.k8s.io/v1 APIService: which server serves which version of which group.</summary>
+/// <summary>apiregistration.k8s.io/v1 APIService: registers the server of an API group version.</summary>
 internal static class ApiServiceResource
 {
     private const int GroupPriorityMax = 20000;

@@ -6,7 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>autoscaling/v2 HorizontalPodAutoscaler (pkg/apis/autoscaling).</summary>
+/// <summary>autoscaling/v2 HorizontalPodAutoscaler.</summary>
+/// <remarks>Kubernetes: pkg/apis/autoscaling</remarks>
 internal static class AutoscalerResource
 {
     private const int MetricsShown = 2;
@@ -88,7 +89,7 @@ internal static class AutoscalerResource
             rules.Default("stabilizationWindowSeconds", seconds);
         }
 
-        // An empty list is a mistake, which validation refuses.
+        // Only an absent list is defaulted; validation refuses an empty one.
         if (!rules.Has("policies"))
         {
             rules["policies"] = new JsonArray([.. policies.Select(p =>

@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// autoscaling/v1 HorizontalPodAutoscaler: the stored v2 objects for clients that know only a target for the CPU. What v1 has no fields for
-/// lies in annotations, so that an update through v1 loses nothing (pkg/apis/autoscaling/v1/conversion.go).
+/// autoscaling/v1 HorizontalPodAutoscaler: a view of the stored v2 object with only a CPU target. Fields that v1 lacks are kept in
+/// annotations, so that an update through v1 loses nothing.
 /// </summary>
+/// <remarks>Kubernetes: pkg/apis/autoscaling/v1/conversion.go</remarks>
 internal static class AutoscalerV1Resource
 {
     private const string Prefix = "autoscaling.alpha.kubernetes.io/";
@@ -166,7 +167,7 @@ internal static class AutoscalerV1Resource
         }
         catch (System.Text.Json.JsonException)
         {
-            return null; // Somebody wrote the annotation by hand: it says nothing.
+            return null; // An annotation with invalid JSON is ignored.
         }
     }
 }

@@ -4,14 +4,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Horizontal pod autoscalers (pkg/apis/autoscaling/validation).</summary>
+/// <summary>Validates HorizontalPodAutoscalers.</summary>
+/// <remarks>Kubernetes: pkg/apis/autoscaling/validation</remarks>
 internal static class AutoscalerValidation
 {
     private const long WindowMax = 3600;
     private const long PeriodMax = 1800;
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
-    // In upstream's order: of several sources only the first one is looked into.
+    // The order is upstream's: if a metric sets several sources, only the first is validated.
     private static readonly string[] Sources = ["object", "external", "pods", "resource", "containerResource"];
 
     public static List<FieldError> Validate(JsonObject o)
@@ -52,7 +53,7 @@ internal static class AutoscalerValidation
         return errors;
     }
 
-    /// <param name="isScaled">Of the core group only replication controllers can be.</param>
+    /// <param name="isScaled">True for scaleTargetRef, where ReplicationController is the only kind allowed in the core group.</param>
     private static void Reference(List<FieldError> errors, FieldPath path, JsonObject? reference, bool isScaled)
     {
         Validating.PathSegment(errors, path, reference, "kind");

@@ -5,6 +5,7 @@ namespace Kapell.ApiServer.Registry;
 /// <summary>The resources built into the server, one record each, in discovery order.</summary>
 public static class BuiltinResources
 {
+    /// <summary>The resources that are served by default, in discovery order.</summary>
     public static IReadOnlyList<ResourceDefinition> All { get; } =
     [
         ConfigMapResource.Definition,
@@ -67,7 +68,7 @@ public static class BuiltinResources
         AdmissionResources.Binding,
     ];
 
-    /// <summary>Served only when <c>--runtime-config</c> says so.</summary>
+    /// <summary>The beta resources, served only if <c>--runtime-config</c> enables them.</summary>
     public static IReadOnlyList<ResourceDefinition> Beta { get; } =
     [
         MutatingPolicyResources.Policy,

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>apps/v1 ControllerRevision: a past template, which never changes.</summary>
+/// <summary>apps/v1 ControllerRevision: an immutable snapshot of a workload's template.</summary>
 internal static class ControllerRevisionResource
 {
     public static ResourceDefinition Definition { get; } = new()

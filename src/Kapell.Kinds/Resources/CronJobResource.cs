@@ -47,10 +47,11 @@ internal static class CronJobResource
         spec.Default("suspend", false);
         spec.Default("successfulJobsHistoryLimit", 3);
         spec.Default("failedJobsHistoryLimit", 1);
-        // Of a template's job only the pod template takes defaults (upstream: SetObjectDefaults_CronJob).
+        // In a job template only the pod template is defaulted, not the job's spec.
+        // Kubernetes: pkg/apis/batch/v1 SetObjectDefaults_CronJob
         spec.ObjectOrNew("jobTemplate").ObjectOrNew("metadata");
         JsonObject job = spec["jobTemplate"]!.AsObject().ObjectOrNew("spec");
-        job.Remove("scheduling"); // Upstream clears it while its feature is off.
+        job.Remove("scheduling"); // As upstream: its feature gate is off.
         Pods.PodDefaults.Template(job);
 
         o.ObjectOrNew("status");

@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>CSIDrivers, CSINodes and VolumeAttachments (pkg/apis/storage/validation).</summary>
+/// <summary>Validates CSIDrivers, CSINodes and VolumeAttachments.</summary>
+/// <remarks>Kubernetes: pkg/apis/storage/validation</remarks>
 internal static class CsiValidation
 {
     private const int NodeIdMax = 256;

@@ -4,12 +4,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>
-/// apiextensions.k8s.io/v1 CustomResourceDefinition. Its status is the server's own: see CustomResources/DefinitionKeeper.
-/// </summary>
+/// <summary>apiextensions.k8s.io/v1 CustomResourceDefinition. The API server's <c>DefinitionKeeper</c> maintains its status.</summary>
 internal static class CustomResourceDefinitionResource
 {
-    /// <summary>Holds a definition that is being deleted until all its objects are gone.</summary>
+    /// <summary>The finalizer that keeps a terminating CRD until all its custom resources are deleted.</summary>
     public const string Cleanup = "customresourcecleanup.apiextensions.k8s.io";
 
     public static ResourceDefinition Definition { get; } = new()
@@ -29,7 +27,7 @@ internal static class CustomResourceDefinitionResource
         PrepareForUpdate = PrepareForUpdate,
         Validate = static crd => DefinitionValidation.Validate(crd),
         ValidateUpdate = DefinitionValidation.ValidateUpdate,
-        // The first delete only marks it; the keeper takes the finalizer away when no object is left.
+        // The first delete only marks the CRD; DefinitionKeeper removes the finalizer when no custom resource is left.
         HoldsDeletion = static crd => !crd.Object("metadata").Has("deletionTimestamp"),
         PrepareForDelete = static crd =>
         {
@@ -77,7 +75,7 @@ internal static class CustomResourceDefinitionResource
         NoteStoredVersion(updated);
     }
 
-    // Objects may lie in every version that ever was the stored one; an administrator who has rewritten them takes it off the list.
+    // status.storedVersions lists every past storage version. An administrator removes one after migrating its objects.
     private static void NoteStoredVersion(JsonObject crd)
     {
         JsonObject status = crd.ObjectOrNew("status");

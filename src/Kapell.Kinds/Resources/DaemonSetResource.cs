@@ -62,7 +62,9 @@ internal static class DaemonSetResource
         CountTemplates(updated, old, isSame: true);
     }
 
-    /// <summary>Only the server counts the changes of the template. Older servers did not: their objects begin with 1.</summary>
+    /// <summary>
+    /// Maintains the template generation annotation, ignoring the client's value. An object stored without the annotation starts at 1.
+    /// </summary>
     private static void CountTemplates(JsonObject updated, JsonObject old, bool isSame)
     {
         long before = long.TryParse(old.Object("metadata", "annotations").Text(TemplateGeneration), out long count) ? count : 1;

@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Config maps and secrets (core validation: ValidateConfigMap, ValidateSecret).</summary>
+/// <summary>Validates ConfigMaps and Secrets.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateConfigMap, ValidateSecret</remarks>
 internal static class DataValidation
 {
     private const int BytesMax = 1024 * 1024;
@@ -37,7 +38,7 @@ internal static class DataValidation
 
         if (bytes > BytesMax)
         {
-            // Upstream names no field here, which it writes as an empty pair of brackets.
+            // Upstream's error has an empty field name, which is printed as [].
             errors.Add(FieldError.TooLong(FieldPath.Root.Key(""), BytesMax));
         }
 
@@ -147,7 +148,7 @@ internal static class DataValidation
         }
         catch (JsonException)
         {
-            // Not the parser's own words: they could quote the secret.
+            // The parser's message is not used, because it could quote the secret.
             errors.Add(FieldError.Invalid(Data.Key(key), Redacted, "invalid character looking for beginning of value"));
         }
         catch (FormatException)

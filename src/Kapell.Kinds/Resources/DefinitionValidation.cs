@@ -4,10 +4,8 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>
-/// The rules for custom resource definitions (pkg/apis/apiextensions/validation). Those for their
-/// schemas are in <see cref="SchemaValidation"/>.
-/// </summary>
+/// <summary>Validates CustomResourceDefinitions; <see cref="SchemaValidation"/> validates their schemas.</summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation</remarks>
 internal static class DefinitionValidation
 {
     private const int SelectableMax = 8;
@@ -140,7 +138,7 @@ internal static class DefinitionValidation
     {
         JsonObject[] versions = [.. spec.Items("versions")];
 
-        // What all versions have in common is judged once, under the name that it has in upstream's internal version.
+        // A field that is equal in all versions is validated once, under its path in upstream's internal version.
         FieldPath? Place(int i, string field, string common) =>
             !versions.All(v => v[field].SameAs(versions[0][field])) ? path.Index(i).Child(field)
             : i == 0 ? FieldPath.New("spec", common) : null;
@@ -316,7 +314,7 @@ internal static class DefinitionValidation
         }
 
         JsonObject? client = conversion.Object("webhook", "clientConfig");
-        // Upstream names the fields of its internal version here.
+        // The error paths here use the field names of upstream's internal version.
         if (client is null)
         {
             errors.Add(FieldError.Required(path.Child("webhookClientConfig"), "required when strategy is set to Webhook"));
@@ -338,7 +336,7 @@ internal static class DefinitionValidation
         }
     }
 
-    // Groups of the Kubernetes community need its approval, so that nobody takes such a name by mistake.
+    // Groups under k8s.io and kubernetes.io need the approval annotation, so that they are not used by mistake.
     private static void Approved(List<FieldError> errors, JsonObject crd, string group)
     {
         bool community = group is "k8s.io" or "kubernetes.io" || group.EndsWith(".k8s.io", StringComparison.Ordinal)

@@ -61,7 +61,8 @@ internal static class DeploymentResource
 
     private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
     {
-        // Annotations count here: the controller copies them to its replica sets (upstream: deployment strategy).
+        // Changed annotations also raise the generation, because the controller copies them to the ReplicaSets.
+        // Kubernetes: pkg/registry/apps/deployment/strategy.go
         updated.TakeFrom("status", old);
         bool same = updated["spec"].SameAs(old["spec"])
             && (updated.Object("metadata").Object("annotations") ?? []).SameAs(old.Object("metadata").Object("annotations") ?? []);

@@ -6,7 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>resource.k8s.io/v1: what dynamic resource allocation keeps (pkg/apis/resource).</summary>
+/// <summary>resource.k8s.io/v1: the resources of dynamic resource allocation (DRA).</summary>
+/// <remarks>Kubernetes: pkg/apis/resource</remarks>
 internal static class DeviceResources
 {
     private const string Group = "resource.k8s.io";
@@ -125,7 +126,7 @@ internal static class DeviceResources
         ],
     };
 
-    /// <summary>resource.k8s.io/v1beta2 says the same in the same fields. Drivers made before the stable version ask for it.</summary>
+    /// <summary>resource.k8s.io/v1beta2, which has the same fields as v1. Drivers written before v1 use it.</summary>
     public static IReadOnlyList<ResourceDefinition> Beta { get; } = [.. new[] { Class, Slice, Claim, Template }.Select(static d => d with
     {
         Version = "v1beta2",
@@ -201,7 +202,7 @@ internal static class DeviceResources
         Settings(errors, devices, path);
     }
 
-    /// <summary>Settings for drivers: each names its driver and has something to say.</summary>
+    /// <summary>Validates the opaque driver configurations: each needs a driver name and parameters.</summary>
     private static void Settings(List<FieldError> errors, JsonObject? holder, FieldPath path)
     {
         int i = 0;
@@ -222,7 +223,7 @@ internal static class DeviceResources
         }
     }
 
-    /// <summary>The constraints of a claim: attributes that the devices of several requests must share.</summary>
+    /// <summary>Validates a claim's constraints (attributes that devices must share) and the request names that they refer to.</summary>
     private static void Constraints(List<FieldError> errors, JsonObject? devices, FieldPath path, HashSet<string> names)
     {
         foreach (string list in (string[])["constraints", "config"])

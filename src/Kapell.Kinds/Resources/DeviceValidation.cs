@@ -4,10 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>
-/// Attributes and capacities of one device in a ResourceSlice (pkg/apis/resource/validation:
-/// validateDeviceAttribute, validateQualifiedName).
-/// </summary>
+/// <summary>Validates the attributes and capacities of a device in a ResourceSlice.</summary>
+/// <remarks>Kubernetes: pkg/apis/resource/validation validateDeviceAttribute, validateQualifiedName</remarks>
 internal static class DeviceValidation
 {
     private const int NameMax = 32;
@@ -51,7 +49,7 @@ internal static class DeviceValidation
         }
         else if (count > 1)
         {
-            // The internal type, as upstream prints it.
+            // Upstream's message shows the Go field names of its internal type.
             JsonObject shown = new(Values.Select(v => KeyValuePair.Create(v.Shown, value[v.Field]?.DeepClone())));
             errors.Add(FieldError.Invalid(path, shown, "exactly one value must be specified"));
         }
@@ -64,7 +62,7 @@ internal static class DeviceValidation
     {
         if (name.Count(static c => c == '/') > 1)
         {
-            return; // Upstream does not look at such a name.
+            return; // Upstream does not validate a name with several slashes.
         }
 
         int slash = name.IndexOf('/', StringComparison.Ordinal);

@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>core/v1 Endpoints and discovery.k8s.io/v1 EndpointSlice (pkg/apis/core/validation, pkg/apis/discovery/validation).</summary>
+/// <summary>Validates core/v1 Endpoints and discovery.k8s.io/v1 EndpointSlices.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation, pkg/apis/discovery/validation</remarks>
 internal static class EndpointsValidation
 {
     private const int EndpointsMax = 1000;

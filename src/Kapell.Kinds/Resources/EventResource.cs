@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>core/v1 Event: the stored form of every event, alive for one hour from its last write.</summary>
+/// <summary>core/v1 Event: the stored form of every event. An event expires one hour after its last write.</summary>
 internal static class EventResource
 {
     public static ResourceDefinition Definition { get; } = new()
@@ -45,7 +45,7 @@ internal static class EventResource
         new("Name", "string", "Name of the event.", 1, "name"),
     ];
 
-    /// <summary>The field selectors of events; the object has another name in events.k8s.io.</summary>
+    /// <summary>The selectable fields of events. <c>about</c> is involvedObject in core/v1 and regarding in events.k8s.io.</summary>
     public static IReadOnlyDictionary<string, Func<JsonElement, string>> Fields(string about)
     {
         Dictionary<string, Func<JsonElement, string>> fields = new(StringComparer.Ordinal)
@@ -61,7 +61,8 @@ internal static class EventResource
 
         if (about == "involvedObject")
         {
-            // Of older events the source still names the component (upstream: event strategy ToSelectableFields).
+            // Old-style events name their component in source, newer ones in reportingComponent.
+            // Kubernetes: pkg/registry/core/event/strategy.go ToSelectableFields
             fields["source"] = static o => o.Get("source").Text("component") is { Length: > 0 } c ? c : o.Text("reportingComponent");
         }
         else
@@ -114,7 +115,7 @@ internal static class EventResource
 
     private static void Default(JsonObject e)
     {
-        // Structs upstream, so always written.
+        // Upstream always serializes these fields, even when they are empty.
         e.ObjectOrNew("involvedObject");
         e.ObjectOrNew("source");
         e.TryAdd("firstTimestamp", null);

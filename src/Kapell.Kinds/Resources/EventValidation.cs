@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Events, of both groups: those with an eventTime answer to the newer, stricter rules (core validation: events.go).</summary>
+/// <summary>Validates events of both API groups. Stricter rules apply to events that have an eventTime.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation/events.go</remarks>
 internal static class EventValidation
 {
     private const int NameMax = 128;
@@ -11,7 +12,7 @@ internal static class EventValidation
     private const string Unset = "needs to be unset";
     private const string NotOurs = "does not match event.namespace";
 
-    /// <summary>The internal type's names of fields, which paths carry whatever the group.</summary>
+    /// <summary>The immutable fields, each with its name in upstream's internal type, which error paths use in both groups.</summary>
     private static readonly (string Served, string Internal)[] Frozen =
     [
         ("regarding", "involvedObject"), ("reason", "reason"), ("note", "message"), ("deprecatedSource", "source"),
@@ -25,7 +26,9 @@ internal static class EventValidation
 
     public static List<FieldError> Events(JsonObject e) => Event(e, "regarding", "note", "reportingController");
 
-    /// <summary>What a new event of events.k8s.io must be beside: none of the fields of old.</summary>
+    /// <summary>
+    /// Additional checks for a new events.k8s.io event: eventTime and type are required, deprecated fields must be unset.
+    /// </summary>
     public static List<FieldError> EventsCreate(JsonObject e)
     {
         List<FieldError> errors = [];
@@ -62,7 +65,7 @@ internal static class EventValidation
         return errors;
     }
 
-    /// <summary>Of an event of events.k8s.io only the series goes on.</summary>
+    /// <summary>Validates an update of an events.k8s.io event: only the series may change.</summary>
     public static List<FieldError> EventsUpdate(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = [];

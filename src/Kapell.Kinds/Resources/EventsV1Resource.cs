@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>events.k8s.io/v1 Event: the stored core events under other field names (pkg/apis/events/v1/conversion.go).</summary>
+/// <summary>events.k8s.io/v1 Event: the stored core events under other field names.</summary>
+/// <remarks>Kubernetes: pkg/apis/events/v1/conversion.go</remarks>
 internal static class EventsV1Resource
 {
     private static readonly (string Stored, string Served)[] Names =

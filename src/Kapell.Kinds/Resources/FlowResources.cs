@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>flowcontrol.apiserver.k8s.io/v1: which requests wait for which, when there are too many (KEP-1040).</summary>
+/// <summary>flowcontrol.apiserver.k8s.io/v1: FlowSchemas and priority levels of API Priority and Fairness (KEP-1040).</summary>
 internal static class FlowResources
 {
     private const string Group = "flowcontrol.apiserver.k8s.io";
@@ -18,7 +18,7 @@ internal static class FlowResources
         SchemaName = Types + "FlowSchema",
         StorageKey = "flowschemas", Default = static o =>
         {
-            // Zero is the same as nothing.
+            // A matchingPrecedence of 0 means unset.
             if (o.ObjectOrNew("spec").Long("matchingPrecedence") == 0)
             {
                 o.ObjectOrNew("spec")["matchingPrecedence"] = 1000L;

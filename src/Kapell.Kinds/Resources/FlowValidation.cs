@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>What flow schemas and priority levels may say (pkg/apis/flowcontrol/validation).</summary>
+/// <summary>Validates FlowSchemas and PriorityLevelConfigurations.</summary>
+/// <remarks>Kubernetes: pkg/apis/flowcontrol/validation</remarks>
 internal static class FlowValidation
 {
     private const long PrecedenceMax = 10000;

@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>When a job fails or succeeds early (pkg/apis/batch/validation: validatePodFailurePolicy, validateSuccessPolicy).</summary>
+/// <summary>Validates a job's podFailurePolicy and successPolicy.</summary>
+/// <remarks>Kubernetes: pkg/apis/batch/validation validatePodFailurePolicy, validateSuccessPolicy</remarks>
 internal static class JobPolicyValidation
 {
     private const int RulesMax = 20;
@@ -101,7 +102,7 @@ internal static class JobPolicyValidation
         }
     }
 
-    /// <summary>Reads <c>1,3-5</c>: growing numbers below the completions.</summary>
+    /// <summary>Validates an index list such as <c>1,3-5</c>: ascending and below completions. Returns the error, or null.</summary>
     private static string? FaultOfIndexes(string text, long completions, out long total)
     {
         total = 0;

@@ -7,7 +7,9 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>batch/v1 Job: unless asked otherwise its selector and labels come from its uid, so that no two jobs share pods.</summary>
+/// <summary>
+/// batch/v1 Job. Unless manualSelector is set, the selector and pod labels contain the job's UID, so that no two jobs share pods.
+/// </summary>
 internal static class JobResource
 {
     private const string Uid = "batch.kubernetes.io/controller-uid";
@@ -54,7 +56,7 @@ internal static class JobResource
         Row = Row,
     };
 
-    /// <summary>Defaults of a job's spec, also inside a cron job.</summary>
+    /// <summary>Applies the defaults of a job's spec.</summary>
     internal static void DefaultSpec(JsonObject spec)
     {
         if (!spec.Has("completions") && !spec.Has("parallelism"))
@@ -62,7 +64,7 @@ internal static class JobResource
             spec["completions"] = 1L;
         }
 
-        spec.Remove("scheduling"); // Upstream clears it while its feature is off.
+        spec.Remove("scheduling"); // As upstream: its feature gate is off.
         spec.Default("parallelism", 1);
         spec.Default("backoffLimit", spec.Has("backoffLimitPerIndex") ? int.MaxValue : 6);
         spec.DefaultText("completionMode", "NonIndexed");
@@ -98,7 +100,8 @@ internal static class JobResource
         JsonObject spec = o.ObjectOrNew("spec");
         if (!spec.Bool("manualSelector"))
         {
-            // Upstream: jobStrategy generateSelector. What the user put there must agree; validation says so.
+            // Labels that the user has set are kept; validation refuses those that conflict with the generated values.
+            // Kubernetes: pkg/registry/batch/job/strategy.go generateSelector
             JsonObject metadata = o.ObjectOrNew("metadata");
             JsonObject labels = spec.ObjectOrNew("template").ObjectOrNew("metadata").ObjectOrNew("labels");
             foreach ((string label, string field) in new[] { (LegacyName, "name"), (Name, "name"), (LegacyUid, "uid"), (Uid, "uid") })
@@ -108,7 +111,7 @@ internal static class JobResource
 
             spec.ObjectOrNew("selector").ObjectOrNew("matchLabels").Default(Uid, metadata.Text("uid"));
 
-            // Upstream's decoder does this to the stored job at its first read: a job without labels shows those of its template.
+            // Default again, so that a job without labels gets its template's. Upstream does this when it decodes the stored job.
             Default(o);
         }
     }

@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>batch/v1 jobs and cron jobs (pkg/apis/batch/validation).</summary>
+/// <summary>Validates Jobs and CronJobs.</summary>
+/// <remarks>Kubernetes: pkg/apis/batch/validation</remarks>
 internal static class JobValidation
 {
     private const long IndexedParallelismMax = 100_000;
@@ -41,7 +42,7 @@ internal static class JobValidation
         List<FieldError> errors = [];
         JsonObject? now = updated.Object("spec");
         JsonObject? before = old.Object("spec");
-        // KEP-3715: an indexed job may grow and shrink while it wants as many completions as it runs pods at once.
+        // Elastic indexed jobs (KEP-3715): completions may change as long as it equals parallelism.
         bool elastic = now.Text("completionMode") == "Indexed" && now.LongOrNull("completions") == now.LongOrNull("parallelism")
             && before.LongOrNull("completions") == before.LongOrNull("parallelism") && now.Has("completions") == before.Has("completions");
         if (!elastic)
@@ -169,7 +170,7 @@ internal static class JobValidation
         }
     }
 
-    /// <summary>What only a job that counts its pods by index can have.</summary>
+    /// <summary>Validates the fields that require completionMode Indexed.</summary>
     private static void Indexed(List<FieldError> errors, JsonObject? spec, FieldPath path)
     {
         const string NeedsIndexes = "requires indexed completion mode";
@@ -231,7 +232,7 @@ internal static class JobValidation
     }
 
     /// <summary>
-    /// The pod template stays, but for scheduling directives of a job that is suspended and has never started (KEP-2926).
+    /// The pod template is immutable, except for scheduling directives of a suspended job that has never started (KEP-2926).
     /// </summary>
     private static void Template(List<FieldError> errors, JsonNode? now, JsonNode? before, bool neverStarted)
     {

@@ -22,7 +22,7 @@ internal static class LeaseResource
         UnconditionalUpdate = false,
         Default = static o =>
         {
-            // Upstream clears them while CoordinatedLeaderElection is off.
+            // Upstream clears these fields while the CoordinatedLeaderElection feature gate is off.
             JsonObject spec = o.ObjectOrNew("spec");
             spec.Remove("strategy");
             spec.Remove("preferredHolder");

@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Leases (pkg/apis/coordination/validation).</summary>
+/// <summary>Validates Leases.</summary>
+/// <remarks>Kubernetes: pkg/apis/coordination/validation</remarks>
 internal static class LeaseValidation
 {
     public static List<FieldError> Lease(JsonObject lease)

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>admissionregistration.k8s.io/v1beta1: policies that change objects. Served only on request.</summary>
+/// <summary>admissionregistration.k8s.io/v1beta1: MutatingAdmissionPolicies and their bindings. Off by default.</summary>
 internal static class MutatingPolicyResources
 {
     private const string Version = "v1beta1";

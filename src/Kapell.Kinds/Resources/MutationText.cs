@@ -4,8 +4,8 @@ using Kapell.Cel;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// Expressions of mutations make objects with type names: <c>Object{spec: Object.spec{replicas: 1}}</c>. Their values are maps, so each
-/// such expression is written as one: <c>{"spec": {"replicas": 1}}</c>. Names that do not fit their place are refused on the way.
+/// Rewrites the typed object literals in a mutation's CEL expression as map literals: <c>Object{spec: Object.spec{replicas: 1}}</c> becomes
+/// <c>{"spec": {"replicas": 1}}</c>. A type name that does not match its field path is refused.
 /// </summary>
 internal sealed class MutationText
 {
@@ -18,7 +18,7 @@ internal sealed class MutationText
 
     private MutationText(string text) => _text = text;
 
-    /// <exception cref="CelException">A type name does not fit its place.</exception>
+    /// <exception cref="CelException">A type name does not match its field path.</exception>
     public static string ToMaps(string text) =>
         text.Contains(Root, StringComparison.Ordinal) || text.Contains(Operation, StringComparison.Ordinal) ? new MutationText(text).Write()
             : text;
@@ -113,7 +113,7 @@ internal sealed class MutationText
         }
     }
 
-    /// <summary>Where the brace of a type name with its fields stands; null when it is no such name.</summary>
+    /// <summary>Returns the index of the brace after a dotted type name; null if no brace follows.</summary>
     private int? TypeEnd(int at)
     {
         while (at < _text.Length && (char.IsAsciiLetterOrDigit(_text[at]) || _text[at] is '.' or '_' || char.IsWhiteSpace(_text[at])))
@@ -136,8 +136,8 @@ internal sealed class MutationText
         return at;
     }
 
-    /// <param name="quote">Where the string begins.</param>
-    /// <param name="isRaw">A backslash is only a backslash.</param>
+    /// <param name="quote">The index of the opening quote.</param>
+    /// <param name="isRaw">True for a raw string, in which a backslash does not escape.</param>
     private int EndOfString(int quote, bool isRaw)
     {
         string mark = new(_text[quote], string.CompareOrdinal(_text, quote, new string(_text[quote], 3), 0, 3) == 0 ? 3 : 1);
@@ -156,7 +156,9 @@ internal sealed class MutationText
         return _text.Length;
     }
 
-    /// <summary>Words that CEL keeps for itself are written <c>__namespace__</c>.</summary>
+    /// <summary>
+    /// Undoes CEL's escaping of field names, such as <c>__namespace__</c> for a reserved word and <c>__dot__</c> for '.'.
+    /// </summary>
     private static string Unescaped(string word) =>
         word.Length > 4 && word.StartsWith("__", StringComparison.Ordinal) && word.EndsWith("__", StringComparison.Ordinal) ? word[2..^2]
         : word.Replace("__dot__", ".", StringComparison.Ordinal).Replace("__dash__", "-", StringComparison.Ordinal).Replace("__slash__",
@@ -168,15 +170,15 @@ internal sealed class MutationText
         _at = end;
     }
 
-    /// <summary>An open brace, bracket or parenthesis. Only those of type names have a type.</summary>
+    /// <summary>An open brace, bracket or parenthesis. Only the brace of an object literal has a type.</summary>
     private sealed class Bracket(string type, string place)
     {
         public string Type => type;
 
-        /// <summary>The type that a value here must have; empty when any will do.</summary>
+        /// <summary>The type name required of an object literal at this position; empty if any is allowed.</summary>
         public string Place { get; set; } = place;
 
-        /// <summary>The next word is a field's name.</summary>
+        /// <summary>True if the next identifier is a field name.</summary>
         public bool WantsName { get; set; }
     }
 }

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// core/v1 Namespace: born Active with the <c>kubernetes</c> finalizer, which only the <c>finalize</c> subresource takes away.
+/// core/v1 Namespace. A new one is Active and has the <c>kubernetes</c> finalizer, which only the <c>finalize</c> subresource can remove.
 /// </summary>
 internal static class NamespaceResource
 {
@@ -77,7 +77,8 @@ internal static class NamespaceResource
             spec["finalizers"] = finalizers;
         }
 
-        // A generated name is known only now (upstream: the namespace strategy's Canonicalize).
+        // Set the name label again: a name from generateName was not known during defaulting.
+        // Kubernetes: pkg/registry/core/namespace/strategy.go Canonicalize
         Default(o);
     }
 
@@ -93,7 +94,8 @@ internal static class NamespaceResource
         int i = 0;
         foreach (string finalizer in updated.Object("spec").Texts("finalizers"))
         {
-            // core: ValidateFinalizerName: qualified, and of the standard ones when it has no domain.
+            // A finalizer must be a qualified name; without a domain it must be one of the standard finalizers.
+            // Kubernetes: pkg/apis/core/validation/validation.go validateFinalizerName
             FieldPath path = isNew ? FieldPath.New("spec", "finalizers") : FieldPath.New("spec", "finalizers").Index(i++);
             Validating.Messages(errors, path, finalizer, Names.IsQualifiedName(finalizer));
             if (!finalizer.Contains('/') && finalizer is not (Finalizer or "orphan" or "foregroundDeletion"))

@@ -7,10 +7,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>networking.k8s.io/v1 IPAddress and ServiceCIDR (pkg/apis/networking).</summary>
+/// <summary>networking.k8s.io/v1 IPAddress and ServiceCIDR.</summary>
+/// <remarks>Kubernetes: pkg/apis/networking</remarks>
 internal static class NetworkAddressResources
 {
-    /// <summary>The range of the flag, as an object.</summary>
+    /// <summary>The name of the ServiceCIDR that holds the range of <c>--service-cluster-ip-range</c>.</summary>
     public const string DefaultCidr = "kubernetes";
 
     private const string Group = "networking.k8s.io";
@@ -59,7 +60,7 @@ internal static class NetworkAddressResources
         Validate = ValidateCidrs,
         ValidateUpdate = static (updated, old) =>
         {
-            // A second family may be added, nothing else changes.
+            // The only allowed change is adding a CIDR of the second IP family.
             string[] before = [.. old.Object("spec").Texts("cidrs")], after = [.. updated.Object("spec").Texts("cidrs")];
             return after.SequenceEqual(before) || (before.Length == 1 && after.Length == 2 && after[0] == before[0])
                 ? []

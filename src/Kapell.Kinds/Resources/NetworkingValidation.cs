@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Ingresses, their classes and network policies (pkg/apis/networking/validation).</summary>
+/// <summary>Validates Ingresses, IngressClasses and NetworkPolicies.</summary>
+/// <remarks>Kubernetes: pkg/apis/networking/validation</remarks>
 internal static class NetworkingValidation
 {
     private const string ClassAnnotation = "kubernetes.io/ingress.class";
@@ -38,7 +39,7 @@ internal static class NetworkingValidation
         return errors;
     }
 
-    /// <summary>The class may stand in the field and in the old annotation, when both say the same.</summary>
+    /// <summary>A new Ingress may set both ingressClassName and the deprecated class annotation only if they are equal.</summary>
     public static List<FieldError> NewIngress(JsonObject o)
     {
         string old = o.Object("metadata", "annotations").Text(ClassAnnotation), name = o.Object("spec").Text("ingressClassName");
@@ -312,7 +313,7 @@ internal static class NetworkingValidation
         ContainerValidation.PortNumber(errors, path.Child("endPort"), end);
     }
 
-    /// <summary>Each exception must be a part of the block, and smaller.</summary>
+    /// <summary>Each CIDR in <c>except</c> must be a strict subset of the ipBlock's CIDR.</summary>
     private static void Exceptions(List<FieldError> errors, JsonObject block, FieldPath path)
     {
         if (!Validating.TryCidr(block.Text("cidr"), out System.Net.IPNetwork whole))

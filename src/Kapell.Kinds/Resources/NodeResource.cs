@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>core/v1 Node, kept under <c>minions</c> as it has been since its first name.</summary>
+/// <summary>core/v1 Node. As upstream, it is stored under <c>minions</c>, the resource's original name.</summary>
 internal static class NodeResource
 {
     private const string RolePrefix = "node-role.kubernetes.io/";
@@ -31,7 +31,8 @@ internal static class NodeResource
         SchemaName = "io.k8s.api.core.v1.Node",
         StorageKey = "minions",
         Default = Default,
-        // A kubelet registers its node with the status it has (upstream: nodeStrategy keeps the status on create).
+        // The status is kept on create, because a kubelet registers its node with a status.
+        // Kubernetes: pkg/registry/core/node/strategy.go
         PrepareForCreate = static (node, _) => EmptyStatus(node.ObjectOrNew("status")),
         PrepareForUpdate = Strategies.UpdateWithoutStatus,
         Validate = NodeValidation.Node,
@@ -77,7 +78,8 @@ internal static class NodeResource
         JsonObject spec = node.ObjectOrNew("spec");
         spec.Remove("configSource");
         string[] ranges = [.. spec.Texts("podCIDRs")];
-        // The old field and the first of the list are one value; the old field wins (core/v1 conversion.go).
+        // podCIDR must equal podCIDRs[0]; if they differ, podCIDR wins.
+        // Kubernetes: pkg/apis/core/v1/conversion.go
         if (spec.Text("podCIDR") is { Length: > 0 } range && (ranges.Length == 0 || ranges[0] != range))
         {
             spec["podCIDRs"] = new JsonArray(range);
@@ -87,7 +89,7 @@ internal static class NodeResource
             spec["podCIDR"] = ranges[0];
         }
 
-        node.ObjectOrNew("spec").Remove("podPreemptionPolicy"); // Upstream clears it while its feature is off.
+        node.ObjectOrNew("spec").Remove("podPreemptionPolicy"); // As upstream: its feature gate is off.
         if (node.Object("status") is not { } status)
         {
             return;

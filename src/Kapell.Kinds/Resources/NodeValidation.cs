@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Nodes (core validation: ValidateNode, ValidateNodeUpdate).</summary>
+/// <summary>Validates Nodes.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateNode, ValidateNodeUpdate</remarks>
 internal static class NodeValidation
 {
     private static readonly FieldPath Spec = FieldPath.New("spec");
@@ -16,7 +17,7 @@ internal static class NodeValidation
         int i = 0;
         foreach (JsonObject taint in node.Object("spec").Items("taints"))
         {
-            // Upstream looks for the taints under metadata.
+            // Upstream reports these errors under metadata.taints, although the taints are in the spec.
             FieldPath at = FieldPath.New("metadata", "taints").Index(i++);
             string key = taint.Text("key");
             string effect = taint.Text("effect");

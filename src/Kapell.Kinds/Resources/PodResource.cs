@@ -76,7 +76,8 @@ internal static class PodResource
         Row = PodPrinter.Row,
     };
 
-    /// <summary>Grace only for a pod that a kubelet may be running (upstream: pod strategy CheckGracefulDelete).</summary>
+    /// <summary>Returns the deletion grace period: 0 for a pod that is unscheduled or has terminated.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/pod/strategy.go CheckGracefulDelete</remarks>
     private static long GracePeriod(JsonObject pod, long? asked)
     {
         bool running = pod.Object("spec").Text("nodeName").Length > 0
@@ -118,7 +119,7 @@ internal static class PodResource
         JsonObject before = old.Object("metadata") ?? [];
         metadata.TakeFrom("deletionTimestamp", before);
         metadata.TakeFrom("ownerReferences", before);
-        // The class never changes once given; a kubelet that does not say it does not clear it.
+        // The QoS class is immutable: keep it if the kubelet's status update omits it.
         if (updated.ObjectOrNew("status").Text("qosClass").Length == 0 && old.Object("status").Text("qosClass") is { Length: > 0 } qos)
         {
             updated["status"]!["qosClass"] = qos;
@@ -133,7 +134,7 @@ internal static class PodResource
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
     }
 
-    /// <summary>KEP-1287: of the containers there are, their resources and resize policies.</summary>
+    /// <summary>The resize subresource changes only resources and resizePolicy of existing containers (KEP-1287).</summary>
     private static void UpdateResources(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         JsonObject asked = updated.Object("spec")?.DeepClone().AsObject() ?? [];
@@ -153,7 +154,7 @@ internal static class PodResource
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
     }
 
-    /// <summary>The class decides in which control group a pod runs, so it cannot change.</summary>
+    /// <summary>A resize must not change the QoS class, because the class determines the pod's cgroup.</summary>
     private static List<FieldError> ValidateResize(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = PodValidation.Pod(updated);
@@ -166,7 +167,7 @@ internal static class PodResource
         return errors;
     }
 
-    /// <summary>The old object, under the resource version the request names.</summary>
+    /// <summary>Resets the updated pod to the old one, keeping only the request's resourceVersion.</summary>
     private static void ReplaceAllBut(JsonObject updated, JsonObject old)
     {
         JsonNode? version = updated.Object("metadata")?["resourceVersion"]?.DeepClone();

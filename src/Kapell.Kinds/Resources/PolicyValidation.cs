@@ -6,7 +6,7 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>The rules for admission policies and their bindings, and for the expressions that webhooks share with them.</summary>
+/// <summary>Validates admission policies, their bindings, and the matchConditions of webhooks.</summary>
 internal static partial class PolicyValidation
 {
     private static readonly string[] Basic = ["object", "oldObject", "request", "authorizer", "namespaceObject"];
@@ -141,8 +141,8 @@ internal static partial class PolicyValidation
         return errors;
     }
 
-    /// <summary>What policies that judge and those that change have in common.</summary>
-    /// <returns>The names that their expressions may use.</returns>
+    /// <summary>Validates the fields that validating and mutating policies share.</summary>
+    /// <returns>The CEL variables that the policy's expressions may use.</returns>
     private static Dictionary<string, CelDeclaration> Common(List<FieldError> errors, JsonObject spec, FieldPath path, params string[] more)
     {
         if (spec.Object("matchConstraints") is not { } match)
@@ -184,7 +184,7 @@ internal static partial class PolicyValidation
 
             Expression(errors, variable, "expression", at, known, required: true);
 
-            // The next expressions may use it; its type is known when it runs.
+            // Later expressions may use this variable. It is declared as dynamically typed.
             declared[variable.Text("name")] = new JsonObject { ["x-kubernetes-preserve-unknown-fields"] = true };
             known["variables"] = new CelDeclaration(
                 StructuralSchema.Read(new JsonObject { ["type"] = "object", ["properties"] = declared.DeepClone() }));
@@ -195,7 +195,7 @@ internal static partial class PolicyValidation
         return known;
     }
 
-    /// <summary>The matchConditions of a webhook or policy.</summary>
+    /// <summary>Validates the matchConditions of a webhook or policy.</summary>
     public static void Conditions(List<FieldError> errors, JsonObject owner, FieldPath path, bool withParams = false)
     {
         Dictionary<string, CelDeclaration> known = Basic.Concat(withParams ? ["params"] : []).ToDictionary(n => n, _ => CelDeclaration.Any,

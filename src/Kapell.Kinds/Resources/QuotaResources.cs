@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>core/v1 ResourceQuota and LimitRange (core validation: ValidateResourceQuota, ValidateLimitRange).</summary>
+/// <summary>core/v1 ResourceQuota and LimitRange.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateResourceQuota, ValidateLimitRange</remarks>
 internal static class QuotaResources
 {
     private static readonly FieldPath Spec = FieldPath.New("spec");
@@ -68,16 +69,15 @@ internal static class QuotaResources
         StorageKey = "limitranges",
         ReturnDeletedObject = true,
         Default = LimitDefault,
-        // Upstream makes up a name where none is given.
+        // As upstream, a LimitRange without a name gets a UUID as its name.
         PrepareForCreate = static (o, facts) => o.ObjectOrNew("metadata").DefaultText("name", facts.NewUid()),
         Validate = Limits,
         Columns = [Columns.Name, Columns.Text("Created At", "When the object was created.")],
         Row = static (o, _) => [Columns.NameOf(o), o.Get("metadata").Text("creationTimestamp")],
     };
 
-    /// <summary>
-    /// For containers a maximum is also the default limit, and that the default request (core/v1 SetDefaults_LimitRangeItem).
-    /// </summary>
+    /// <summary>For containers, the default limit falls back to max, and the default request to the default limit.</summary>
+    /// <remarks>Kubernetes: pkg/apis/core/v1/defaults.go SetDefaults_LimitRangeItem</remarks>
     private static void LimitDefault(JsonObject o)
     {
         foreach (JsonObject limit in o.ObjectOrNew("spec").Items("limits"))

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Which objects a quota counts (core validation: validateResourceQuotaScopes, validateScopeSelector).</summary>
+/// <summary>Validates the scopes and scopeSelector of a ResourceQuota.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation/validation.go validateResourceQuotaScopes, validateScopeSelector</remarks>
 internal static class QuotaScopes
 {
     private static readonly string[] Pairs = ["BestEffort", "NotBestEffort", "Terminating", "NotTerminating"];
@@ -27,7 +28,7 @@ internal static class QuotaScopes
             }
         }
 
-        // Upstream names the list, not the requirement.
+        // Upstream's error path is the list, without the requirement's index.
         FieldPath list = path.Child("scopeSelector", "matchExpressions");
         foreach (JsonObject requirement in spec.Object("scopeSelector").Items("matchExpressions"))
         {

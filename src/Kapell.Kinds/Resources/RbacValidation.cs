@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>rbac.authorization.k8s.io (pkg/apis/rbac/validation).</summary>
+/// <summary>Validates roles and role bindings.</summary>
+/// <remarks>Kubernetes: pkg/apis/rbac/validation</remarks>
 internal static class RbacValidation
 {
     public static List<FieldError> ClusterRole(JsonObject o)

@@ -9,7 +9,7 @@ namespace Kapell.Kinds.Resources;
 /// <summary>apps/v1 ReplicaSet.</summary>
 internal static class ReplicaSetResource
 {
-    /// <summary>The field that clients may select by; ReplicationControllers have it too, as the columns below.</summary>
+    /// <summary>The selectable field status.replicas. ReplicationControllers share it and the columns below.</summary>
     internal static readonly Dictionary<string, Func<JsonElement, string>> Replicas =
         new() { ["status.replicas"] = static o => o.Get("status").Long("replicas").ToString() };
 

@@ -46,7 +46,7 @@ internal static class RoleResources
         Row = Row,
     };
 
-    /// <summary>Upstream shows the moment, not the age, of these two.</summary>
+    /// <summary>Builds the row of a Role or ClusterRole, for which upstream shows the creation time instead of the age.</summary>
     private static object?[] Row(JsonElement o, DateTimeOffset now)
     {
         string created = o.Get("metadata").Text("creationTimestamp");

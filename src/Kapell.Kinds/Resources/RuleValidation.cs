@@ -7,9 +7,10 @@ using Kapell.Machinery.Structural;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// The rules in the schema of a custom resource (x-kubernetes-validations): they must compile, and their estimated costs must stay below
-/// the limits for one rule and for the whole schema (apiextensions: validation.go and cel_validation.go).
+/// Validates the CEL rules (x-kubernetes-validations) in a CRD's schema: they must compile, and their estimated costs must stay below the
+/// limits per rule and per schema.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation</remarks>
 internal sealed class RuleValidation
 {
     private const string Rules = "x-kubernetes-validations";
@@ -20,7 +21,7 @@ internal sealed class RuleValidation
     private readonly List<(FieldPath Path, ulong Cost)> _costs = [];
     private ulong _total;
 
-    /// <summary>What can be said of the rules' fields without the types of the schema.</summary>
+    /// <summary>Validates the fields of each rule without compiling its expressions.</summary>
     public static void Fields(List<FieldError> errors, JsonObject schema, FieldPath path)
     {
         int i = 0;
@@ -63,7 +64,7 @@ internal sealed class RuleValidation
         }
     }
 
-    /// <param name="schema">One without faults.</param>
+    /// <param name="schema">A schema that has passed the structural validation.</param>
     public static List<FieldError> Validate(JsonObject schema, FieldPath path)
     {
         RuleValidation validation = new();
@@ -81,8 +82,8 @@ internal sealed class RuleValidation
         return validation._errors;
     }
 
-    /// <param name="times">How many such values one object can have; null without a limit.</param>
-    /// <param name="broken">The outermost list whose content cannot be told to be the same as before a change.</param>
+    /// <param name="times">The maximum number of such values in one object (cardinality); null if unbounded.</param>
+    /// <param name="broken">The outermost enclosing list whose items cannot be correlated with old values; null if none.</param>
     private void Check(StructuralSchema schema, FieldPath path, bool isObject, ulong? times, FieldPath? broken)
     {
         if (schema.Json[Rules] is JsonArray { Count: > 0 })

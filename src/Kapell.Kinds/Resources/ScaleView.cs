@@ -67,7 +67,7 @@ internal static class ScaleView
             return "";
         }
 
-        // A replication controller's selector is a map of labels itself.
+        // A ReplicationController's selector is a plain label map.
         bool plain = !selector.ContainsKey("matchLabels") && !selector.ContainsKey("matchExpressions");
         using JsonDocument document = JsonDocument.Parse(JsonBytes.Of(selector));
         string text = plain

@@ -4,10 +4,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Paths into a schema, such as <c>.spec.labels['a.b']</c>.</summary>
+/// <summary>Resolves field paths such as <c>.spec.labels['a.b']</c> in a CRD's schema.</summary>
 internal static partial class SchemaPaths
 {
-    /// <returns>The schema of that field; null when the path is broken or leads nowhere.</returns>
+    /// <returns>The field's schema; null if the path is malformed or the field does not exist.</returns>
     public static JsonObject? Find(JsonObject schema, string path)
     {
         JsonObject? at = schema;

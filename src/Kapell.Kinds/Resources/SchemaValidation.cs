@@ -4,10 +4,11 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>
-/// The rules for the schemas of custom resources: they must be structural, so that the server knows every field's type (apiserver/schema
-/// validation.go and complete.go, validation.go ValidateCustomResourceDefinitionOpenAPISchema).
-/// </summary>
+/// <summary>Validates a CRD's openAPIV3Schema. The schema must be structural, so that every field has a known type.</summary>
+/// <remarks>
+/// Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema, apis/apiextensions/validation
+/// ValidateCustomResourceDefinitionOpenAPISchema
+/// </remarks>
 internal static class SchemaValidation
 {
     private const int FaultsMax = 50;
@@ -22,7 +23,7 @@ internal static class SchemaValidation
         "x-kubernetes-validations",
     ];
 
-    // What may only stand outside of allOf, anyOf, oneOf and not.
+    // Keywords that are forbidden inside allOf, anyOf, oneOf and not.
     private static readonly (string Field, string Why)[] OutsideOnly =
     [
         ("type", "must be empty to be structural"), ("additionalProperties", "must be undefined to be structural"),
@@ -35,7 +36,7 @@ internal static class SchemaValidation
         ("x-kubernetes-list-type", "must be undefined to be structural"), ("x-kubernetes-map-type", "must be undefined to be structural"),
     ];
 
-    /// <param name="hasStatus">The status has a subresource of its own, so that its part of the schema must stand alone.</param>
+    /// <param name="hasStatus">True if the status subresource is enabled, which restricts the keywords at the schema's root.</param>
     public static List<FieldError> Validate(JsonObject schema, FieldPath path, bool hasStatus = false)
     {
         List<FieldError> errors = [];
@@ -65,14 +66,14 @@ internal static class SchemaValidation
         Check(errors, schema, path, "");
         if (errors.Count == 0)
         {
-            // The types of a broken schema would only lead to faults that nobody understands.
+            // Compile the CEL rules only for a valid schema: otherwise they would cause misleading follow-up errors.
             errors = RuleValidation.Validate(schema, path);
         }
 
         return errors.Count > FaultsMax ? errors[..FaultsMax] : errors;
     }
 
-    /// <param name="place">What the schema is for, as upstream's message about a missing type says it; empty at the root.</param>
+    /// <param name="place">The end of upstream's message about a missing type, such as "specified array items"; empty at the root.</param>
     private static void Check(List<FieldError> errors, JsonObject schema, FieldPath path, string place)
     {
         if (errors.Count > FaultsMax)
@@ -84,7 +85,7 @@ internal static class SchemaValidation
         Lists(errors, schema, path);
         foreach ((string name, JsonNode? child) in schema.Object("properties") ?? [])
         {
-            // The server knows the metadata of all objects by itself.
+            // The root's metadata is skipped, because the server supplies its schema.
             if (child is JsonObject property && !(place.Length == 0 && name == "metadata"))
             {
                 Check(errors, property, path.Child("properties").Key(name), "specified object fields");
@@ -163,7 +164,7 @@ internal static class SchemaValidation
         }
     }
 
-    /// <summary>Where a whole Kubernetes object stands, and where a number or a text does.</summary>
+    /// <summary>Validates x-kubernetes-embedded-resource and x-kubernetes-int-or-string.</summary>
     private static void Embedded(List<FieldError> errors, JsonObject schema, FieldPath path, string type)
     {
         const string Is = "x-kubernetes-embedded-resource", Keeps = "x-kubernetes-preserve-unknown-fields";
@@ -261,7 +262,7 @@ internal static class SchemaValidation
         }
     }
 
-    /// <summary>The conditions below allOf, anyOf, oneOf and not: they may only speak of what is declared outside of them.</summary>
+    /// <summary>Validates allOf, anyOf, oneOf and not: they may refer only to fields that are also declared outside them.</summary>
     private static void Conditions(List<FieldError> errors, JsonObject conditions, JsonObject? declared, FieldPath path,
         FieldPath declaredPath, bool intOrString)
     {
@@ -286,7 +287,7 @@ internal static class SchemaValidation
         foreach ((string field, string why) in OutsideOnly.Where(
             f => one.Has(f.Field) && one.BoolOrNull(f.Field) != false && one[f.Field].AsText() != ""))
         {
-            // An int-or-string says so by the two types that it may have.
+            // An int-or-string field may list the types integer and string here.
             if (!(field == "type" && intOrString && one.Text("type") is "integer" or "string"))
             {
                 errors.Add(FieldError.Forbidden(path.Child(field), why));

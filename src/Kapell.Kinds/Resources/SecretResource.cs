@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>core/v1 Secret: <c>stringData</c> is only a way of writing <c>data</c> and is never read back.</summary>
+/// <summary>core/v1 Secret. <c>stringData</c> is write-only: it is merged into <c>data</c> and never returned.</summary>
 internal static class SecretResource
 {
     public static ResourceDefinition Definition { get; } = new()
@@ -24,7 +24,8 @@ internal static class SecretResource
         ValidateUpdate = DataValidation.SecretUpdate,
         PrepareForUpdate = static (updated, old, _) =>
         {
-            // A secret does not lose its type by being written without one (upstream: secret strategy).
+            // An update that omits the type keeps the old one.
+            // Kubernetes: pkg/registry/core/secret/strategy.go
             if (updated.Text("type").Length == 0)
             {
                 updated.TakeFrom("type", old);

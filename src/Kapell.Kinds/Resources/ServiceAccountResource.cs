@@ -20,7 +20,8 @@ internal static class ServiceAccountResource
         SchemaName = "io.k8s.api.core.v1.ServiceAccount",
         StorageKey = "serviceaccounts",
         ReturnDeletedObject = true,
-        // Of a reference to a secret only the name is kept (upstream: service account strategy, cleanSecretReferences).
+        // Secret references keep only their name.
+        // Kubernetes: pkg/registry/core/serviceaccount/strategy.go cleanSecretReferences
         PrepareForCreate = static (o, _) => KeepNames(o),
         PrepareForUpdate = static (updated, _, _) => KeepNames(updated),
         Subresources = [Strategies.Elsewhere("token", "authentication.k8s.io/v1 TokenRequest", "create")],

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>core/v1 Service; cluster addresses and node ports are given by ServiceAllocation, not here.</summary>
+/// <summary>core/v1 Service. Cluster IPs and node ports are allocated by <c>ServiceAllocation</c>, not here.</summary>
 internal static class ServiceResource
 {
     private const long StickySeconds = 10800;
@@ -53,7 +53,7 @@ internal static class ServiceResource
         Row = Row,
     };
 
-    /// <summary>The addresses of a load balancer go with the type.</summary>
+    /// <summary>Prepares an update, and clears status.loadBalancer when the service stops being a LoadBalancer.</summary>
     private static void Update(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         Strategies.UpdateWithoutStatus(updated, old, facts);

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Services (core validation: ValidateService).</summary>
+/// <summary>Validates Services.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateService</remarks>
 internal static class ServiceValidation
 {
     private const string ExternalName = "ExternalName";
@@ -46,7 +47,8 @@ internal static class ServiceValidation
         List<FieldError> errors = [];
         JsonObject? now = updated.Object("spec");
         JsonObject? before = old.Object("spec");
-        // The primary address stays as long as the service has one (core validation: validateServiceClusterIPsRelatedFields).
+        // The primary cluster IP is immutable, except in a change to or from ExternalName.
+        // Kubernetes: pkg/apis/core/validation/validation.go validateServiceClusterIPsRelatedFields
         bool allocated = before.Text("type") != ExternalName && now.Text("type") != ExternalName;
         if (allocated && before.Text("clusterIP").Length > 0 && now.Text("clusterIP") != before.Text("clusterIP"))
         {
@@ -140,7 +142,7 @@ internal static class ServiceValidation
             long number = port.Long("port");
             if (!seen.Add((protocol, number)))
             {
-                // The internal type's fields, which upstream prints.
+                // Upstream's message shows the Go field names of its internal type.
                 duplicates.Add(FieldError.Duplicate(at, new JsonObject
                 {
                     ["Name"] = "", ["Protocol"] = protocol, ["AppProtocol"] = null, ["Port"] = number, ["TargetPort"] = 0, ["NodePort"] = 0,

@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>certificates.k8s.io/v1 CertificateSigningRequest (pkg/registry/certificates/certificates/strategy.go).</summary>
+/// <summary>certificates.k8s.io/v1 CertificateSigningRequest.</summary>
+/// <remarks>Kubernetes: pkg/registry/certificates/certificates/strategy.go</remarks>
 internal static class SigningRequestResource
 {
     private const string Kind = "certificates.k8s.io/v1 CertificateSigningRequest";
@@ -54,7 +55,7 @@ internal static class SigningRequestResource
         ],
     };
 
-    /// <summary>Who asks is what the server knows, never what the request says.</summary>
+    /// <summary>Overwrites the requester's identity in the spec with the authenticated user, so that it cannot be forged.</summary>
     private static void WriteUser(JsonObject spec, UserInfo user)
     {
         foreach (string field in (string[])["username", "uid", "groups", "extra"])
@@ -81,7 +82,7 @@ internal static class SigningRequestResource
 
     private static JsonArray Texts(IEnumerable<string> texts) => new([.. texts.Select(t => (JsonNode)t)]);
 
-    /// <summary>The approval decides about the conditions only.</summary>
+    /// <summary>The approval subresource changes only status.conditions.</summary>
     private static void Approve(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         JsonArray? conditions = updated.Object("status").Array("conditions")?.DeepClone().AsArray();
@@ -100,7 +101,7 @@ internal static class SigningRequestResource
         Date(updated, old, facts.Now);
     }
 
-    /// <summary>The status takes the certificate. Conditions that approve or deny stay as they were.</summary>
+    /// <summary>The status subresource may set the certificate, but cannot change the Approved and Denied conditions.</summary>
     private static void Sign(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         updated.TakeFrom("spec", old);

@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>What a CertificateSigningRequest may say, and what may change through which path (pkg/apis/certificates/validation).</summary>
+/// <summary>Validates CertificateSigningRequests and the changes that each subresource may make.</summary>
+/// <remarks>Kubernetes: pkg/apis/certificates/validation</remarks>
 internal static class SigningRequestValidation
 {
     private const int SecondsMin = 600;

@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>What the controllers write into <c>status</c> (pkg/apis/apps, batch, policy validation: Validate...StatusUpdate).</summary>
+/// <summary>Validates the status updates of workloads and PodDisruptionBudgets.</summary>
+/// <remarks>Kubernetes: pkg/apis/{apps,batch,policy}/validation</remarks>
 internal static class StatusValidation
 {
     private const string MoreThanReplicas = "cannot be greater than status.replicas";

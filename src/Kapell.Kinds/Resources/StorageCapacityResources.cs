@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>storage.k8s.io/v1 CSIStorageCapacity and VolumeAttributesClass (pkg/apis/storage).</summary>
+/// <summary>storage.k8s.io/v1 CSIStorageCapacity and VolumeAttributesClass.</summary>
+/// <remarks>Kubernetes: pkg/apis/storage</remarks>
 internal static class StorageCapacityResources
 {
     private const string Group = "storage.k8s.io";

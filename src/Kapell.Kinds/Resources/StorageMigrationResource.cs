@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// storagemigration.k8s.io/v1beta1: asks that every object of a resource is written again, in the version and with the key that count now
-/// (pkg/apis/storagemigration). Served only on request.
+/// storagemigration.k8s.io/v1beta1 StorageVersionMigration: a request to rewrite all objects of a resource with the current storage version
+/// and encryption key. Off by default.
 /// </summary>
+/// <remarks>Kubernetes: pkg/apis/storagemigration</remarks>
 internal static class StorageMigrationResource
 {
     private const string Running = "Running", Succeeded = "Succeeded", Failed = "Failed";

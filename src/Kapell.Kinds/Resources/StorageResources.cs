@@ -251,7 +251,7 @@ internal static class StorageResources
             spec.Default(off, false);
         }
 
-        spec.Remove("nodeAllocatableUpdatePeriodSeconds"); // Upstream clears it while its feature is off.
+        spec.Remove("nodeAllocatableUpdatePeriodSeconds"); // As upstream: its feature gate is off.
         spec.Default("fsGroupPolicy", "ReadWriteOnceWithFSType");
         if (!spec.HasItems("volumeLifecycleModes"))
         {
@@ -259,7 +259,7 @@ internal static class StorageResources
         }
     }
 
-    /// <summary>The moment of the last change of phase is the server's to write (KEP-3762).</summary>
+    /// <summary>Prepares a status update: the server sets lastPhaseTransitionTime when the phase changes (KEP-3762).</summary>
     private static void VolumeStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         Strategies.UpdateStatus(updated, old, facts);

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Volumes, claims and classes (core validation: ValidatePersistentVolume..., pkg/apis/storage/validation).</summary>
+/// <summary>Validates PersistentVolumes, PersistentVolumeClaims and StorageClasses.</summary>
+/// <remarks>Kubernetes: pkg/apis/core/validation, pkg/apis/storage/validation</remarks>
 internal static class StorageValidation
 {
     private static readonly FieldPath Spec = FieldPath.New("spec");
@@ -33,7 +34,7 @@ internal static class StorageValidation
             before.TakeFrom("volumeName", now);
         }
 
-        // A claim made before there was a default class may still get one (KEP-3333).
+        // An unset storageClassName may be set later, for the retroactive default StorageClass (KEP-3333).
         if (!before.Has("storageClassName"))
         {
             before.TakeFrom("storageClassName", now);

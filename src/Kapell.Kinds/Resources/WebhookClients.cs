@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Where a webhook is: a URL, or a service of the cluster (apiserver: pkg/util/webhook/validation.go).</summary>
+/// <summary>Validates a webhook's clientConfig: either a URL or a Service reference.</summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/util/webhook/validation.go</remarks>
 internal static class WebhookClients
 {
     private const string Form = "; desired format: https://host[/path]";

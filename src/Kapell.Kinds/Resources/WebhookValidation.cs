@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>The rules for webhook configurations (pkg/apis/admissionregistration/validation).</summary>
+/// <summary>Validates admission webhook configurations.</summary>
+/// <remarks>Kubernetes: pkg/apis/admissionregistration/validation</remarks>
 internal static class WebhookValidation
 {
     private const int TimeoutMax = 30;
@@ -21,7 +22,7 @@ internal static class WebhookValidation
         return errors;
     }
 
-    /// <summary>Operations, groups, versions and resources of one rule, for webhooks and policies.</summary>
+    /// <summary>Validates the operations, groups, versions and resources of one rule of a webhook or policy.</summary>
     public static void Rule(List<FieldError> errors, JsonObject rule, FieldPath path)
     {
         foreach (string field in (string[])["operations", "apiGroups", "apiVersions", "resources"])
@@ -56,7 +57,7 @@ internal static class WebhookValidation
         Validating.OneOf(errors, path.Child("scope"), rule.Text("scope"), "*", "Cluster", "Namespaced");
     }
 
-    /// <summary>What a wildcard covers must not be named again.</summary>
+    /// <summary>Refuses resource names that a wildcard in the same list already covers.</summary>
     private static void Resources(List<FieldError> errors, string[] names, JsonObject rule, FieldPath path)
     {
         if (names.Contains("*/*") && names.Length > 1)
@@ -79,7 +80,7 @@ internal static class WebhookValidation
         }
     }
 
-    /// <summary>The selectors of webhooks, policies and bindings.</summary>
+    /// <summary>Validates namespaceSelector and objectSelector of a webhook, policy or binding.</summary>
     public static void Selectors(List<FieldError> errors, JsonObject? match, FieldPath path)
     {
         foreach (string selector in (string[])["namespaceSelector", "objectSelector"])

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>apps/v1 workloads (pkg/apis/apps/validation).</summary>
+/// <summary>Validates Deployments, ReplicaSets, DaemonSets and StatefulSets.</summary>
+/// <remarks>Kubernetes: pkg/apis/apps/validation</remarks>
 internal static class WorkloadValidation
 {
     private const string RollingUpdate = "RollingUpdate";
@@ -38,7 +39,7 @@ internal static class WorkloadValidation
         JsonObject? spec = o.Object("spec");
         Validating.NotNegativeNumber(errors, Spec, spec, "replicas");
         Validating.NotNegativeNumber(errors, Spec, spec, "minReadySeconds");
-        // Upstream says "deployment" here too.
+        // Upstream's message says "deployment" for a ReplicaSet too.
         SelectorAndTemplate(errors, spec, "deployment", "ReplicaSet");
         return errors;
     }
@@ -116,9 +117,10 @@ internal static class WorkloadValidation
     }
 
     /// <summary>
-    /// The controller gives each pod a volume for each claim template, and a host name and subdomain of its own; only what is left is
-    /// checked (upstream: volumesToAddForTemplates).
+    /// Returns the spec to validate: the StatefulSet controller adds a volume per claim template and overwrites hostname and subdomain, so
+    /// the template's own values for these are not checked.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/apis/apps/validation volumesToAddForTemplates</remarks>
     private static JsonObject? TemplateAsPodsGetIt(JsonObject? spec)
     {
         if (spec.Object("template", "spec") is null)
@@ -175,13 +177,13 @@ internal static class WorkloadValidation
         Template(errors, template, templateOf);
     }
 
-    /// <summary>A pod template whose pods are meant to run for ever.</summary>
+    /// <summary>Validates the template of long-running pods: restartPolicy Always, and no activeDeadlineSeconds.</summary>
     private static void Template(List<FieldError> errors, JsonObject? template, string kind)
     {
         FieldPath path = Spec.Child("template");
         PodTemplateValidation.Validate(errors, template, path);
         JsonObject? pod = template.Object("spec");
-        // A policy that is none at all has been refused already.
+        // An unknown restart policy has already been reported by the pod spec validation.
         if (pod.Text("restartPolicy") is "OnFailure" or "Never")
         {
             errors.Add(FieldError.NotSupported(path.Child("spec", "restartPolicy"), pod.Text("restartPolicy"), ["Always"]));
