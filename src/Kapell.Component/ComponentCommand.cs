@@ -3,12 +3,11 @@ using Kapell.Client;
 
 namespace Kapell.Component;
 
-/// <summary>
-/// What the small components have in common: they read flags, and run until somebody stops them or one of their parts ends.
-/// </summary>
+/// <summary>The command-line life cycle of the small components: parse flags, then run until stopped or until one part ends.</summary>
 public static class ComponentCommand
 {
-    /// <returns>2 when it could not start.</returns>
+    /// <summary>Parses the flags, then prints the help or runs the component.</summary>
+    /// <returns>The exit code: 0, or 2 after an error in the flags, the kubeconfig or I/O.</returns>
     public static async Task<int> RunAsync(FlagSet flags, IReadOnlyList<string> args, TextWriter output, Func<Task> run)
     {
         try
@@ -24,7 +23,9 @@ public static class ComponentCommand
         }
     }
 
-    /// <summary>Whichever part ends first ends the others: without it they are of no use.</summary>
+    /// <summary>
+    /// Runs the parts concurrently. When the first one ends, the others are canceled and its exception, if any, is rethrown.
+    /// </summary>
     public static async Task RunPartsAsync(CancellationToken stopping, params IReadOnlyList<Func<CancellationToken, Task>> parts)
     {
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
@@ -34,7 +35,7 @@ public static class ComponentCommand
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // Asked to stop.
+            // Normal shutdown.
         }
         finally
         {

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Component;
 
-/// <summary>What the ports of components log.</summary>
+/// <summary>The log messages of this assembly.</summary>
 internal static partial class Log
 {
     [LoggerMessage(1, LogLevel.Warning,

@@ -4,17 +4,17 @@ using Kapell.Base;
 namespace Kapell.Component;
 
 /// <summary>
-/// The memory of native libraries, such as OpenSSL and zlib. glibc keeps what they free, in an arena for each thread that calls them: tens
-/// of MiB after a busy time. Other C libraries do not, and nothing happens there.
+/// Limits the malloc memory of native libraries such as OpenSSL and zlib. glibc keeps freed memory in per-thread arenas, which reach tens
+/// of MiB after high load. With other C libraries these methods do nothing.
 /// </summary>
 public static partial class NativeHeap
 {
     private const int ArenaMax = -8; // M_ARENA_MAX in malloc.h
 
-    /// <summary>Threads share arenas from now on: one for each core, and at least two. glibc's own bound is eight for each core.</summary>
+    /// <summary>Limits malloc to one arena per core, and at least two. glibc's default limit is eight per core.</summary>
     public static void ShareArenas() => Call(static () => SetOption(ArenaMax, Math.Max(2, Environment.ProcessorCount)));
 
-    /// <summary>Gives free memory back to the system.</summary>
+    /// <summary>Returns free malloc memory to the operating system (malloc_trim).</summary>
     public static void Trim() => Call(static () => Trim(0));
 
     private static void Call(Func<int> function)
@@ -30,7 +30,7 @@ public static partial class NativeHeap
         }
         catch (EntryPointNotFoundException)
         {
-            // Another C library, such as musl.
+            // The C library is not glibc (musl, for example) and lacks this function.
         }
     }
 

@@ -6,25 +6,28 @@ using Kapell.Machinery;
 
 namespace Kapell.Component.Access;
 
-/// <summary>Asks the API server what a client may do, as upstream's webhook mode does. Answers are kept for a while.</summary>
-/// <param name="client">Null allows nothing.</param>
+/// <summary>
+/// Authorizes requests by sending SubjectAccessReviews to the API server, like upstream's webhook mode, and caches the decisions.
+/// </summary>
+/// <param name="client">The API server's client. If null, only system:masters is allowed.</param>
 public sealed class AccessReviews(KubeClient? client, TimeProvider time)
 {
     private const int EntriesMax = 1000;
     private static readonly GroupVersionResource Reviews = new("authorization.k8s.io", "v1", "subjectaccessreviews");
     private readonly ConcurrentDictionary<string, (bool Allowed, DateTimeOffset Until)> _cache = new(StringComparer.Ordinal);
 
-    /// <summary>How long a permission is cached.</summary>
+    /// <summary>How long an "allowed" decision is cached.</summary>
     public TimeSpan KeepAllowed { get; init; } = TimeSpan.FromMinutes(5);
 
-    /// <summary>How long a refusal is cached.</summary>
+    /// <summary>How long a "denied" decision is cached.</summary>
     public TimeSpan KeepDenied { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <summary>Returns true if the user is authorized for the request that the attributes describe.</summary>
     /// <param name="kind"><c>resourceAttributes</c> or <c>nonResourceAttributes</c>.</param>
-    /// <param name="attributes">The fields of that name.</param>
+    /// <param name="attributes">The content of the review's field that <paramref name="kind"/> names.</param>
     public async Task<bool> MayAsync(ClientIdentity who, string kind, JsonObject attributes, CancellationToken cancellation)
     {
-        // system:masters may do everything; asking would say the same.
+        // system:masters is always authorized, so no review is needed.
         if (who.Groups.Contains("system:masters"))
         {
             return true;

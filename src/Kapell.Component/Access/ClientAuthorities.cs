@@ -14,8 +14,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Component.Access;
 
 /// <summary>
-/// The authorities of users and of front proxies that a component's port trusts: those of its flags, else those that the API server
-/// publishes.
+/// The CAs for client and front-proxy certificates that a component's port trusts: those from its flags, otherwise those that the API
+/// server publishes.
 /// </summary>
 internal sealed class ClientAuthorities
 {
@@ -27,7 +27,7 @@ internal sealed class ClientAuthorities
     private readonly ILogger _log;
     private volatile Trust _current;
 
-    /// <exception cref="FlagException">A file holds no certificate.</exception>
+    /// <exception cref="FlagException">A CA file is unreadable or holds no certificate.</exception>
     public ClientAuthorities(string clientCaFile, DelegationOptions options, TimeProvider time, ILogger log)
     {
         (_time, _log) = (time, log);
@@ -35,10 +35,10 @@ internal sealed class ClientAuthorities
             FromFile("--requestheader-client-ca-file", options.FrontProxyCaFile), options.FrontProxy);
     }
 
-    /// <summary>True when the flags name both authorities, so that nothing is left to look up.</summary>
+    /// <summary>True if the flags name both CAs, so that no lookup is needed.</summary>
     public bool AreAllGiven => _given is { Users: not null, Proxies: not null };
 
-    /// <summary>Judges the client's certificate once, in the handshake, and keeps the verdict with the connection.</summary>
+    /// <summary>Requests a client certificate, verifies it once during the handshake, and stores the result with the connection.</summary>
     public void Ask(ConnectionContext connection, SslServerAuthenticationOptions handshake)
     {
         Trust trust = _current;
@@ -59,13 +59,13 @@ internal sealed class ClientAuthorities
         });
     }
 
-    /// <summary>The user that a request's certificate names, itself or through a front proxy's headers; null for none.</summary>
+    /// <summary>Returns the user from the client certificate, or from a trusted front proxy's headers; null if there is none.</summary>
     public static ClientIdentity? IdentityOf(HttpContext context) =>
         context.Features.Get<Verdict>() is not { } verdict || verdict.Dates.DateFaultOf(verdict.Certificate) is not null ? null
         : verdict.Proxy?.IdentityOf(verdict.Certificate, context.Request.Headers)
             ?? (verdict.IsUser ? ClientIdentity.Of(verdict.Certificate) : null);
 
-    /// <summary>Reads the published authorities again and again, until stopped.</summary>
+    /// <summary>Polls the ConfigMap extension-apiserver-authentication for the published CAs until canceled.</summary>
     public async Task LookUpAsync(KubeClient client, CancellationToken stopping)
     {
         string failure = "";

@@ -6,12 +6,13 @@ using Microsoft.AspNetCore.Connections;
 namespace Kapell.Component.Access;
 
 /// <summary>
-/// Takes any client certificate in the handshake and notes what is wrong with it. What a bad one means is said to each request, which may
-/// have a token too.
+/// Accepts any client certificate in the TLS handshake and records the result of its verification. Each request is authenticated later,
+/// because a client with an invalid certificate may still send a valid token.
 /// </summary>
-/// <param name="refused">Hears of each certificate that names nobody.</param>
+/// <param name="refused">Called with the reason for each certificate that fails verification.</param>
 public sealed class ClientHandshake(ClientCertificateCheck check, Action<string> refused)
 {
+    /// <summary>Requests a client certificate and stores it in the connection's features as a <see cref="CallerCertificate"/>.</summary>
     public void Accept(ConnectionContext connection, SslServerAuthenticationOptions handshake) => Ask(handshake, (shown, chain) =>
     {
         string? fault = check.FaultOf(shown, chain);
@@ -23,7 +24,7 @@ public sealed class ClientHandshake(ClientCertificateCheck check, Action<string>
     });
 
     /// <summary>Asks the client for a certificate, and lets the handshake succeed with any or none.</summary>
-    /// <param name="judge">Gets the certificate, and the intermediates that came with it.</param>
+    /// <param name="judge">Called with the client's certificate and the intermediates that it sent.</param>
     public static void Ask(SslServerAuthenticationOptions handshake, Action<X509Certificate2, X509Chain?> judge)
     {
         handshake.ClientCertificateRequired = true;
@@ -32,7 +33,7 @@ public sealed class ClientHandshake(ClientCertificateCheck check, Action<string>
             RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true,
             VerificationFlags = X509VerificationFlags.AllFlags,
         };
-#pragma warning disable CA5359 // The verdict is used for each request.
+#pragma warning disable CA5359 // The verification result is enforced per request.
         handshake.RemoteCertificateValidationCallback = (_, certificate, chain, _) =>
         {
             if (certificate is X509Certificate2 shown)
@@ -45,7 +46,7 @@ public sealed class ClientHandshake(ClientCertificateCheck check, Action<string>
 #pragma warning restore CA5359
     }
 
-    /// <summary>The certificate of a request's connection, when it is good now.</summary>
+    /// <summary>Returns the connection's certificate if it passed verification and is within its validity period; otherwise null.</summary>
     public X509Certificate2? Good(CallerCertificate? shown) =>
         shown is not null && (shown.Fault ?? check.DateFaultOf(shown.Certificate)) is null ? shown.Certificate : null;
 }

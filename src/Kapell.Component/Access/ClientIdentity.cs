@@ -5,24 +5,29 @@ using Kapell.Machinery;
 
 namespace Kapell.Component.Access;
 
-/// <summary>Who a client is, as its certificate or the API server says.</summary>
+/// <summary>An authenticated client's user name and groups, from its certificate or from a TokenReview.</summary>
 public sealed record ClientIdentity(string User, IReadOnlyList<string> Groups)
 {
     private const string Authenticated = "system:authenticated";
 
+    /// <summary>The identity of requests without credentials.</summary>
     public static readonly ClientIdentity Anonymous = new("system:anonymous", ["system:unauthenticated"]);
 
+    /// <summary>The user's unique ID; empty if unknown.</summary>
     public string Uid { get; init; } = "";
 
-    /// <summary>What else the API server knows of the user: its <c>extra</c>, or nothing.</summary>
+    /// <summary>The user's <c>extra</c> attributes; an undefined element if there are none.</summary>
     public JsonElement Extra { get; init; }
 
-    /// <summary>By common name and organizations; who has no name is nobody, whatever else the certificate says.</summary>
+    /// <summary>
+    /// Reads the user from a certificate's common name and the groups from its organizations; null without a common name.
+    /// </summary>
     public static ClientIdentity? Of(X509Certificate2 certificate) =>
         CertificateSubject.Of(certificate) is { CommonName.Length: > 0 } subject
             ? new ClientIdentity(subject.CommonName, [.. subject.Organizations, Authenticated])
             : null;
 
+    /// <summary>Reads the identity from a TokenReview's result and adds the group system:authenticated.</summary>
     /// <param name="user">The <c>status.user</c> of a TokenReview.</param>
     public static ClientIdentity Of(JsonElement user)
     {

@@ -5,7 +5,7 @@ namespace Kapell.Component.Access;
 /// <summary>The flags of delegated authentication and authorization, for the ports of controller manager and scheduler.</summary>
 internal static class DelegationFlags
 {
-    /// <returns>Reads the flags once they are parsed.</returns>
+    /// <returns>A function that builds the options; call it after the flags are parsed.</returns>
     public static Func<DelegationOptions> Add(FlagSet flags)
     {
         DelegationOptions usual = new();

@@ -7,15 +7,16 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.Component.Access;
 
 /// <summary>The front proxies that a port trusts, and the headers in which they name the user (<c>--requestheader-*</c>).</summary>
-/// <param name="AllowedNames">Common names of their certificates; empty allows any.</param>
+/// <param name="AllowedNames">The allowed common names of proxy certificates; empty allows any.</param>
 public sealed record FrontProxy(
     IReadOnlyList<string> AllowedNames, IReadOnlyList<string> UserHeaders, IReadOnlyList<string> UidHeaders,
     IReadOnlyList<string> GroupHeaders, IReadOnlyList<string> ExtraPrefixes)
 {
-    /// <summary>Upstream's headers, for a proxy of any name.</summary>
+    /// <summary>The default: the <c>X-Remote-*</c> headers, and any common name.</summary>
     public static FrontProxy Usual { get; } = new([], ["x-remote-user"], [], ["x-remote-group"], ["x-remote-extra-"]);
 
-    /// <param name="proxy">A certificate that the front proxies' authority has signed.</param>
+    /// <summary>Reads the user's identity from the headers that a front proxy has set.</summary>
+    /// <param name="proxy">The client certificate, already verified against the front-proxy CA.</param>
     /// <returns>Null when the proxy's name is not allowed, or the request names no user.</returns>
     public ClientIdentity? IdentityOf(X509Certificate2 proxy, IHeaderDictionary headers)
     {

@@ -6,18 +6,21 @@ using Kapell.Base;
 
 namespace Kapell.Component.Access;
 
-/// <summary>A server's certificate that nobody has signed, for ports whose owner gave none.</summary>
+/// <summary>Creates self-signed serving certificates for ports that have no configured certificate.</summary>
 public static class SelfSigned
 {
+    /// <summary>Creates an in-memory certificate with an ECDSA P-256 key, valid for one year.</summary>
     /// <param name="subject">The common name.</param>
-    /// <param name="names">Names and addresses of the server.</param>
+    /// <param name="names">The server's DNS names and IP addresses, for the subject alternative names.</param>
     public static X509Certificate2 Make(string subject, IEnumerable<string> names, DateTimeOffset now)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         return TlsCertificate.Prepare(Request(subject, names, key).CreateSelfSigned(now.AddHours(-1), now.AddYears(1)));
     }
 
-    /// <summary>The files NAME.crt and NAME.key in a folder, made unless both are there. The certificate is its own CA.</summary>
+    /// <summary>
+    /// Returns the paths of NAME.crt and NAME.key in a folder, creating both unless both exist. The certificate is its own CA.
+    /// </summary>
     /// <exception cref="FlagException">The folder cannot be written.</exception>
     public static (string Cert, string Key) KeepIn(
         string folder, string name, string subject, IEnumerable<string> names, DateTimeOffset now)

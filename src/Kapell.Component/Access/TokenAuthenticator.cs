@@ -9,7 +9,7 @@ using Kapell.Machinery;
 namespace Kapell.Component.Access;
 
 /// <summary>
-/// Finds out who calls a component: by a certificate that the client authority signed, or by a token that the API server knows.
+/// Authenticates a component's callers by a verified client certificate or by a bearer token, which the API server checks in a TokenReview.
 /// </summary>
 public sealed class TokenAuthenticator(KubeClient? client, bool anonymous, TimeProvider time)
 {
@@ -17,12 +17,13 @@ public sealed class TokenAuthenticator(KubeClient? client, bool anonymous, TimeP
     private static readonly GroupVersionResource Reviews = new("authentication.k8s.io", "v1", "tokenreviews");
     private readonly ConcurrentDictionary<string, (ClientIdentity? Who, DateTimeOffset Until)> _tokens = new(StringComparer.Ordinal);
 
-    /// <summary>How long an answer about a token is cached.</summary>
+    /// <summary>How long the result of a TokenReview is cached.</summary>
     public TimeSpan KeepFor { get; init; } = TimeSpan.FromMinutes(2);
 
-    /// <param name="certificate">Only one that the client authority vouches for.</param>
-    /// <param name="authorization">The header of that name; may be empty.</param>
-    /// <returns>Null when the client must say who it is.</returns>
+    /// <summary>Authenticates a request, trying the certificate before the token.</summary>
+    /// <param name="certificate">The client certificate if it has passed verification; otherwise null.</param>
+    /// <param name="authorization">The value of the Authorization header; may be empty.</param>
+    /// <returns>Null if the token is invalid, or if there are no credentials and anonymous access is off.</returns>
     public async Task<ClientIdentity?> FindAsync(X509Certificate2? certificate, string authorization, CancellationToken cancellation)
     {
         if (certificate is not null && ClientIdentity.Of(certificate) is { } known)
@@ -34,7 +35,7 @@ public sealed class TokenAuthenticator(KubeClient? client, bool anonymous, TimeP
         if (authorization.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase)
             && authorization[Bearer.Length..].Trim() is { Length: > 0 } token)
         {
-            return await ByTokenAsync(token, cancellation); // A wrong token is never taken for no token.
+            return await ByTokenAsync(token, cancellation); // An invalid token never falls back to anonymous.
         }
 
         return anonymous ? ClientIdentity.Anonymous : null;

@@ -7,13 +7,17 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Component.Logging;
 
-/// <summary>Formats a log entry for <c>--logging-format=json</c>, with the keys that collectors of Kubernetes' logs expect.</summary>
-/// <remarks>Upstream: component-base/logs/json. Errors are the entries without <c>v</c>.</remarks>
+/// <summary>
+/// Formats log entries for <c>--logging-format=json</c>, with the keys that Kubernetes log collectors expect. Error entries have no
+/// <c>v</c> key.
+/// </summary>
+/// <remarks>Kubernetes: k8s.io/component-base/logs/json</remarks>
 public static class JsonLogLine
 {
     private static readonly JsonWriterOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <param name="state">The entry's named values, if it is a list of them; each becomes a key.</param>
+    /// <summary>Formats one log entry as a single line of JSON.</summary>
+    /// <param name="state">The entry's structured state. If it is a list of named values, each becomes a JSON key.</param>
     public static string Of<TState>(DateTimeOffset now, LogLevel level, string category, string message, TState state, Exception? error)
     {
         ArrayBufferWriter<byte> bytes = new();

@@ -6,8 +6,9 @@ namespace Kapell.Component.Logging;
 /// <param name="SplitsStream">Informational lines go to standard output; warnings and errors stay on standard error.</param>
 public sealed record LogSettings(LogLevel Level, bool IsJson = false, bool SplitsStream = false);
 
-/// <summary>A log that takes its settings from the component's flags, which are parsed after the log is made.</summary>
+/// <summary>A logger factory that can be configured after its creation, because a component's flags are parsed later.</summary>
 public interface IConfigurableLogs
 {
+    /// <summary>Applies the level and format to the log.</summary>
     void Configure(LogSettings settings);
 }

@@ -6,7 +6,7 @@ namespace Kapell.Component.Logging;
 /// <summary>The logging flags that all of Kubernetes' components have (klog and component-base/logs).</summary>
 public sealed class LoggingFlags
 {
-    /// <summary>The <c>--v</c> from which debug lines are written.</summary>
+    /// <summary>The lowest <c>--v</c> at which debug lines are written.</summary>
     public const int DebugVerbosity = 4;
 
     private const string Unbuffered = "each line is written at once";
@@ -14,6 +14,7 @@ public sealed class LoggingFlags
     private readonly FlagValue<string> _format;
     private readonly FlagValue<bool> _splitsJson, _splitsText;
 
+    /// <summary>Registers the logging flags.</summary>
     public LoggingFlags(FlagSet flags)
     {
         flags.Group("Log");
@@ -27,7 +28,7 @@ public sealed class LoggingFlags
         flags.NoEffect("log-text-info-buffer-size", "0", Unbuffered);
     }
 
-    /// <summary>The fields below <c>logging</c> in a component's configuration file, and their flags.</summary>
+    /// <summary>Maps each field below <c>logging</c> in a component's configuration file to its flag.</summary>
     public static IReadOnlyDictionary<string, string> Fields { get; } = new Dictionary<string, string>
     {
         ["logging.verbosity"] = "v", ["logging.format"] = "logging-format", ["logging.vmodule"] = "vmodule",
@@ -36,9 +37,12 @@ public sealed class LoggingFlags
         ["logging.options.text.infoBufferSize"] = "log-text-info-buffer-size",
     };
 
-    /// <summary>The field without a flag: files give it as a duration or in nanoseconds, and it has no effect.</summary>
+    /// <summary>
+    /// The path of the only logging field that is not mapped to a flag. It has no effect; files give it as a duration or in nanoseconds.
+    /// </summary>
     public static string FlushField => "logging.flushFrequency";
 
+    /// <summary>The settings from the parsed flags.</summary>
     public LogSettings Settings => new(_verbosity.Value >= DebugVerbosity ? LogLevel.Debug : LogLevel.Information, _format.Value == "json",
         (_format.Value == "json" ? _splitsJson : _splitsText).Value);
 }

@@ -5,8 +5,8 @@ using Kapell.Base;
 namespace Kapell.Component.Metrics;
 
 /// <summary>
-/// The metrics registry of all components: what Kapell's meters have counted since it was made, as Prometheus reads it. The counter
-/// <c>workqueue.adds</c> becomes <c>workqueue_adds_total</c>.
+/// A component's metrics registry: collects the measurements of Kapell's meters since its creation and renders them in Prometheus' text
+/// format. The counter <c>workqueue.adds</c> becomes <c>workqueue_adds_total</c>.
 /// </summary>
 public sealed class MeterText : IDisposable
 {
@@ -15,13 +15,14 @@ public sealed class MeterText : IDisposable
     private readonly ConcurrentQueue<MetricFamily> _families = new();
     private readonly Lock _scrape = new(); // one scrape at a time: each empties and refills the observable families
 
-    /// <summary>Counts the meters without a scope, which all components in the process share.</summary>
+    /// <summary>Collects the meters without a scope, which all components in the process share.</summary>
     public MeterText()
         : this(null)
     {
     }
 
-    /// <param name="scope">The meters of this scope are counted too.</param>
+    /// <summary>Collects the meters of the given scope and those without a scope.</summary>
+    /// <param name="scope">The value of <c>Meter.Scope</c> to collect; null for none.</param>
     public MeterText(object? scope)
     {
         _listener.InstrumentPublished = (instrument, listener) =>
@@ -39,6 +40,7 @@ public sealed class MeterText : IDisposable
         _listener.Start();
     }
 
+    /// <summary>Renders all metrics, including the process metrics, in Prometheus' text format.</summary>
     public string Write() => MetricsText.Of(text =>
     {
         lock (_scrape)
@@ -58,5 +60,6 @@ public sealed class MeterText : IDisposable
         ProcessMetrics.Write(text);
     });
 
+    /// <inheritdoc/>
     public void Dispose() => _listener.Dispose();
 }

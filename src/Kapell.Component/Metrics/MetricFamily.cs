@@ -9,7 +9,9 @@ namespace Kapell.Component.Metrics;
 /// <summary>The series of one instrument. Recording into a series that exists allocates nothing. Safe for concurrent use.</summary>
 internal sealed class MetricFamily
 {
-    /// <summary>Clients choose some label values. Beyond this many series, all new ones count as one: <c>overflow="true"</c>.</summary>
+    /// <summary>
+    /// Limits the cardinality, because clients choose some label values. Further series are merged into one with <c>overflow="true"</c>.
+    /// </summary>
     private const int SeriesMax = 10_000;
     private static readonly Tag[] Overflow = [new("overflow", "true")];
     private static readonly double[] UsualBounds = [.. Enumerable.Range(0, 15).Select(static i => 0.001 * Math.Pow(2, i))]; // 1 ms to 16 s
@@ -49,7 +51,7 @@ internal sealed class MetricFamily
         series.Record(value, _isSum);
     }
 
-    /// <summary>An observable instrument names all its series at each scrape; those that it leaves out have ended.</summary>
+    /// <summary>Drops an observable instrument's series before a scrape, so that those it no longer reports disappear.</summary>
     public void ForgetObserved()
     {
         if (_instrument.IsObservable)

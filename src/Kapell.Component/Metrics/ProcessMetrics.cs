@@ -6,11 +6,12 @@ using Kapell.Client;
 
 namespace Kapell.Component.Metrics;
 
-/// <summary>What monitoring asks of every process: memory, processor time, files (the names of Prometheus' client libraries).</summary>
+/// <summary>The standard process metrics of Prometheus' client libraries: memory, CPU time and file descriptors.</summary>
 public static class ProcessMetrics
 {
     private const string OpenFilesLimit = "Max open files";
 
+    /// <summary>Appends the process metrics and <c>kubernetes_build_info</c>.</summary>
     public static void Write(MetricsText text)
     {
         using Process self = Process.GetCurrentProcess();

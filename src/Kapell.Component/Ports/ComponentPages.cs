@@ -8,8 +8,8 @@ using Kapell.Machinery;
 namespace Kapell.Component.Ports;
 
 /// <summary>
-/// The pages in which a component describes itself: <c>/statusz</c>, <c>/flagz</c> and <c>/configz</c>. The first two are text, or JSON
-/// for a client that asks for the kinds of <c>config.k8s.io/v1alpha1</c>. The port decides who may read them.
+/// A component's diagnostic pages: <c>/statusz</c>, <c>/flagz</c> and <c>/configz</c>. The first two are plain text, or JSON if the client
+/// asks for the kinds of <c>config.k8s.io/v1alpha1</c>. The port that serves them does the authorization.
 /// </summary>
 /// <param name="component">Upstream's name of the program.</param>
 /// <param name="paths">The other paths of the same port.</param>
@@ -18,6 +18,7 @@ public sealed class ComponentPages(string component, FlagSet flags, ReportedVers
     private const string Text = "text/plain; charset=utf-8";
     private readonly DateTimeOffset _started = time.GetUtcNow();
 
+    /// <summary>The component's upstream name, such as <c>kube-scheduler</c>.</summary>
     public string Component => component;
 
     /// <summary>The key and content of <c>/configz</c>; null for a component without that page.</summary>
@@ -26,8 +27,9 @@ public sealed class ComponentPages(string component, FlagSet flags, ReportedVers
     /// <summary>The paths that <see cref="Answer"/> serves.</summary>
     public IReadOnlyList<string> Paths => Configuration is null ? ["/flagz", "/statusz"] : ["/configz", "/flagz", "/statusz"];
 
-    /// <param name="accept">The request's header Accept.</param>
-    /// <returns>Null for another path.</returns>
+    /// <summary>Returns the status code, content type and body of the page at a path.</summary>
+    /// <param name="accept">The request's Accept header.</param>
+    /// <returns>Null if the path is not one of <see cref="Paths"/>.</returns>
     public (int Code, string Type, string Body)? Answer(string path, string accept) => path switch
     {
         "/statusz" => Wants(accept, "Statusz") ? Structured("Statusz", Status()) : (200, Text, StatusText()),

@@ -17,6 +17,7 @@ public sealed class HttpsListener(
     ListenerOptions options, ServerTlsRules rules, ServingCertificates certificates,
     Action<ConnectionContext, SslServerAuthenticationOptions> askClient)
 {
+    /// <summary>Adds the HTTPS endpoint to a web host.</summary>
     public void AddTo(IWebHostBuilder host, IPEndPoint address)
     {
         if (options.SharesPort)

@@ -11,6 +11,7 @@ public sealed class ListenerFlags
     private readonly FlagValue<bool> _noHttp2, _sharesPort;
     private readonly FlagValue<int> _streams;
 
+    /// <summary>Registers the flags for TLS, HTTP/2 and the socket.</summary>
     public ListenerFlags(FlagSet flags)
     {
         _minVersion = flags.String("tls-min-version", "", "VersionTLS12 or VersionTLS13; 1.2 is the least.");
@@ -25,9 +26,11 @@ public sealed class ListenerFlags
         flags.NoEffect("permit-address-sharing", false, "the socket always has SO_REUSEADDR");
     }
 
+    /// <summary>Returns the minimum TLS version and the cipher suites from the parsed flags.</summary>
     /// <exception cref="FlagException">A version or cipher is unknown.</exception>
     public ServerTlsRules Tls() => ServerTlsRules.Parse(_minVersion.Value, _suites.Value);
 
+    /// <summary>Returns the listener's settings from the parsed flags.</summary>
     /// <exception cref="FlagException">A value is malformed.</exception>
     public ListenerOptions Options() => new()
     {
@@ -42,7 +45,7 @@ public sealed class ListenerFlags
 
     private static NamedCertificate ParseNamed(string text)
     {
-        // The colon of a drive letter is no separator: the names follow the key, which follows the first comma.
+        // Skip the colon of a Windows drive letter: the separator is the first colon after the start of the key's path.
         int comma = text.IndexOf(',', StringComparison.Ordinal);
         int colon = comma < 0 ? -1 : text.IndexOf(':', Math.Min(text.Length, comma + (OperatingSystem.IsWindows() ? 3 : 1)));
         string[] names = colon < 0 ? [] : text[(colon + 1)..].Split(',', StringSplitOptions.TrimEntries);

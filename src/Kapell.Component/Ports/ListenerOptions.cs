@@ -3,17 +3,19 @@ namespace Kapell.Component.Ports;
 /// <summary>The settings of an HTTPS port, read from <see cref="ListenerFlags"/>.</summary>
 public sealed record ListenerOptions
 {
+    /// <summary>The default limit of concurrent streams per HTTP/2 connection.</summary>
     public const int UsualStreamsMax = 1000;
 
     /// <summary>Certificates for server names (SNI), beside the default one.</summary>
     public IReadOnlyList<NamedCertificate> Named { get; init; } = [];
 
+    /// <summary>True if HTTP/2 is offered in addition to HTTP/1.1.</summary>
     public bool Http2 { get; init; } = true;
 
-    /// <summary>Concurrent streams of one HTTP/2 connection.</summary>
+    /// <summary>The limit of concurrent streams per HTTP/2 connection.</summary>
     public int StreamsMax { get; init; } = UsualStreamsMax;
 
-    /// <summary>The socket has SO_REUSEPORT.</summary>
+    /// <summary>True if the socket is opened with SO_REUSEPORT.</summary>
     public bool SharesPort { get; init; }
 }
 

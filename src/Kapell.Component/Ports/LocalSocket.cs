@@ -2,10 +2,11 @@ using System.Net.Sockets;
 
 namespace Kapell.Component.Ports;
 
-/// <summary>HTTP over a socket of this machine: what container runtimes, drivers and plugins listen on.</summary>
+/// <summary>HTTP over a Unix domain socket, as used by container runtimes, CSI drivers and plugins.</summary>
 public static class LocalSocket
 {
-    /// <param name="path">Of the socket. One that begins with a zero is a name without a file.</param>
+    /// <summary>Creates an HTTP handler that connects to the socket, whatever host a request names.</summary>
+    /// <param name="path">The socket's path. A leading NUL character denotes an abstract socket.</param>
     public static SocketsHttpHandler Open(string path)
     {
         UnixDomainSocketEndPoint address = new(path);

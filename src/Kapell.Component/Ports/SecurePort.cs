@@ -14,8 +14,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Component.Ports;
 
 /// <summary>
-/// The HTTPS port on which a scheduler or a controller manager says whether it works, and what it did. Health is for everybody; metrics are
-/// for whom the API server allows them (<c>nonResourceURLs: ["/metrics"]</c>).
+/// The HTTPS port for health checks and metrics of the scheduler and the controller manager. By default the health paths are public; other
+/// paths need the API server's authorization (<c>nonResourceURLs: ["/metrics"]</c>).
 /// </summary>
 public sealed class SecurePort : IAsyncDisposable
 {
@@ -55,10 +55,11 @@ public sealed class SecurePort : IAsyncDisposable
             : Task.CompletedTask;
     }
 
-    /// <param name="options">Null: no port is wanted.</param>
-    /// <param name="trouble">Why the component does not work; null when it does.</param>
-    /// <returns>Null when there is no port.</returns>
-    /// <exception cref="FlagException">The port is taken, and the command line demands it.</exception>
+    /// <summary>Starts serving health checks, metrics and diagnostic pages.</summary>
+    /// <param name="options">The port's settings; null disables the port.</param>
+    /// <param name="trouble">The health check: returns why the component is unhealthy, or null if it is healthy.</param>
+    /// <returns>Null if the port is disabled, or if the default port is in use.</returns>
+    /// <exception cref="FlagException">The port is in use and was set explicitly with <c>--secure-port</c>.</exception>
     public static async Task<SecurePort?> StartAsync(
         SecurePortOptions? options, KubeClient client, Func<string?> trouble, TimeProvider time, ILogger log,
         CancellationToken cancellation)
@@ -88,12 +89,13 @@ public sealed class SecurePort : IAsyncDisposable
         }
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _application.DisposeAsync();
         _metrics.Dispose();
         await _closing.CancelAsync();
-        await _lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // it ends only by this cancellation
+        await _lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // The lookup ends only by this cancellation.
         _closing.Dispose();
         _ownClients.ForEach(static c => c.Dispose());
     }
@@ -136,7 +138,7 @@ public sealed class SecurePort : IAsyncDisposable
         {
             if (!IsOpen(path) && await RefusalAsync(context, path) is { } refusal)
             {
-                // A certificate is judged once a connection: the next one may find the authorities that a lookup has read since.
+                // Certificates are verified once per connection. Close it, so that a retry is verified against CAs loaded in the meantime.
                 context.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
                 await SayAsync(context, refusal.Code, refusal.Text);
                 return;

@@ -15,7 +15,8 @@ public sealed class SecurePortFlags
     private readonly ListenerFlags _listener;
     private readonly Func<DelegationOptions> _delegation;
 
-    /// <param name="port">Upstream's for this component.</param>
+    /// <summary>Registers the flags of the port, including those for TLS and delegated authentication.</summary>
+    /// <param name="port">The default of <c>--secure-port</c>: upstream's port for this component.</param>
     public SecurePortFlags(FlagSet flags, int port)
     {
         _flags = flags;
@@ -40,8 +41,8 @@ public sealed class SecurePortFlags
     public SecurePortOptions? Options(ComponentPages pages) =>
         Options() is { } options ? options with { Program = pages.Component, Pages = pages } : null;
 
-    /// <summary>Null when no port is wanted.</summary>
-    /// <exception cref="FlagException">With what is wrong.</exception>
+    /// <summary>Returns the port's settings from the parsed flags; null for <c>--secure-port=0</c>.</summary>
+    /// <exception cref="FlagException">A flag has an invalid value.</exception>
     public SecurePortOptions? Options()
     {
         if (_port.Value == 0)
@@ -67,21 +68,26 @@ public sealed class SecurePortFlags
     }
 }
 
-/// <param name="IsDemanded">False: a port that is taken stops nothing.</param>
+/// <summary>The settings of a <see cref="SecurePort"/>.</summary>
+/// <param name="IsDemanded">True if a port that is in use is a fatal error; false if the component continues without it.</param>
 public sealed record SecurePortOptions(IPEndPoint Address, string CertFile, string KeyFile, string ClientCaFile,
     IReadOnlyList<string> OpenPaths, bool IsDemanded)
 {
-    /// <summary>Upstream's name of the program: the name of the files in <see cref="CertDir"/>.</summary>
+    /// <summary>The component's upstream name, used as the base name of the files in <see cref="CertDir"/>.</summary>
     public string Program { get; init; } = "kapell";
 
+    /// <summary>The folder for the self-signed certificate; empty keeps it in memory.</summary>
     public string CertDir { get; init; } = "";
 
+    /// <summary>The minimum TLS version and the cipher suites.</summary>
     public ServerTlsRules Tls { get; init; } = ServerTlsRules.Usual;
 
+    /// <summary>The settings for SNI, HTTP/2 and the socket.</summary>
     public ListenerOptions Listener { get; init; } = new();
 
+    /// <summary>The settings for delegated authentication and authorization.</summary>
     public DelegationOptions Delegation { get; init; } = new();
 
-    /// <summary>Served to whom the API server allows their paths; null for none.</summary>
+    /// <summary>The diagnostic pages, served to authorized clients; null for none.</summary>
     public ComponentPages? Pages { get; init; }
 }

@@ -6,13 +6,14 @@ using Kapell.Base;
 
 namespace Kapell.Component.Ports;
 
-/// <summary>The certificates of an HTTPS port, and the choice among them by the name that a client asks for (SNI).</summary>
-/// <remarks>Upstream: apiserver/pkg/server/dynamiccertificates/named_certificates.go.</remarks>
+/// <summary>The serving certificates of an HTTPS port, selected by the server name that the client sends (SNI).</summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/server/dynamiccertificates/named_certificates.go</remarks>
 public sealed class ServingCertificates
 {
     private readonly SslStreamCertificateContext _default;
     private readonly Dictionary<string, SslStreamCertificateContext> _byName = new(StringComparer.OrdinalIgnoreCase);
 
+    /// <summary>Loads the SNI certificates. Explicitly listed names take precedence over the names in certificates.</summary>
     /// <exception cref="FlagException">The files of a named certificate cannot be used.</exception>
     public ServingCertificates(SslStreamCertificateContext usual, IReadOnlyList<NamedCertificate> named)
     {
@@ -28,8 +29,8 @@ public sealed class ServingCertificates
     }
 
     /// <summary>Reads a certificate with its key and the intermediates that follow it in the file.</summary>
-    /// <param name="flag">The flag that an error names.</param>
-    /// <exception cref="FlagException">A file is missing, or the two do not belong together.</exception>
+    /// <param name="flag">The flag to name in an error message.</param>
+    /// <exception cref="FlagException">A file is unreadable, or the key does not match the certificate.</exception>
     public static SslStreamCertificateContext Load(string flag, string certFile, string keyFile)
     {
         try
@@ -44,7 +45,8 @@ public sealed class ServingCertificates
         }
     }
 
-    /// <param name="name">Empty when the client sent none, as it does for an IP address: then the address that it reached counts.</param>
+    /// <summary>Selects the certificate for a connection: by exact name, then by wildcard, otherwise the default.</summary>
+    /// <param name="name">The SNI name. It is empty if the client connected by IP address; the local address is then used instead.</param>
     public SslStreamCertificateContext For(string name, EndPoint? local)
     {
         if (_byName.Count == 0)
@@ -61,7 +63,7 @@ public sealed class ServingCertificates
         return _byName.GetValueOrDefault(name) ?? (dot < 0 ? null : _byName.GetValueOrDefault("*" + name[dot..])) ?? _default;
     }
 
-    // A certificate's IP addresses count only when the flag lists them.
+    // The IP addresses in a certificate are not used for selection; they must be listed in the flag.
     private static IEnumerable<string> NamesOf(X509Certificate2 certificate) =>
         certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(static e => e.EnumerateDnsNames())
             .Append(CertificateSubject.Of(certificate).CommonName).Where(static n => n.Length > 0 && !IPAddress.TryParse(n, out _));

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Component.Ports;
 
-/// <summary>The small HTTP port on which a component says whether it works, and what it did.</summary>
+/// <summary>A small plain-HTTP server for a component's health checks and metrics.</summary>
 public sealed class StatusServer : IAsyncDisposable
 {
     private readonly WebApplication _application;
@@ -18,9 +18,10 @@ public sealed class StatusServer : IAsyncDisposable
     public static Task<StatusServer> StartAsync(IPEndPoint address, Func<string, (int Code, string Type, string Body)?> answer,
         CancellationToken cancellation) => StartAsync(address, answer, null, cancellation);
 
-    /// <param name="answer">For a path: code, media type and body; null for a path that is not served.</param>
-    /// <param name="pages">Served beside the paths of <paramref name="answer"/>.</param>
-    /// <exception cref="IOException">The port is taken.</exception>
+    /// <summary>Starts serving the paths of <paramref name="answer"/> and the diagnostic pages.</summary>
+    /// <param name="answer">Returns status code, media type and body for a path; null if the path is not served.</param>
+    /// <param name="pages">Diagnostic pages to serve in addition; null for none.</param>
+    /// <exception cref="IOException">The port is in use.</exception>
     public static async Task<StatusServer> StartAsync(IPEndPoint address, Func<string, (int Code, string Type, string Body)?> answer,
         ComponentPages? pages, CancellationToken cancellation)
     {
@@ -45,5 +46,6 @@ public sealed class StatusServer : IAsyncDisposable
         return new StatusServer(application);
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync() => await _application.DisposeAsync();
 }

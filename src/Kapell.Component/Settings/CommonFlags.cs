@@ -8,7 +8,7 @@ namespace Kapell.Component.Settings;
 /// <summary>The flags that all of Kubernetes' components share: log, version, feature gates, profiling and metrics.</summary>
 public sealed class CommonFlags
 {
-    /// <summary>The reason for flags about Go's profiler.</summary>
+    /// <summary>The explanation of why the profiling flags have no effect.</summary>
     public const string NoProfiler = "/debug/pprof belongs to Go's runtime; profile this program with perf or dotnet-trace";
 
     private const string AllMetrics = "every metric is served, with all its labels; drop series in the scraper's relabeling rules";
@@ -21,6 +21,7 @@ public sealed class CommonFlags
     private readonly FlagValue<string> _version;
     private readonly FlagValue<IReadOnlyList<string>>? _emulated;
 
+    /// <summary>Registers the flags that all components share.</summary>
     /// <param name="isControlPlane">Adds the flags that kubelet and kube-proxy lack.</param>
     public CommonFlags(FlagSet flags, bool isControlPlane)
     {
@@ -53,7 +54,8 @@ public sealed class CommonFlags
         _ => null,
     };
 
-    /// <exception cref="FlagException">A flag names no version that can be reported.</exception>
+    /// <summary>The Kubernetes version to report, from the flags or the environment.</summary>
+    /// <exception cref="FlagException"><c>--version</c> or <c>--emulated-version</c> names an invalid version.</exception>
     public ReportedVersion Version
     {
         get
@@ -64,7 +66,9 @@ public sealed class CommonFlags
         }
     }
 
-    /// <summary>Gives the log its settings, and warns of each flag that was set without effect. Call it after the file is read.</summary>
+    /// <summary>
+    /// Configures the log and warns about each flag that is set but has no effect. Call it after reading the config file.
+    /// </summary>
     public void Start(ILoggerFactory logs)
     {
         (logs as IConfigurableLogs)?.Configure(_logging.Settings);

@@ -3,12 +3,13 @@ using Kapell.Client;
 
 namespace Kapell.Component.Settings;
 
-/// <summary>The flags that say how a component reaches the API server.</summary>
+/// <summary>The flags for a component's connection to the API server.</summary>
 public sealed class ConnectionFlags
 {
     private readonly FlagValue<string> _master;
 
-    /// <param name="burst">Upstream's default for this component.</param>
+    /// <summary>Registers the flags for the connection to the API server.</summary>
+    /// <param name="burst">The default of <c>--kube-api-burst</c>: upstream's value for this component.</param>
     public ConnectionFlags(FlagSet flags, int burst)
     {
         Kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server. In a pod its service account will do.");
@@ -18,19 +19,22 @@ public sealed class ConnectionFlags
         flags.NoEffect("kube-api-content-type", "application/vnd.kubernetes.protobuf", "the client chooses its encoding itself");
     }
 
+    /// <summary>The <c>--kubeconfig</c> flag.</summary>
     public FlagValue<string> Kubeconfig { get; }
 
+    /// <summary>The <c>--kube-api-qps</c> flag: the average number of requests per second; 0 means no limit.</summary>
     public FlagValue<double> Qps { get; }
 
+    /// <summary>The <c>--kube-api-burst</c> flag: the burst size of the client's rate limiter.</summary>
     public FlagValue<int> Burst { get; }
 
-    /// <summary>True when the API server is known even without a kubeconfig.</summary>
+    /// <summary>True if <c>--master</c> or the in-cluster configuration names the API server.</summary>
     public bool NeedsNoKubeconfig => _master.Value.Length > 0 || InCluster.IsAvailable;
 
-    /// <summary>The connection, with the rate that the flags allow.</summary>
+    /// <summary>Builds the client configuration, with the rate limit from the flags.</summary>
     /// <param name="kubeconfig">From the flag or a configuration file; may be empty if <see cref="NeedsNoKubeconfig"/>.</param>
     /// <exception cref="KubeconfigException">The file cannot be used.</exception>
-    /// <exception cref="FlagException">The value of <c>--master</c> is no URL.</exception>
+    /// <exception cref="FlagException">The value of <c>--master</c> is not a URL.</exception>
     public RestConfig Load(string kubeconfig)
     {
         string master = _master.Value.Contains("://", StringComparison.Ordinal) ? _master.Value : "https://" + _master.Value;

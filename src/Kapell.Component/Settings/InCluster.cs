@@ -4,7 +4,8 @@ using Kapell.Client;
 
 namespace Kapell.Component.Settings;
 
-/// <summary>The API server and credentials that a pod gets from its kubelet (client-go: rest.InClusterConfig).</summary>
+/// <summary>The in-cluster client configuration: the API server's address and the service account credentials of a pod.</summary>
+/// <remarks>Kubernetes: k8s.io/client-go/rest InClusterConfig</remarks>
 public static class InCluster
 {
     private const string Folder = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -14,7 +15,8 @@ public static class InCluster
 
     private static string Host => Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST") ?? "";
 
-    /// <exception cref="KubeconfigException">The cluster's authority cannot be read.</exception>
+    /// <summary>Builds the client configuration from the pod's environment variables and service account files.</summary>
+    /// <exception cref="KubeconfigException">The cluster's CA certificate cannot be read.</exception>
     public static RestConfig Load() => Load(Host, Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_PORT") ?? "443", Folder);
 
     internal static RestConfig Load(string host, string port, string folder)

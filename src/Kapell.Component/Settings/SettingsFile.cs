@@ -7,22 +7,24 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.Component.Settings;
 
 /// <summary>
-/// A component's settings in upstream's format, read into its flags: each field sets the flag that means the same. Flags on the command
-/// line come first. A field that this version does not know is refused, unless it says nothing (<c>0</c>, <c>""</c>, <c>0s</c>, <c>{}</c>).
+/// Reads a component's configuration file in upstream's format into the equivalent flags. Flags on the command line take precedence. An
+/// unknown field is refused unless it has a zero value (<c>0</c>, <c>""</c>, <c>0s</c>, <c>{}</c>).
 /// </summary>
-/// <param name="apiVersion">And <paramref name="kind"/>: what the file must be.</param>
-/// <param name="fields">Path of each field, such as <c>clientConnection.kubeconfig</c>, and its flag.</param>
-/// <param name="idle">Fields that change nothing here, with the one value that they may have, or
-/// <c>*</c>; <c>ipvs.*</c> stands for all below it.</param>
+/// <param name="apiVersion">The apiVersion that the file must declare, together with <paramref name="kind"/>.</param>
+/// <param name="fields">Maps each field's path, such as <c>clientConnection.kubeconfig</c>, to its flag.</param>
+/// <param name="idle">
+/// The fields that have no effect, each with its only accepted value or <c>*</c> for any. A key such as <c>ipvs.*</c> covers all fields
+/// below <c>ipvs</c>.
+/// </param>
 public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictionary<string, string> fields,
     IReadOnlyDictionary<string, string> idle)
 {
     private const int BytesMax = 1 << 20;
 
-    /// <summary>Fields in which 0 is a value, not the lack of one: upstream's type has a pointer there.</summary>
+    /// <summary>The fields in which 0 is an explicit value rather than "unset", because upstream's type has a pointer there.</summary>
     public IReadOnlyCollection<string> ZeroCounts { get; init; } = [];
 
-    /// <summary>True for a field that has a flag or is listed as idle by its own name.</summary>
+    /// <summary>True if the field maps to a flag or is listed by its exact path as having no effect.</summary>
     public bool Knows(string path) => fields.ContainsKey(path) || idle.ContainsKey(path);
 
     /// <summary>The flags' current values in the form of the file, for <c>/configz</c> and <c>--write-config-to</c>.</summary>
@@ -46,7 +48,8 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
         return root;
     }
 
-    /// <exception cref="FlagException">With the file, the field and what is wrong.</exception>
+    /// <summary>Reads the file and sets each flag that was not given on the command line.</summary>
+    /// <exception cref="FlagException">The file is unreadable or invalid; the message names the file and the field.</exception>
     public void Read(string file, FlagSet flags)
     {
         try
@@ -87,7 +90,7 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
                     $"--config {file}: {path}: not served by this version; next: take the field out, or see --help for what there is");
             }
 
-            // Two fields may share a flag: one that only repeats the default does not undo the other.
+            // Two fields may map to one flag: a field with the default value does not override the other.
             if (!given.Contains(flag) && !(flags.WasSet(flag) && Text(value) == flags.DefaultOf(flag)))
             {
                 try
@@ -102,7 +105,7 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
         }
     }
 
-    /// <summary>A known field ends a path even where it holds an object.</summary>
+    /// <summary>Flattens the file into paths and values. A field that maps to a flag is a leaf even if it holds an object.</summary>
     private IEnumerable<(string Path, JsonNode? Value)> Leaves(string path, JsonObject node) => node.SelectMany(field =>
     {
         string name = path.Length > 0 ? $"{path}.{field.Key}" : field.Key;
@@ -130,7 +133,7 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
         },
     };
 
-    /// <summary>As a flag has it: lists with commas, maps as <c>name=value</c>.</summary>
+    /// <summary>Formats a value in flag syntax: lists separated by commas, maps as <c>name=value</c>.</summary>
     private static string Text(JsonNode? value) => value switch
     {
         JsonArray a => string.Join(',', a.Select(Text)),

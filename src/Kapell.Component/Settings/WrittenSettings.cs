@@ -11,8 +11,10 @@ public sealed class WrittenSettings(FlagSet flags)
     private readonly FlagValue<string> _file = flags.String("write-config-to", "",
         "Write the settings in effect to this file, as JSON that --config reads, and end.");
 
+    /// <summary>True if <c>--write-config-to</c> names a file.</summary>
     public bool IsWanted => _file.Value.Length > 0;
 
+    /// <summary>Writes the settings to the flag's file as indented JSON.</summary>
     /// <exception cref="FlagException">The file cannot be written.</exception>
     public void Write(JsonObject settings)
     {
