@@ -4,54 +4,85 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery;
 
-/// <summary>The kind of a field error: the <c>reason</c> of a Status cause (upstream: field.ErrorType).</summary>
+/// <summary>The type of a field error, which becomes the <c>reason</c> of a Status cause.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation/field ErrorType</remarks>
 public enum FieldErrorType
 {
+    /// <summary>The value refers to something that does not exist.</summary>
     NotFound,
+
+    /// <summary>A required field is missing or empty.</summary>
     Required,
+
+    /// <summary>A value that must be unique occurs more than once.</summary>
     Duplicate,
+
+    /// <summary>The value is malformed or out of range.</summary>
     Invalid,
+
+    /// <summary>The value is not one of the supported values.</summary>
     NotSupported,
+
+    /// <summary>The field may not be set under the current conditions.</summary>
     Forbidden,
+
+    /// <summary>The value exceeds the length limit.</summary>
     TooLong,
+
+    /// <summary>The list has too many items.</summary>
     TooMany,
+
+    /// <summary>The value has the wrong type.</summary>
     TypeInvalid,
+
+    /// <summary>Validation failed for a reason unrelated to the input.</summary>
     Internal,
 }
 
 /// <summary>
-/// One fault of one field, with upstream's words (apimachinery field.Error): <c>spec.replicas: Invalid value: -1: must be greater
-/// than or equal to 0</c>.
+/// A validation error of one field, formatted as upstream does: <c>spec.replicas: Invalid value: -1: must be greater than or equal to
+/// 0</c>.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation/field Error</remarks>
 public sealed record FieldError(FieldErrorType Type, FieldPath Path, string? BadValueText, string Detail)
 {
     private static readonly JsonSerializerOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
         MaxDepth = JsonDepth.Inner };
 
+    /// <summary>Creates an error for a required field that is missing or empty.</summary>
     public static FieldError Required(FieldPath path, string detail) => new(FieldErrorType.Required, path, null, detail);
 
+    /// <summary>Creates an error for an invalid value, which the message quotes.</summary>
     public static FieldError Invalid(FieldPath path, object? value, string detail) =>
         new(FieldErrorType.Invalid, path, Show(value), detail);
 
-    /// <summary>Invalid, where the value itself would tell nobody anything (upstream: field.OmitValueType).</summary>
+    /// <summary>Creates an error for an invalid value without quoting the value.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation/field OmitValueType</remarks>
     public static FieldError InvalidWithoutValue(FieldPath path, string detail) => new(FieldErrorType.Invalid, path, null, detail);
 
+    /// <summary>Creates an error for a value of the wrong type.</summary>
     public static FieldError TypeInvalid(FieldPath path, object? value, string detail) =>
         new(FieldErrorType.TypeInvalid, path, Show(value), detail);
 
+    /// <summary>Creates an error for a value that must be unique but is repeated.</summary>
     public static FieldError Duplicate(FieldPath path, object? value) => new(FieldErrorType.Duplicate, path, Show(value), "");
 
+    /// <summary>Creates an error for a reference to something that does not exist.</summary>
     public static FieldError NotFound(FieldPath path, object? value) => new(FieldErrorType.NotFound, path, Show(value), "");
 
+    /// <summary>Creates an error for a field that may not be set.</summary>
     public static FieldError Forbidden(FieldPath path, string detail) => new(FieldErrorType.Forbidden, path, null, detail);
 
+    /// <summary>Creates an error for a value that is too long. A negative limit is left out of the message.</summary>
     public static FieldError TooLong(FieldPath path, int bytesMax) =>
         new(FieldErrorType.TooLong, path, null, bytesMax >= 0 ? $"may not be more than {bytesMax} bytes" : "value is too long");
 
+    /// <summary>Creates an error for a list with too many items.</summary>
     public static FieldError TooMany(FieldPath path, int actual, int itemsMax) =>
         new(FieldErrorType.TooMany, path, actual.ToString(),
             itemsMax == 1 ? "must have at most 1 item" : $"must have at most {itemsMax} items");
 
+    /// <summary>Creates an error for an unsupported value; the message lists the supported ones.</summary>
     public static FieldError NotSupported(FieldPath path, object? value, IEnumerable<string> supported)
     {
         string[] quoted = [.. supported.Select(s => "\"" + s + "\"")];
@@ -59,6 +90,7 @@ public sealed record FieldError(FieldErrorType Type, FieldPath Path, string? Bad
             quoted.Length == 0 ? "" : "supported values: " + string.Join(", ", quoted));
     }
 
+    /// <summary>Creates an error for a failure that the input did not cause.</summary>
     public static FieldError Internal(FieldPath path, string detail) => new(FieldErrorType.Internal, path, null, detail);
 
     /// <summary>The CamelCase reason of a Status cause.</summary>
@@ -98,6 +130,7 @@ public sealed record FieldError(FieldErrorType Type, FieldPath Path, string? Bad
         }
     }
 
+    /// <inheritdoc/>
     public override string ToString() => Path + ": " + Body;
 
     private static string Show(object? value) => value switch

@@ -5,27 +5,34 @@ namespace Kapell.Machinery;
 /// <summary>One term of a field selector: <c>field=value</c> or <c>field!=value</c>.</summary>
 public sealed record FieldRequirement(string Field, string Value, bool Negated)
 {
+    /// <inheritdoc/>
     public override string ToString() =>
         Field + (Negated ? "!=" : "=") +
         Value.Replace("\\", "\\\\", StringComparison.Ordinal).Replace(",", "\\,", StringComparison.Ordinal).Replace("=", "\\=",
             StringComparison.Ordinal);
 }
 
-/// <summary>Chooses objects by declared fields: all terms must hold (apimachinery fields.Selector). Immutable.</summary>
+/// <summary>An immutable field selector. An object matches if all its terms match.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/fields Selector</remarks>
 public sealed class FieldSelector
 {
     private FieldSelector(IReadOnlyList<FieldRequirement> requirements) => Requirements = requirements;
 
+    /// <summary>The empty selector, which matches every object.</summary>
     public static FieldSelector Everything { get; } = new([]);
 
+    /// <summary>The selector's terms.</summary>
     public IReadOnlyList<FieldRequirement> Requirements { get; }
 
+    /// <summary>True if the selector has no terms and so matches every object.</summary>
     public bool IsEverything => Requirements.Count == 0;
 
-    /// <exception cref="StatusException">BadRequest with upstream's words.</exception>
+    /// <summary>Parses a selector such as <c>spec.nodeName=a,status.phase!=Failed</c>.</summary>
+    /// <exception cref="StatusException">BadRequest with upstream's message.</exception>
     public static FieldSelector Parse(string text) =>
         TryParse(text, out FieldSelector selector, out string error) ? selector : throw new StatusException(Status.BadRequest(error));
 
+    /// <summary>Parses a selector; returns false with upstream's error message if it is malformed.</summary>
     public static bool TryParse(string text, out FieldSelector selector, out string error)
     {
         selector = Everything;
@@ -54,10 +61,11 @@ public sealed class FieldSelector
         return true;
     }
 
-    /// <summary>The value this field must have, or null when any value may do.</summary>
+    /// <summary>Returns the value that the selector requires a field to equal; null if it requires none.</summary>
     public string? ExactValue(string field) => Requirements.FirstOrDefault(r => r.Field == field && !r.Negated)?.Value;
 
-    /// <param name="lookup">Field name to value; "" when absent.</param>
+    /// <summary>True if an object's fields satisfy all terms.</summary>
+    /// <param name="lookup">Returns the value of a field by its name; "" if the field is absent.</param>
     public bool Matches(Func<string, string> lookup)
     {
         foreach (FieldRequirement r in Requirements)
@@ -71,6 +79,7 @@ public sealed class FieldSelector
         return true;
     }
 
+    /// <inheritdoc/>
     public override string ToString() => string.Join(",", Requirements);
 
     private static List<string> Terms(string text)
@@ -115,7 +124,7 @@ public sealed class FieldSelector
             }
             else if (c is ',' or '=')
             {
-                // Go prints the rune as its number.
+                // Upstream's message shows the character's numeric code.
                 error = $"invalid field selector: unescaped character in value: {(int)c}";
                 return false;
             }

@@ -4,8 +4,8 @@ using System.Text.RegularExpressions;
 namespace Kapell.Machinery;
 
 /// <summary>
-/// Regular expressions as Go writes them (RE2): the same text must match here and upstream. Matching takes time in proportion to the
-/// input, whatever the expression, so users may bring their own.
+/// Compiles regular expressions in Go's RE2 syntax, so that a pattern matches the same text here as upstream. Matching takes linear time,
+/// so user-supplied patterns are safe.
 /// </summary>
 public static class GoRegex
 {
@@ -17,7 +17,8 @@ public static class GoRegex
         ("[:ascii:]", @"\x00-\x7F"),
     ];
 
-    /// <exception cref="ArgumentException">The expression is broken, or uses what RE2 does not have either.</exception>
+    /// <summary>Translates an RE2 pattern to .NET syntax and compiles it with the non-backtracking engine.</summary>
+    /// <exception cref="ArgumentException">The pattern is invalid or uses a construct that RE2 does not support.</exception>
     public static Regex Compile(string pattern)
     {
         try
@@ -30,7 +31,7 @@ public static class GoRegex
         }
     }
 
-    // Digits, words and spaces are ASCII in Go, "$" is the end of the text only, and named groups have a P.
+    // In RE2, \d, \w and \s are ASCII only, "$" matches only at the very end, and named groups are written (?P<name>...).
     private static string Translate(string pattern)
     {
         StringBuilder text = new(pattern.Length + 8);
@@ -50,7 +51,7 @@ public static class GoRegex
             }
             else if (inClass && c == '[')
             {
-                text.Append(@"\["); // Here it would begin a subtraction.
+                text.Append(@"\["); // In .NET an unescaped '[' could begin a character class subtraction.
             }
             else if (!inClass && c == '[')
             {

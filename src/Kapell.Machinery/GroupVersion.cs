@@ -3,13 +3,13 @@ namespace Kapell.Machinery;
 /// <summary>Group, version and kind of an object. The core group is the empty string.</summary>
 public readonly record struct GroupVersionKind(string Group, string Version, string Kind)
 {
-    /// <summary><c>v1</c> or <c>apps/v1</c>.</summary>
+    /// <summary>The <c>apiVersion</c> of the objects: <c>v1</c> or <c>apps/v1</c>.</summary>
     public string ApiVersion => Group.Length == 0 ? Version : Group + "/" + Version;
 
     /// <summary>The group and kind, without the version.</summary>
     public GroupKind GroupKind => new(Group, Kind);
 
-    /// <summary>From an object's own two fields; no text is refused, for a kind nobody knows is found nowhere.</summary>
+    /// <summary>Builds the value from an object's apiVersion and kind. Never fails: malformed input simply matches no known kind.</summary>
     public static GroupVersionKind Of(string apiVersion, string kind)
     {
         int slash = apiVersion.IndexOf('/', StringComparison.Ordinal);
@@ -28,7 +28,7 @@ public readonly record struct GroupKind(string Group, string Kind)
     public override string ToString() => Group.Length == 0 ? Kind : Kind + "." + Group;
 }
 
-/// <summary>Group, version and plural name of a resource, as they stand in a URL. The core group is the empty string.</summary>
+/// <summary>Group, version and plural name of a resource, as they appear in a URL. The core group is the empty string.</summary>
 public readonly record struct GroupVersionResource(string Group, string Version, string Resource)
 {
     /// <summary>The <c>apiVersion</c> of the resource's objects: <c>v1</c> or <c>apps/v1</c>.</summary>
@@ -37,14 +37,14 @@ public readonly record struct GroupVersionResource(string Group, string Version,
     /// <summary>The group and plural name, without the version.</summary>
     public GroupResource GroupResource => new(Group, Resource);
 
-    /// <summary><c>/api/v1</c> or <c>/apis/apps/v1</c>.</summary>
+    /// <summary>The URL path prefix of the group version: <c>/api/v1</c> or <c>/apis/apps/v1</c>.</summary>
     public string BasePath => Group.Length == 0 ? "/api/" + Version : "/apis/" + Group + "/" + Version;
 
     /// <summary>The text <c>apps/v1, Resource=deployments</c>.</summary>
     public override string ToString() => $"{ApiVersion}, Resource={Resource}";
 }
 
-/// <summary>Group and plural name.</summary>
+/// <summary>The API group and plural name of a resource, without a version.</summary>
 public readonly record struct GroupResource(string Group, string Resource)
 {
     /// <summary>Upstream's text: <c>pods</c> or <c>deployments.apps</c>.</summary>

@@ -3,14 +3,17 @@ using System.Text.Json;
 
 namespace Kapell.Machinery;
 
-/// <summary>A port by number or name, a count by number or percentage (apimachinery intstr.IntOrString).</summary>
+/// <summary>A value that is an integer or a string, such as a port's number or name, or a count or percentage.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/intstr IntOrString</remarks>
 public readonly record struct IntOrString(bool IsText, int Number, string Text)
 {
+    /// <summary>Creates an integer value.</summary>
     public static IntOrString Of(int number) => new(false, number, "");
 
+    /// <summary>Creates a string value.</summary>
     public static IntOrString Of(string text) => new(true, 0, text);
 
-    /// <summary>Null when the element is absent or neither an int32 nor a string.</summary>
+    /// <summary>Reads the value from a JSON element; null if it is absent or neither an int32 nor a string.</summary>
     public static IntOrString? From(JsonElement element) => element.ValueKind switch
     {
         JsonValueKind.Number when element.TryGetInt32(out int n) => Of(n),
@@ -18,6 +21,7 @@ public readonly record struct IntOrString(bool IsText, int Number, string Text)
         _ => null,
     };
 
+    /// <summary>Reads the value from a JSON node; null if it is absent or neither an int32 nor a string.</summary>
     public static IntOrString? From(System.Text.Json.Nodes.JsonNode? node) => node switch
     {
         System.Text.Json.Nodes.JsonValue v when v.TryGetValue(out int n) => Of(n),
@@ -26,7 +30,8 @@ public readonly record struct IntOrString(bool IsText, int Number, string Text)
     };
 
     /// <summary>
-    /// The number, or the percentage of <paramref name="total"/> rounded as told; false with upstream's text when it is neither.
+    /// Returns the integer, or the percentage of <paramref name="total"/> rounded up or down; false with upstream's message if the string
+    /// is not a percentage.
     /// </summary>
     [Obsolete("Kapell does not use it. A later version drops it.")]
     public bool TryScaled(int total, bool roundUp, out int value, out string error)
@@ -56,5 +61,6 @@ public readonly record struct IntOrString(bool IsText, int Number, string Text)
         return true;
     }
 
+    /// <inheritdoc/>
     public override string ToString() => IsText ? Text : Number.ToString(CultureInfo.InvariantCulture);
 }

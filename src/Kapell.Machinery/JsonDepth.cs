@@ -1,14 +1,14 @@
 namespace Kapell.Machinery;
 
 /// <summary>
-/// How deep JSON and YAML may nest: far beyond what people write, and within what a thread's stack can follow. A schema needs two levels
-/// for each of its own.
+/// The nesting limits for JSON and YAML: far above real objects, and low enough not to overflow a thread's stack. A CRD schema needs two
+/// JSON levels for each level that it describes.
 /// </summary>
 public static class JsonDepth
 {
-    /// <summary>For an object that a client sends.</summary>
+    /// <summary>The maximum depth of an object that a client sends.</summary>
     public const int Max = 500;
 
-    /// <summary>For what the server makes of it: lists, tables and field ownership hold such objects.</summary>
+    /// <summary>The maximum depth inside the server, where lists, tables and managedFields add levels around a client's object.</summary>
     public const int Inner = Max + 100;
 }

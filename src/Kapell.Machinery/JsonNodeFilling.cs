@@ -2,10 +2,10 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery;
 
-/// <summary>Setting fields of objects that are being filled in.</summary>
+/// <summary>Extension methods that set defaults in mutable JSON objects.</summary>
 public static class JsonNodeFilling
 {
-    /// <summary>Sets a field that is absent or null.</summary>
+    /// <summary>Sets a string field if it is absent or null.</summary>
     public static void Default(this JsonObject o, string name, string value)
     {
         if (o[name] is null)
@@ -14,6 +14,7 @@ public static class JsonNodeFilling
         }
     }
 
+    /// <summary>Sets an integer field if it is absent or null.</summary>
     public static void Default(this JsonObject o, string name, long value)
     {
         if (o[name] is null)
@@ -22,6 +23,7 @@ public static class JsonNodeFilling
         }
     }
 
+    /// <summary>Sets a boolean field if it is absent or null.</summary>
     public static void Default(this JsonObject o, string name, bool value)
     {
         if (o[name] is null)
@@ -30,7 +32,7 @@ public static class JsonNodeFilling
         }
     }
 
-    /// <summary>Sets a text field that is absent or empty: for fields that are plain strings upstream, where empty means unset.</summary>
+    /// <summary>Sets a string field if it is absent or empty. Use it for non-pointer strings upstream, where empty means unset.</summary>
     public static void DefaultText(this JsonObject o, string name, string value)
     {
         if (o.Text(name).Length == 0)
@@ -39,7 +41,7 @@ public static class JsonNodeFilling
         }
     }
 
-    /// <summary>Makes a field what it is in another object, absent when it is absent there.</summary>
+    /// <summary>Copies a field from another object, or removes it if the other object lacks it.</summary>
     public static void TakeFrom(this JsonObject o, string name, JsonObject other)
     {
         if (other[name] is { } value)

@@ -4,26 +4,33 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery;
 
 /// <summary>
-/// Tolerant reading of mutable nodes, the twin of <see cref="JsonElementReading"/>: what is absent or of another type reads as
-/// empty. Numbers read the same whether they were parsed or set from code (System.Text.Json keeps those apart).
+/// Lenient accessors for mutable JSON nodes, like <see cref="JsonElementReading"/>: an absent value or one of the wrong type reads as
+/// empty. Numbers read the same whether parsed or set from code, which System.Text.Json distinguishes.
 /// </summary>
 public static class JsonNodeReading
 {
+    /// <summary>Returns an object property, or null.</summary>
     public static JsonObject? Object(this JsonNode? node, string name) => (node as JsonObject)?[name] as JsonObject;
 
+    /// <summary>Returns an array property, or null.</summary>
     public static JsonArray? Array(this JsonNode? node, string name) => (node as JsonObject)?[name] as JsonArray;
 
+    /// <summary>Returns a string property, or the empty string.</summary>
     public static string Text(this JsonNode? node, string name) => (node as JsonObject)?[name].AsText() ?? "";
 
+    /// <summary>Returns an integer property, or <paramref name="absent"/>.</summary>
     public static long Long(this JsonNode? node, string name, long absent = 0) => (node as JsonObject)?[name].AsLong() ?? absent;
 
+    /// <summary>Returns a boolean property, or <paramref name="absent"/>.</summary>
     public static bool Bool(this JsonNode? node, string name, bool absent = false) => (node as JsonObject)?[name].AsBool() ?? absent;
 
+    /// <summary>Returns an integer property, or null.</summary>
     public static long? LongOrNull(this JsonNode? node, string name) => (node as JsonObject)?[name].AsLong();
 
+    /// <summary>Returns a boolean property, or null.</summary>
     public static bool? BoolOrNull(this JsonNode? node, string name) => (node as JsonObject)?[name].AsBool();
 
-    /// <summary>An object that lies deeper.</summary>
+    /// <summary>Returns the nested object at a path of property names, or null.</summary>
     public static JsonObject? Object(this JsonNode? node, params ReadOnlySpan<string> path)
     {
         foreach (string name in path)
@@ -34,12 +41,13 @@ public static class JsonNodeReading
         return node as JsonObject;
     }
 
-    /// <summary>True when the field is there and not null.</summary>
+    /// <summary>True if the property exists and is not null.</summary>
     public static bool Has(this JsonNode? node, string name) => (node as JsonObject)?[name] is not null;
 
+    /// <summary>True if the property is a non-empty array.</summary>
     public static bool HasItems(this JsonNode? node, string name) => node.Array(name) is { Count: > 0 };
 
-    /// <summary>The objects of an array, with nothing for an absent array. An item that is no object is passed over.</summary>
+    /// <summary>Returns the objects in an array property, skipping other items; none if the array is absent.</summary>
     public static IEnumerable<JsonObject> Items(this JsonNode? node, string name)
     {
         foreach (JsonNode? item in node.Array(name) ?? [])
@@ -51,6 +59,7 @@ public static class JsonNodeReading
         }
     }
 
+    /// <summary>Returns the strings in an array property; other items read as the empty string.</summary>
     public static IEnumerable<string> Texts(this JsonNode? node, string name)
     {
         foreach (JsonNode? item in node.Array(name) ?? [])
@@ -59,6 +68,7 @@ public static class JsonNodeReading
         }
     }
 
+    /// <summary>Returns an object property as a string dictionary, such as labels; other values read as the empty string.</summary>
     public static Dictionary<string, string> TextMap(this JsonNode? node, string name)
     {
         Dictionary<string, string> map = new(StringComparer.Ordinal);
@@ -70,7 +80,7 @@ public static class JsonNodeReading
         return map;
     }
 
-    /// <summary>The object of this name, made when absent.</summary>
+    /// <summary>Returns an object property, first setting it to a new empty object if it is absent or not an object.</summary>
     public static JsonObject ObjectOrNew(this JsonObject node, string name)
     {
         if (node[name] is JsonObject found)
@@ -83,10 +93,13 @@ public static class JsonNodeReading
         return made;
     }
 
+    /// <summary>Returns the node's string value; null if it is not a string.</summary>
     public static string? AsText(this JsonNode? node) => node is JsonValue v && v.TryGetValue(out string? s) ? s : null;
 
+    /// <summary>Returns the node's boolean value; null if it is not a boolean.</summary>
     public static bool? AsBool(this JsonNode? node) => node is JsonValue v && v.TryGetValue(out bool b) ? b : null;
 
+    /// <summary>Returns the node's integer value; null if it is not a 64-bit integer.</summary>
     public static long? AsLong(this JsonNode? node)
     {
         if (node is not JsonValue value)
@@ -102,9 +115,10 @@ public static class JsonNodeReading
     }
 
     /// <summary>
-    /// Whether two values mean the same: absent, null and an empty list are one; an empty object is not, as it is a set pointer
-    /// upstream (<c>emptyDir: {}</c>). Order of fields does not matter (apimachinery: equality.Semantic).
+    /// Compares two values semantically, ignoring the order of fields. Absent, null and an empty list are equal; an empty object differs
+    /// from them, because upstream it is a non-nil pointer (<c>emptyDir: {}</c>).
     /// </summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/equality Semantic</remarks>
     public static bool SameAs(this JsonNode? a, JsonNode? b)
     {
         if (IsNothing(a) || IsNothing(b))

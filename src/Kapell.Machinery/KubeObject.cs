@@ -5,9 +5,8 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery;
 
 /// <summary>
-/// One Kubernetes object as it lies in caches: immutable UTF-8 JSON, parsed once, with the metadata everybody asks for read once. Safe
-/// to share between threads. To change an object, take <see cref="ToNode"/>, change that, and send it.
-/// Accessors answer for objects with wrong or missing types as if the field were absent: a cache is fed by strangers.
+/// An immutable, thread-safe Kubernetes object, as caches hold it: UTF-8 JSON that is parsed once. To change it, modify the copy from <see
+/// cref="ToNode"/> and send that. The content is untrusted, so accessors treat a field of the wrong type as absent.
 /// </summary>
 public sealed class KubeObject
 {
@@ -20,7 +19,7 @@ public sealed class KubeObject
     /// <exception cref="JsonException">Not a JSON object.</exception>
     public KubeObject(ReadOnlySpan<byte> utf8)
     {
-        // Of all ways to parse, this one leaves nothing larger than needed behind: there may be a hundred thousand of these.
+        // ParseValue retains no oversized buffer, unlike the other ways to parse. A cache may hold 100,000 of these objects.
         Utf8JsonReader reader = new(utf8, ParseOptions);
         Root = JsonElement.ParseValue(ref reader);
         if (Root.ValueKind != JsonValueKind.Object || reader.Read())
@@ -65,7 +64,7 @@ public sealed class KubeObject
     /// <summary>The <c>metadata.namespace</c>; empty for a cluster-scoped object.</summary>
     public string Namespace { get; }
 
-    /// <summary>The <c>metadata.uid</c>, which tells the object from earlier and later ones of the same name.</summary>
+    /// <summary>The <c>metadata.uid</c>, which distinguishes the object from earlier and later ones of the same name.</summary>
     public string Uid { get; }
 
     /// <summary>The <c>metadata.resourceVersion</c>, which changes with every write.</summary>
@@ -92,13 +91,14 @@ public sealed class KubeObject
     /// <summary>The <c>metadata.annotations</c>; empty if absent.</summary>
     public IReadOnlyDictionary<string, string> Annotations => _annotations ??= Metadata.TextMap("annotations");
 
-    /// <summary>A mutable copy.</summary>
+    /// <summary>Returns a mutable copy of the object.</summary>
     public JsonObject ToNode() => JsonBytes.ParseObject(Utf8);
 
     /// <summary>
-    /// The same without <c>metadata.managedFields</c>, often the larger half of an object, which no component reads. Who sends such an
-    /// object back changes nothing about them (upstream: cache.TransformStripManagedFields).
+    /// Returns the object without <c>metadata.managedFields</c>, which no component reads and which is often more than half of its size. An
+    /// update with the stripped object leaves the stored managedFields intact.
     /// </summary>
+    /// <remarks>Kubernetes: sigs.k8s.io/controller-runtime/pkg/cache TransformStripManagedFields</remarks>
     public KubeObject WithoutManagedFields()
     {
         ReadOnlySpan<byte> name = "\"managedFields\""u8;
@@ -114,11 +114,11 @@ public sealed class KubeObject
         int start = all[..at].LastIndexOf(name);
         if (start < 0 || !all[(start + name.Length)..at].Trim(" \t\r\n"u8).SequenceEqual(":"u8))
         {
-            // The name is written with escapes: such an object stays as it is.
+            // The property name contains JSON escapes, so it cannot be cut out safely: keep the object unchanged.
             return this;
         }
 
-        // One comma goes too: the one behind, or, for the last field, the one before.
+        // Remove one comma too: the following one, or the preceding one if this is the last field.
         ReadOnlySpan<byte> before = all[..start].TrimEnd(" \t\r\n"u8);
         ReadOnlySpan<byte> after = all[(at + value.Length)..].TrimStart(" \t\r\n"u8);
         if (after[0] == (byte)',')
@@ -137,14 +137,14 @@ public sealed class KubeObject
     public override string ToString() => $"{Kind} {Key}@{ResourceVersion}";
 }
 
-/// <summary>Tolerant reading of JSON elements: what is absent or of another type reads as empty.</summary>
+/// <summary>Lenient accessors for JSON elements: an absent value or one of the wrong type reads as empty.</summary>
 public static class JsonElementReading
 {
     /// <summary>Returns a property, or an undefined element if there is none.</summary>
     public static JsonElement Get(this JsonElement e, string name) =>
         e.ValueKind == JsonValueKind.Object && e.TryGetProperty(name, out JsonElement v) ? v : default;
 
-    /// <summary>Follows names: <c>root.Get("spec", "template", "spec")</c>.</summary>
+    /// <summary>Returns the nested element at a path of property names: <c>root.Get("spec", "template", "spec")</c>.</summary>
     public static JsonElement Get(this JsonElement e, params ReadOnlySpan<string> path)
     {
         foreach (string name in path)
@@ -211,7 +211,7 @@ public static class JsonElementReading
     private static readonly IReadOnlyDictionary<string, string> EmptyMap = new Dictionary<string, string>();
 }
 
-/// <summary>Nodes to bytes and back, with one set of options for all of Kapell.</summary>
+/// <summary>Converts between JSON nodes and UTF-8 bytes, with the same options throughout Kapell.</summary>
 public static class JsonBytes
 {
     private static readonly JsonWriterOptions WriterOptions = new()

@@ -10,14 +10,14 @@ public static class KubeTime
         "yyyy-MM-dd'T'HH:mm:ssK", "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK",
     ];
 
-    /// <summary><c>2006-01-02T15:04:05Z</c>.</summary>
+    /// <summary>Formats a time in UTC as metav1.Time: <c>2006-01-02T15:04:05Z</c>.</summary>
     public static string Format(DateTimeOffset time) => time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 
-    /// <summary><c>2006-01-02T15:04:05.000000Z</c>: leases and events.</summary>
+    /// <summary>Formats a time in UTC as metav1.MicroTime, which leases and events use: <c>2006-01-02T15:04:05.000000Z</c>.</summary>
     public static string FormatMicro(DateTimeOffset time) =>
         time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'", CultureInfo.InvariantCulture);
 
-    /// <summary>Strict RFC 3339 (a zone is demanded); digits beyond 100 ns are cut.</summary>
+    /// <summary>Parses strict RFC 3339, with a required time zone. Digits finer than 100 ns are truncated.</summary>
     public static bool TryParse(string? text, out DateTimeOffset time)
     {
         time = default;

@@ -2,23 +2,42 @@ using System.Globalization;
 
 namespace Kapell.Machinery;
 
-/// <summary>How a label selector's requirement compares.</summary>
+/// <summary>The operator of a label selector requirement.</summary>
 public enum LabelOperator
 {
+    /// <summary><c>key=value</c>: the label has the value.</summary>
     Equal,
+
+    /// <summary><c>key==value</c>: the same as <see cref="Equal"/>.</summary>
     DoubleEqual,
+
+    /// <summary><c>key!=value</c>: the label is absent or has another value.</summary>
     NotEqual,
+
+    /// <summary><c>key in (a,b)</c>: the label has one of the values.</summary>
     In,
+
+    /// <summary><c>key notin (a,b)</c>: the label is absent or has none of the values.</summary>
     NotIn,
+
+    /// <summary><c>key</c>: the label is present.</summary>
     Exists,
+
+    /// <summary><c>!key</c>: the label is absent.</summary>
     DoesNotExist,
+
+    /// <summary><c>key&gt;1</c>: the label is an integer greater than the value.</summary>
     GreaterThan,
+
+    /// <summary><c>key&lt;1</c>: the label is an integer less than the value.</summary>
     LessThan,
 }
 
-/// <summary>One requirement of a label selector: key, operator, values (apimachinery labels.Requirement).</summary>
+/// <summary>One requirement of a label selector: a key, an operator and values.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels Requirement</remarks>
 public sealed record LabelRequirement(string Key, LabelOperator Operator, IReadOnlyList<string> Values)
 {
+    /// <summary>True if the labels satisfy this requirement.</summary>
     public bool Matches(IReadOnlyDictionary<string, string> labels)
     {
         bool exists = labels.TryGetValue(Key, out string? value);
@@ -33,6 +52,7 @@ public sealed record LabelRequirement(string Key, LabelOperator Operator, IReadO
         };
     }
 
+    /// <inheritdoc/>
     public override string ToString()
     {
         string values = string.Join(",", Values.Order(StringComparer.Ordinal));
@@ -50,7 +70,8 @@ public sealed record LabelRequirement(string Key, LabelOperator Operator, IReadO
         };
     }
 
-    /// <summary>Upstream: labels.NewRequirement; null when good, else the joined field errors.</summary>
+    /// <summary>Validates a requirement; returns the joined field errors, or null if it is valid.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels NewRequirement</remarks>
     internal static string? Fault(string key, LabelOperator op, IReadOnlyList<string> values)
     {
         List<FieldError> errors = [];

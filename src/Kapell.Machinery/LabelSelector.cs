@@ -2,10 +2,8 @@ using System.Text.Json;
 
 namespace Kapell.Machinery;
 
-/// <summary>
-/// Chooses objects by their labels: all requirements must hold (apimachinery labels.Selector). Immutable. <see cref="Everything"/>
-/// has no requirement; <see cref="Nothing"/> matches no object and is what an absent metav1.LabelSelector means.
-/// </summary>
+/// <summary>An immutable label selector. An object matches if its labels satisfy all requirements.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels Selector</remarks>
 public sealed class LabelSelector
 {
     private readonly bool _nothing;
@@ -16,22 +14,27 @@ public sealed class LabelSelector
         _nothing = nothing;
     }
 
+    /// <summary>The empty selector, which matches every object.</summary>
     public static LabelSelector Everything { get; } = new([], nothing: false);
 
+    /// <summary>The selector that matches no object, which is the meaning of an absent metav1.LabelSelector.</summary>
     public static LabelSelector Nothing { get; } = new([], nothing: true);
 
-    /// <summary>Sorted by key.</summary>
+    /// <summary>The requirements, sorted by key.</summary>
     public IReadOnlyList<LabelRequirement> Requirements { get; }
 
+    /// <summary>True if the selector is empty and so matches every object.</summary>
     public bool IsEverything => Requirements.Count == 0 && !_nothing;
 
+    /// <summary>True if this is <see cref="Nothing"/>.</summary>
     public bool IsNothing => _nothing;
 
-    /// <summary>From a query parameter: <c>a=b,c!=d,e in (x,y),!f,g>1</c>. Empty text is everything.</summary>
-    /// <exception cref="StatusException">BadRequest with upstream's words.</exception>
+    /// <summary>Parses the string form: <c>a=b,c!=d,e in (x,y),!f,g&gt;1</c>. An empty string matches everything.</summary>
+    /// <exception cref="StatusException">BadRequest with upstream's message.</exception>
     public static LabelSelector Parse(string text) =>
         TryParse(text, out LabelSelector selector, out string error) ? selector : throw new StatusException(Status.BadRequest(error));
 
+    /// <summary>Parses the string form; returns false with upstream's error message if it is malformed.</summary>
     public static bool TryParse(string text, out LabelSelector selector, out string error)
     {
         List<LabelRequirement>? requirements = new LabelSelectorParser(text).Parse(out error);
@@ -39,11 +42,12 @@ public sealed class LabelSelector
         return requirements is not null;
     }
 
-    /// <summary>From an object's metav1.LabelSelector. Absent or null selects nothing, an empty object everything.</summary>
-    /// <exception cref="StatusException">BadRequest with upstream's words.</exception>
+    /// <summary>Converts a metav1.LabelSelector. An absent or null one matches nothing, an empty object everything.</summary>
+    /// <exception cref="StatusException">BadRequest with upstream's message.</exception>
     public static LabelSelector FromJson(JsonElement selector) =>
         TryFromJson(selector, out LabelSelector result, out string error) ? result : throw new StatusException(Status.BadRequest(error));
 
+    /// <summary>Converts a metav1.LabelSelector; returns false with upstream's error message if it is invalid.</summary>
     public static bool TryFromJson(JsonElement selector, out LabelSelector result, out string error)
     {
         result = Nothing;
@@ -95,14 +99,18 @@ public sealed class LabelSelector
         return true;
     }
 
-    /// <summary>All of these labels exactly (spec.selector of Services and ReplicationControllers). Empty is everything.</summary>
+    /// <summary>
+    /// Creates a selector that requires all of the given labels, as spec.selector of a Service or ReplicationController does. An empty map
+    /// matches everything.
+    /// </summary>
     public static LabelSelector FromMap(IReadOnlyDictionary<string, string> labels) =>
         Of([.. labels.Select(p => new LabelRequirement(p.Key, LabelOperator.Equal, [p.Value]))]);
 
-    /// <summary>The given requirements, unchecked; node selectors build theirs with this.</summary>
+    /// <summary>Creates a selector from requirements without validating them, as node selectors need.</summary>
     public static LabelSelector Of(IReadOnlyList<LabelRequirement> requirements) =>
         requirements.Count == 0 ? Everything : new([.. requirements.OrderBy(r => r.Key, StringComparer.Ordinal)], nothing: false);
 
+    /// <summary>True if the labels satisfy all requirements.</summary>
     public bool Matches(IReadOnlyDictionary<string, string> labels)
     {
         foreach (LabelRequirement requirement in Requirements)
@@ -116,5 +124,6 @@ public sealed class LabelSelector
         return !_nothing;
     }
 
+    /// <inheritdoc/>
     public override string ToString() => string.Join(",", Requirements);
 }

@@ -2,7 +2,8 @@ using System.Text;
 
 namespace Kapell.Machinery;
 
-/// <summary>The string form of label selectors, with upstream's grammar and error texts (apimachinery labels.Parser).</summary>
+/// <summary>Parses the string form of label selectors, with upstream's grammar and error messages.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels Parser</remarks>
 internal sealed class LabelSelectorParser(string text)
 {
     private readonly List<(Token Token, string Text)> _items = [];
@@ -26,7 +27,7 @@ internal sealed class LabelSelectorParser(string text)
         Open,
     }
 
-    /// <summary>Null when the text is wrong; then <paramref name="error"/> says how.</summary>
+    /// <summary>Returns the requirements; null with a message in <paramref name="error"/> if the text is malformed.</summary>
     public List<LabelRequirement>? Parse(out string error)
     {
         error = "";
@@ -168,7 +169,7 @@ internal sealed class LabelSelectorParser(string text)
         return set;
     }
 
-    // An empty place between commas is the empty value.
+    // In a value list, nothing between two commas denotes the empty string.
     private SortedSet<string>? Identifiers(out string fault)
     {
         fault = "";

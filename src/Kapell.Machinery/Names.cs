@@ -3,13 +3,16 @@ using System.Text;
 namespace Kapell.Machinery;
 
 /// <summary>
-/// The spelling rules of names (apimachinery util/validation and api/validate/content). Each check returns upstream's messages,
-/// an empty list when the name is good. Lengths are bytes of UTF-8.
+/// Format checks for names. Each check returns upstream's error messages, or an empty list if the value is valid. Lengths are measured in
+/// UTF-8 bytes.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation, api/validate/content</remarks>
 public static class Names
 {
+    /// <summary>The maximum length of a DNS label.</summary>
     public const int Dns1123LabelMax = 63;
 
+    /// <summary>The maximum length of a DNS subdomain.</summary>
     public const int Dns1123SubdomainMax = 253;
 
     private const string LabelFmt = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
@@ -24,6 +27,7 @@ public static class Names
         "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower case " +
         "alphanumeric characters, '-' or '.' and end with an alphanumeric character";
 
+    /// <summary>Validates a lowercase RFC 1123 label, such as a namespace's name.</summary>
     public static IReadOnlyList<string> IsDns1123Label(string value)
     {
         List<string> errors = TooLong(value, Dns1123LabelMax, "characters");
@@ -40,6 +44,7 @@ public static class Names
         return errors;
     }
 
+    /// <summary>Validates a lowercase RFC 1123 subdomain, the format of most object names.</summary>
     public static IReadOnlyList<string> IsDns1123Subdomain(string value)
     {
         List<string> errors = TooLong(value, Dns1123SubdomainMax, "characters");
@@ -54,7 +59,7 @@ public static class Names
         return errors;
     }
 
-    /// <summary>As <see cref="IsDns1123Subdomain"/>, with underscores: the search paths of resolvers.</summary>
+    /// <summary>Like <see cref="IsDns1123Subdomain"/>, but allows underscores, as DNS search domains do.</summary>
     public static IReadOnlyList<string> IsDns1123SubdomainWithUnderscore(string value)
     {
         List<string> errors = TooLong(value, Dns1123SubdomainMax, "characters");
@@ -77,6 +82,7 @@ public static class Names
 
     private static bool IsLowerAlphanumeric(char c) => c is (>= 'a' and <= 'z') or (>= '0' and <= '9');
 
+    /// <summary>Validates a wildcard subdomain such as <c>*.example.com</c>.</summary>
     public static IReadOnlyList<string> IsWildcardDns1123Subdomain(string value)
     {
         List<string> errors = TooLong(value, Dns1123SubdomainMax, "characters");
@@ -88,6 +94,7 @@ public static class Names
         return errors;
     }
 
+    /// <summary>Validates an RFC 1035 label: an RFC 1123 label that starts with a letter.</summary>
     public static IReadOnlyList<string> IsDns1035Label(string value)
     {
         List<string> errors = TooLong(value, Dns1123LabelMax, "characters");
@@ -102,7 +109,7 @@ public static class Names
         return errors;
     }
 
-    /// <summary>A label or annotation key: <c>[subdomain/]name</c>.</summary>
+    /// <summary>Validates a label or annotation key: <c>[subdomain/]name</c>.</summary>
     public static IReadOnlyList<string> IsQualifiedName(string value)
     {
         List<string> errors = [];
@@ -137,6 +144,7 @@ public static class Names
         return errors;
     }
 
+    /// <summary>Validates a label value, which may be empty and has at most 63 bytes.</summary>
     public static IReadOnlyList<string> IsLabelValue(string value)
     {
         List<string> errors = TooLong(value, 63, "bytes");
@@ -150,14 +158,15 @@ public static class Names
         return errors;
     }
 
-    /// <summary>A name that can stand as one segment of a URL.</summary>
+    /// <summary>Validates a name for use as one segment of a URL path.</summary>
     public static IReadOnlyList<string> IsPathSegment(string value) =>
         value is "." or ".." ? [$"may not be '{value}'"] : IsPathSegmentPrefix(value);
 
+    /// <summary>Validates the start of a URL path segment, such as a generateName: no '/' or '%'.</summary>
     public static IReadOnlyList<string> IsPathSegmentPrefix(string value) =>
         [.. from c in "/%" where value.Contains(c, StringComparison.Ordinal) select $"may not contain '{c}'"];
 
-    /// <summary>A controller's name: <c>example.org/foo</c>.</summary>
+    /// <summary>Validates a domain-prefixed path, such as the controller name <c>example.org/foo</c>.</summary>
     public static IReadOnlyList<string> IsDomainPrefixedPath(string value)
     {
         int slash = value.IndexOf('/', StringComparison.Ordinal);
@@ -165,6 +174,7 @@ public static class Names
             : IsDns1123Subdomain(value[..slash]);
     }
 
+    /// <summary>Validates a C identifier: letters, digits and underscores, not starting with a digit.</summary>
     public static IReadOnlyList<string> IsCIdentifier(string value) =>
         value.Length > 0 && !char.IsAsciiDigit(value[0]) && All(value, c => char.IsAsciiLetterOrDigit(c) || c == '_')
             ? []
@@ -172,6 +182,7 @@ public static class Names
                 + "characters or '_'",
                 "[A-Za-z_][A-Za-z0-9_]*", "my_name", "MY_NAME", "MyName")];
 
+    /// <summary>Validates an environment variable name by the older, strict rule. See <see cref="IsRelaxedEnvVarName"/>.</summary>
     [Obsolete("Kapell does not use it. A later version drops it.")]
     public static IReadOnlyList<string> IsEnvVarName(string value)
     {
@@ -188,7 +199,7 @@ public static class Names
         return errors;
     }
 
-    /// <summary>What the server asks of new environment variables since RelaxedEnvironmentVariableValidation.</summary>
+    /// <summary>Validates an environment variable name: any printable ASCII except '=' (RelaxedEnvironmentVariableValidation).</summary>
     public static IReadOnlyList<string> IsRelaxedEnvVarName(string value)
     {
         List<string> errors = [];
@@ -205,7 +216,7 @@ public static class Names
         return errors;
     }
 
-    /// <summary>A key of a ConfigMap or Secret.</summary>
+    /// <summary>Validates a data key of a ConfigMap or Secret.</summary>
     public static IReadOnlyList<string> IsConfigMapKey(string value)
     {
         List<string> errors = TooLong(value, Dns1123SubdomainMax, "characters");
@@ -219,6 +230,7 @@ public static class Names
         return errors;
     }
 
+    /// <summary>Validates a port name, which is an IANA service name of at most 15 characters.</summary>
     public static IReadOnlyList<string> IsPortName(string value)
     {
         List<string> errors = TooLong(value, 15, "characters");
@@ -245,21 +257,26 @@ public static class Names
         return errors;
     }
 
+    /// <summary>Validates that a port number is between 1 and 65535.</summary>
     public static IReadOnlyList<string> IsPortNumber(long port) => IsInRange(port, 1, 65535);
 
+    /// <summary>Validates that a number is between the two bounds, inclusive.</summary>
     public static IReadOnlyList<string> IsInRange(long value, long min, long max) =>
         value >= min && value <= max ? [] : [$"must be between {min} and {max}, inclusive"];
 
+    /// <summary>Validates a percentage: digits followed by '%'.</summary>
     public static IReadOnlyList<string> IsPercent(string value) =>
         value.Length > 1 && value[^1] == '%' && All(value[..^1], char.IsAsciiDigit)
             ? []
             : [RegexError("a valid percent string must be a numeric string followed by an ending '%'", "[0-9]+%", "1%", "93%")];
 
+    /// <summary>Validates an HTTP header name: letters, digits and '-'.</summary>
     public static IReadOnlyList<string> IsHttpHeaderName(string value) =>
         value.Length > 0 && All(value, c => char.IsAsciiLetterOrDigit(c) || c == '-')
             ? []
             : [RegexError("a valid HTTP header must consist of alphanumeric characters or '-'", "[-A-Za-z0-9]+", "X-Header-Name")];
 
+    /// <summary>Formats upstream's message for a value that does not match a pattern, with examples of valid values.</summary>
     public static string RegexError(string message, string pattern, params ReadOnlySpan<string> examples)
     {
         StringBuilder text = new(message);

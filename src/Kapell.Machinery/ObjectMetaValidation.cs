@@ -3,34 +3,43 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery;
 
 /// <summary>
-/// Messages about a name, none when it is good; <paramref name="prefix"/> says that more will be appended (generateName).
+/// Validates an object name and returns the error messages, none if it is valid. <paramref name="prefix"/> is true for a generateName, to
+/// which a suffix will be appended.
 /// </summary>
 public delegate IReadOnlyList<string> NameCheck(string name, bool prefix);
 
-/// <summary>The name checks of upstream's resources (apimachinery api/validation generic.go).</summary>
+/// <summary>The checks that resources use for metadata.name and metadata.generateName.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/validation/generic.go</remarks>
 public static class NameChecks
 {
+    /// <summary>Requires an RFC 1123 subdomain, as most resources do.</summary>
     public static NameCheck Dns1123Subdomain { get; } = (name, prefix) => Names.IsDns1123Subdomain(Mask(name, prefix));
 
+    /// <summary>Requires an RFC 1123 label, as namespaces do.</summary>
     public static NameCheck Dns1123Label { get; } = (name, prefix) => Names.IsDns1123Label(Mask(name, prefix));
 
+    /// <summary>Requires an RFC 1035 label, which starts with a letter.</summary>
     public static NameCheck Dns1035Label { get; } = (name, prefix) => Names.IsDns1035Label(Mask(name, prefix));
 
+    /// <summary>Requires a valid URL path segment, as RBAC objects do.</summary>
     public static NameCheck PathSegment { get; } = (name, prefix) => prefix ? Names.IsPathSegmentPrefix(name) : Names.IsPathSegment(name);
 
-    // A trailing dash is fine in a prefix: something follows it. Upstream cuts one character more than it adds; nobody can tell.
+    // A prefix may end with a dash, because a suffix follows. As upstream, the last two characters are replaced by one letter.
     private static string Mask(string name, bool prefix) =>
         prefix && name.Length > 1 && name.EndsWith('-') ? name[..^2] + "a" : name;
 }
 
 /// <summary>
-/// Validation of <c>metadata</c> that is the same for every kind (apimachinery api/validation objectmeta.go). The given object's
-/// field types must already match the schema; what is of another type is treated as absent.
+/// Validates the <c>metadata</c> that all kinds share. Field types must already match the schema; a field of another type is treated as
+/// absent.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/validation/objectmeta.go</remarks>
 public static class ObjectMetaValidation
 {
+    /// <summary>The limit for the total size of an object's annotation keys and values, in bytes.</summary>
     public const int AnnotationBytesMax = 256 * 1024;
 
+    /// <summary>Validates an object's metadata, including its name, namespace, labels and annotations.</summary>
     /// <param name="metadata">The <c>metadata</c> object itself, after name generation.</param>
     public static List<FieldError> Validate(JsonObject metadata, bool namespaced, NameCheck nameCheck, FieldPath path)
     {
@@ -58,7 +67,9 @@ public static class ObjectMetaValidation
         return errors;
     }
 
-    /// <summary>What may not change, and what a change must look like.</summary>
+    /// <summary>
+    /// Validates a metadata update: immutable fields, resourceVersion, generation, and no new finalizers during deletion.
+    /// </summary>
     public static List<FieldError> ValidateUpdate(JsonObject metadata, JsonObject old, FieldPath path)
     {
         List<FieldError> errors = [];
@@ -103,7 +114,7 @@ public static class ObjectMetaValidation
         return errors;
     }
 
-    /// <summary>Also for pod templates' and selectors' labels.</summary>
+    /// <summary>Validates label keys and values, also those of pod templates and selectors.</summary>
     public static List<FieldError> ValidateLabels(JsonObject? labels, FieldPath path)
     {
         List<FieldError> errors = [];
@@ -117,6 +128,7 @@ public static class ObjectMetaValidation
         return errors;
     }
 
+    /// <summary>Validates annotation keys and the annotations' total size.</summary>
     public static List<FieldError> ValidateAnnotations(JsonObject? annotations, FieldPath path)
     {
         List<FieldError> errors = [];
@@ -135,7 +147,8 @@ public static class ObjectMetaValidation
         return errors;
     }
 
-    /// <summary>metav1/validation ValidateLabelSelector: for spec.selector of workloads.</summary>
+    /// <summary>Validates a metav1.LabelSelector, such as a workload's spec.selector.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/apis/meta/v1/validation ValidateLabelSelector</remarks>
     public static List<FieldError> ValidateLabelSelector(JsonObject? selector, FieldPath path)
     {
         List<FieldError> errors = ValidateLabels(selector?["matchLabels"] as JsonObject, path.Child("matchLabels"));
@@ -299,7 +312,7 @@ public static class ObjectMetaValidation
         }
     }
 
-    /// <summary>The <c>fieldManager</c> of a request or of an entry: at most 128 bytes, printable.</summary>
+    /// <summary>Validates the name of a field manager: printable characters, at most 128 bytes.</summary>
     public static void ValidateFieldManager(string manager, FieldPath path, List<FieldError> errors)
     {
         if (System.Text.Encoding.UTF8.GetByteCount(manager) > 128)

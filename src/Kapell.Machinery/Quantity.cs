@@ -3,21 +3,29 @@ using System.Numerics;
 
 namespace Kapell.Machinery;
 
-/// <summary>How a quantity is written: <c>12e6</c>, <c>12Mi</c> or <c>12M</c>.</summary>
+/// <summary>The notation of a quantity: <c>12e6</c>, <c>12Mi</c> or <c>12M</c>.</summary>
 public enum QuantityFormat
 {
+    /// <summary>A decimal SI suffix, such as <c>500m</c> or <c>12M</c>.</summary>
     DecimalSI,
+
+    /// <summary>A binary suffix, such as <c>12Mi</c>.</summary>
     BinarySI,
+
+    /// <summary>A decimal exponent, such as <c>12e6</c>.</summary>
     DecimalExponent,
 }
 
 /// <summary>
-/// A Kubernetes resource quantity (apimachinery api/resource Quantity): an exact decimal down to 10^-9 and the format it was
-/// written in. Equality and order are those of the amount; <see cref="ToString"/> is the canonical text upstream would store.
+/// A Kubernetes resource quantity: an exact decimal with a precision of 10^-9, and its notation. Comparisons use only the amount; <see
+/// cref="ToString"/> returns the text that upstream would store.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/resource Quantity</remarks>
 public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
 {
-    /// <summary>Beyond this the smaller summand of a sum cannot matter to anyone, and exact digits would only feed an attacker.</summary>
+    /// <summary>
+    /// If two exponents differ by more than this, the smaller operand is ignored: exact arithmetic would allow a denial of service.
+    /// </summary>
     private const int ExponentGapMax = 4096;
 
     private const int NanoExponent = -9;
@@ -41,31 +49,39 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         _text = text;
     }
 
+    /// <summary>The quantity 0.</summary>
     public static Quantity Zero { get; }
 
+    /// <summary>The notation in which the quantity is formatted.</summary>
     public QuantityFormat Format { get; }
 
+    /// <summary>True if the amount is zero.</summary>
     public bool IsZero => _mantissa.IsZero;
 
+    /// <summary>The sign of the amount: -1, 0 or 1.</summary>
     public int Sign => _mantissa.Sign;
 
-    /// <summary>The amount rounded up (away from zero) to a whole number, held within a long.</summary>
+    /// <summary>The amount as an integer, rounded away from zero and clamped to the range of a long.</summary>
     public long Value => Scaled(0);
 
-    /// <summary>The amount in thousandths, rounded up (away from zero), held within a long.</summary>
+    /// <summary>The amount in thousandths, rounded away from zero and clamped to the range of a long.</summary>
     public long MilliValue => Scaled(-3);
 
+    /// <summary>Creates a quantity from whole units, such as bytes.</summary>
     public static Quantity FromValue(long value, QuantityFormat format) => new(value, 0, format);
 
+    /// <summary>Creates a quantity from thousandths, such as millicores.</summary>
     public static Quantity FromMilliValue(long milli, QuantityFormat format) => new(milli, -3, format);
 
-    /// <exception cref="FormatException">With upstream's text.</exception>
+    /// <summary>Parses a quantity such as <c>500m</c> or <c>2Gi</c>.</summary>
+    /// <exception cref="FormatException">The text is not a quantity; the message is upstream's.</exception>
     public static Quantity Parse(string text) =>
         TryParse(text, out Quantity quantity, out string error) ? quantity : throw new FormatException(error);
 
+    /// <summary>Parses a quantity; returns false if the text is null or malformed.</summary>
     public static bool TryParse(string? text, out Quantity quantity) => TryParse(text, out quantity, out _);
 
-    /// <summary>False with upstream's reason in <paramref name="error"/>.</summary>
+    /// <summary>Parses a quantity; returns false with upstream's message in <paramref name="error"/> if it is malformed.</summary>
     public static bool TryParse(string? text, out Quantity quantity, out string error)
     {
         quantity = default;
@@ -109,6 +125,7 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         return true;
     }
 
+    /// <summary>Returns the sum, in this quantity's notation, or in the other's if this one is zero.</summary>
     public Quantity Add(Quantity other)
     {
         QuantityFormat format = IsZero ? other.Format : Format;
@@ -126,11 +143,14 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         return new Quantity(At(exponent) + other.At(exponent), exponent, format);
     }
 
+    /// <summary>Returns the difference, in this quantity's notation, or in the other's if this one is zero.</summary>
     public Quantity Sub(Quantity other) =>
         Add(other.Negate()) is var result && IsZero ? new Quantity(result._mantissa, result._exponent, other.Format) : result;
 
+    /// <summary>Returns the quantity with the opposite sign.</summary>
     public Quantity Negate() => new(-_mantissa, _exponent, Format);
 
+    /// <inheritdoc/>
     public int CompareTo(Quantity other)
     {
         if (Sign != other.Sign || IsZero)
@@ -147,28 +167,38 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         return At(exponent).CompareTo(other.At(exponent));
     }
 
+    /// <inheritdoc/>
     public bool Equals(Quantity other) => CompareTo(other) == 0;
 
+    /// <inheritdoc/>
     public override bool Equals(object? obj) => obj is Quantity other && Equals(other);
 
+    /// <inheritdoc/>
     public override int GetHashCode()
     {
         (BigInteger mantissa, long exponent) = WithoutTens();
         return HashCode.Combine(mantissa, exponent);
     }
 
+    /// <summary>True if the amounts are equal, whatever their notation.</summary>
     public static bool operator ==(Quantity a, Quantity b) => a.Equals(b);
 
+    /// <summary>True if the amounts differ.</summary>
     public static bool operator !=(Quantity a, Quantity b) => !a.Equals(b);
 
+    /// <summary>True if the left amount is less than the right.</summary>
     public static bool operator <(Quantity a, Quantity b) => a.CompareTo(b) < 0;
 
+    /// <summary>True if the left amount is greater than the right.</summary>
     public static bool operator >(Quantity a, Quantity b) => a.CompareTo(b) > 0;
 
+    /// <summary>True if the left amount is less than or equal to the right.</summary>
     public static bool operator <=(Quantity a, Quantity b) => a.CompareTo(b) <= 0;
 
+    /// <summary>True if the left amount is greater than or equal to the right.</summary>
     public static bool operator >=(Quantity a, Quantity b) => a.CompareTo(b) >= 0;
 
+    /// <inheritdoc/>
     public override string ToString()
     {
         if (_text is not null)
@@ -184,12 +214,15 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         return Format == QuantityFormat.BinarySI && TryBinaryText(out string text) ? text : DecimalText();
     }
 
-    /// <summary>The same amount whatever was written: <c>1.5</c> becomes <c>1500m</c>, <c>1024Mi</c> becomes <c>1Gi</c>.</summary>
+    /// <summary>
+    /// Formats the amount in canonical form, ignoring the parsed text: <c>1.5</c> becomes <c>1500m</c>, <c>1024Mi</c> becomes <c>1Gi</c>.
+    /// </summary>
     public string ToCanonicalString() => new Quantity(_mantissa, _exponent, Format).ToString();
 
+    /// <summary>Returns the amount as a double, which may lose precision.</summary>
     public double ToDouble() => (double)_mantissa * Math.Pow(10, _exponent);
 
-    // Smaller than a nano is rounded up to one: who wants some gets some. Binary amounts stop at long.MaxValue.
+    // Round up to a multiple of 10^-9, so that a tiny request never becomes zero. Binary amounts are capped at long.MaxValue.
     private static Quantity Bounded(BigInteger magnitude, int exponent, bool negative, QuantityFormat format, string? text)
     {
         if (exponent < NanoExponent && !magnitude.IsZero)

@@ -2,7 +2,8 @@ using System.Globalization;
 
 namespace Kapell.Machinery;
 
-/// <summary>The syntax of quantities: sign, digits, fraction, suffix (apimachinery: quantity.go parseQuantityString, suffix.go).</summary>
+/// <summary>Splits a quantity's text into sign, digits, fraction and suffix.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/resource parseQuantityString, suffix.go</remarks>
 internal static class QuantityText
 {
     public const string FormatWrong =
@@ -12,7 +13,7 @@ internal static class QuantityText
 
     public const string SuffixWrong = "unable to parse quantity's suffix";
 
-    /// <summary>More digits than this are an attack, not an amount.</summary>
+    /// <summary>The maximum number of digits, which bounds the cost of arithmetic on untrusted input.</summary>
     public const int DigitsMax = 4096;
 
     private static readonly string[] Decimal = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
@@ -24,7 +25,7 @@ internal static class QuantityText
 
     public static string BinarySuffix(int power) => Binary[power];
 
-    /// <summary>Leading zeros of the whole part are dropped; a whole part of nothing but zeros is "0".</summary>
+    /// <summary>Splits the text into its parts. Leading zeros of the integer part are dropped; all zeros become "0".</summary>
     public static bool TrySplit(string text, out Parts parts)
     {
         parts = default;

@@ -7,24 +7,25 @@ namespace Kapell.Machinery;
 public sealed record StatusCause(string Reason, string Message, string Field);
 
 /// <summary>
-/// Kubernetes' answer to a request that has no object to give (metav1.Status): HTTP code, CamelCase reason, message, details.
-/// The factories carry upstream's words (apimachinery api/errors).
+/// The result of a request that returns no object, usually an error (metav1.Status): HTTP code, CamelCase reason, message and details. The
+/// factory methods use upstream's messages.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/errors</remarks>
 public sealed record Status
 {
     /// <summary>The HTTP status code.</summary>
     public required int Code { get; init; }
 
-    /// <summary><c>NotFound</c>, <c>AlreadyExists</c>, <c>Conflict</c>, <c>Invalid</c>, ...; empty for success.</summary>
+    /// <summary>The machine-readable reason, such as <c>NotFound</c> or <c>Conflict</c>; empty for success.</summary>
     public required string Reason { get; init; }
 
-    /// <summary>The reason for people to read.</summary>
+    /// <summary>The human-readable description.</summary>
     public required string Message { get; init; }
 
     /// <summary>The name of the object that the answer is about; may be empty.</summary>
     public string Name { get; init; } = "";
 
-    /// <summary>The API group of that object's resource; empty for the core group.</summary>
+    /// <summary>The API group of the object's resource; empty for the core group.</summary>
     public string Group { get; init; } = "";
 
     /// <summary>The <c>details.kind</c>: upstream puts the plural resource here for most errors and the kind for Invalid.</summary>
@@ -36,13 +37,13 @@ public sealed record Status
     /// <summary>How long the server asks the client to wait before a retry; 0 if it does not.</summary>
     public int RetryAfterSeconds { get; init; }
 
-    /// <summary><c>metadata.continue</c>: how an expired chunked list may go on.</summary>
+    /// <summary>The <c>metadata.continue</c> token with which a paginated list can resume after its original token expired.</summary>
     public string Continue { get; init; } = "";
 
-    /// <summary>The single faults, such as each invalid field.</summary>
+    /// <summary>The individual causes, such as one per invalid field.</summary>
     public IReadOnlyList<StatusCause> Causes { get; init; } = [];
 
-    /// <summary>True unless the code is one of success, 200 to 206.</summary>
+    /// <summary>True unless the code is a success code, 200 to 206.</summary>
     public bool IsFailure => Code is < 200 or > 206;
 
     /// <summary>404: the object does not exist.</summary>
@@ -59,14 +60,14 @@ public sealed record Status
         Kind = resource.Resource, Name = name,
     };
 
-    /// <summary>409: the write contradicts the stored object.</summary>
+    /// <summary>409: the write conflicts with the stored object.</summary>
     public static Status Conflict(GroupResource resource, string name, string why) => new()
     {
         Code = 409, Reason = "Conflict", Message = $"Operation cannot be fulfilled on {resource} \"{name}\": {why}", Group = resource.Group,
         Kind = resource.Resource, Name = name,
     };
 
-    /// <summary>The usual optimistic-lock conflict.</summary>
+    /// <summary>409: the request's resourceVersion is stale (optimistic concurrency).</summary>
     public static Status ObjectModified(GroupResource resource, string name) =>
         Conflict(resource, name, "the object has been modified; please apply your changes to the latest version and try again");
 
@@ -91,7 +92,7 @@ public sealed record Status
         Code = 500, Reason = "InternalError", Message = $"Internal error occurred: {message}", Causes = [new StatusCause("", message, "")],
     };
 
-    /// <summary>405: the resource lacks this verb.</summary>
+    /// <summary>405: the resource does not support this verb.</summary>
     public static Status MethodNotSupported(GroupResource resource, string action) => new()
     {
         Code = 405, Reason = "MethodNotAllowed", Message = $"{action} is not supported on resources of kind \"{resource}\"",
@@ -116,7 +117,7 @@ public sealed record Status
         Code = 429, Reason = "TooManyRequests", Message = message, RetryAfterSeconds = retryAfterSeconds,
     };
 
-    /// <summary>503: the server, or one behind it, cannot serve now.</summary>
+    /// <summary>503: the server or one of its backends is temporarily unavailable.</summary>
     public static Status ServiceUnavailable(string message) => new() { Code = 503, Reason = "ServiceUnavailable", Message = message };
 
     /// <summary>504: the request did not end in time, and may still take effect.</summary>
@@ -126,7 +127,7 @@ public sealed record Status
     };
 
     /// <summary>
-    /// 422: the object is well-formed but wrong; one cause a field error. One error stands bare in the message, several in brackets.
+    /// 422: the object failed validation. Each field error becomes a cause; the message lists several errors in brackets.
     /// </summary>
     public static Status Invalid(GroupKind kind, string name, IReadOnlyList<FieldError> errors)
     {
@@ -140,7 +141,7 @@ public sealed record Status
         };
     }
 
-    /// <summary>The document as it goes over the wire.</summary>
+    /// <summary>Serializes the status as a v1 Status object.</summary>
     public JsonObject ToJson()
     {
         JsonObject json = new()
@@ -219,8 +220,8 @@ public sealed class StatusException(Status status) : Exception(status.Message), 
     public bool IsConflict => Status.Reason == "Conflict";
 
     /// <summary>
-    /// The object that the request named by its uid is not there: deleted, or another one has its name by now. Any other conflict says only
-    /// that somebody else was faster: try again.
+    /// True if the object with the request's UID no longer exists: it was deleted, or recreated under the same name. Any other conflict is
+    /// only a concurrent write, and the request can be retried.
     /// </summary>
     public bool IsGoneOrReplaced => IsNotFound
         || (IsConflict && (Message.Contains("UID in precondition", StringComparison.Ordinal)
@@ -229,6 +230,6 @@ public sealed class StatusException(Status status) : Exception(status.Message), 
     /// <summary>True if a creation failed because the name is taken.</summary>
     public bool IsAlreadyExists => Status.Reason == "AlreadyExists";
 
-    /// <summary>410: the resourceVersion is too old; list again.</summary>
+    /// <summary>True for 410 Gone: the resourceVersion is too old, and the client must list again.</summary>
     public bool IsGone => Status.Code == 410;
 }

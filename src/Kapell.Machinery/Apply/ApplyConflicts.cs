@@ -1,6 +1,7 @@
 namespace Kapell.Machinery.Apply;
 
-/// <summary>Conflicts as the 409 that tells them (apimachinery managedfields conflict.go).</summary>
+/// <summary>Builds the 409 Status that reports server-side apply conflicts.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields/internal/conflict.go</remarks>
 internal static class ApplyConflicts
 {
     public static Status ToStatus(List<(ManagerId Manager, FieldSet Set)> conflicts)

@@ -3,17 +3,18 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery.Apply;
 
 /// <summary>
-/// A set of field paths as a tree (structured-merge-diff fieldpath.Set). An edge is a path element in its written form: <c>f:name</c>,
-/// <c>k:{"name":"web"}</c>, <c>v:"x"</c>, <c>i:0</c>. Mutable; the operations return new sets and share nothing.
+/// A set of field paths, stored as a tree. Each edge is a serialized path element: <c>f:name</c>, <c>k:{"name":"web"}</c>, <c>v:"x"</c>,
+/// <c>i:0</c>. Mutable, but the set operations return new sets that share no nodes.
 /// </summary>
+/// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/fieldpath Set</remarks>
 internal sealed class FieldSet
 {
-    /// <summary>FieldsV1 from a stranger is as deep as the parser allows; nothing else makes a set deeper.</summary>
+    /// <summary>The nesting limit for FieldsV1 sent by a client, which bounds the recursion over a set.</summary>
     private const int DepthMax = 128;
 
     private SortedDictionary<string, FieldSet>? _children;
 
-    /// <summary>Whether the path that ends here is in the set.</summary>
+    /// <summary>True if the path that ends at this node is in the set.</summary>
     public bool Member { get; private set; }
 
     public bool IsEmpty => !Member && (_children is null || _children.Count == 0);
@@ -50,7 +51,7 @@ internal sealed class FieldSet
 
     public FieldSet Difference(FieldSet other) => Combine(other, static (a, b) => a && !b, keepLeft: true, keepRight: false);
 
-    /// <summary>Without the members of the other set and everything below them.</summary>
+    /// <summary>Returns this set without the members of the other set and all paths below them.</summary>
     public FieldSet RecursiveDifference(FieldSet other)
     {
         FieldSet result = new() { Member = Member && !other.Member };
@@ -70,7 +71,7 @@ internal sealed class FieldSet
 
     public bool SetEquals(FieldSet other) => Difference(other).IsEmpty && other.Difference(this).IsEmpty;
 
-    /// <summary>Calls with each path in the set; the list is reused.</summary>
+    /// <summary>Calls the visitor for each path in the set. The list is reused between calls.</summary>
     public void ForEach(Action<IReadOnlyList<string>> visit)
     {
         List<string> path = [];
@@ -92,7 +93,7 @@ internal sealed class FieldSet
         Walk(this);
     }
 
-    /// <summary>FieldsV1: <c>{"f:metadata":{"f:labels":{".":{},"f:app":{}}}}</c>.</summary>
+    /// <summary>Serializes the set as FieldsV1: <c>{"f:metadata":{"f:labels":{".":{},"f:app":{}}}}</c>.</summary>
     public JsonObject ToJson()
     {
         JsonObject json = [];
@@ -109,7 +110,7 @@ internal sealed class FieldSet
         return json;
     }
 
-    /// <summary>Null when it is not FieldsV1. A leaf is a member; so is a node that says <c>"."</c>.</summary>
+    /// <summary>Parses FieldsV1; null if it is malformed. Leaves and nodes with a <c>"."</c> key are members.</summary>
     public static FieldSet? FromJson(JsonObject json)
     {
         FieldSet root = new();

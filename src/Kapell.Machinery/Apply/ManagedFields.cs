@@ -4,9 +4,10 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Apply;
 
 /// <summary>
-/// Keeps <c>metadata.managedFields</c> for requests that are not apply: create, update, patch (apimachinery managedfields
-/// FieldManager.Update). Call it on the decoded object before defaults fill what the caller did not write.
+/// Maintains <c>metadata.managedFields</c> for create, update and patch requests other than apply. Call it on the decoded object before
+/// defaulting, so that the caller does not own defaulted fields.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields FieldManager.Update</remarks>
 public static class ManagedFields
 {
     internal static readonly FieldSet Stripped = Paths(
@@ -27,7 +28,7 @@ public static class ManagedFields
         JsonObject? metadata = @new.Object("metadata");
         if (old is not null && entries.All.Count == 0)
         {
-            // Untracked since before: tracking begins with the first apply.
+            // An existing object without managedFields stays untracked until its first apply.
             metadata?.Remove("managedFields");
             return;
         }
@@ -53,7 +54,9 @@ public static class ManagedFields
         entries.CapUpdaters();
     }
 
-    /// <summary>What the strategies reset anyway, so nobody gets to own it here: status outside /status, spec inside.</summary>
+    /// <summary>
+    /// The fields that a request cannot own because the strategy resets them: status in the main resource, spec in /status.
+    /// </summary>
     internal static FieldSet Ignored(string subresource, TypeSchema schema) =>
         schema.Field("status") is null ? new FieldSet() : subresource switch { "" => Status, "status" => Spec, _ => new FieldSet() };
 

@@ -3,14 +3,15 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery.Apply;
 
 /// <summary>
-/// Who an entry of managedFields belongs to. An applier is the same whatever version it applies (ApiVersion is then empty).
+/// Identifies the field manager of a managedFields entry. For Apply operations ApiVersion is empty, because an applier is the same manager
+/// in every version.
 /// </summary>
 internal readonly record struct ManagerId(string Manager, bool Applied, string ApiVersion, string Subresource)
 {
     public static ManagerId Of(string manager, bool applied, string apiVersion, string subresource) =>
         new(manager.Length == 0 ? "unknown" : manager, applied, applied ? "" : apiVersion, subresource);
 
-    /// <summary>As conflict messages name it: <c>"kubectl" using apps/v1</c>.</summary>
+    /// <summary>Formats the manager as in conflict messages: <c>"kubectl" using apps/v1</c>.</summary>
     public override string ToString()
     {
         string text = "\"" + Manager + "\"" + (Subresource.Length > 0 ? $" with subresource \"{Subresource}\"" : "");
@@ -18,13 +19,15 @@ internal readonly record struct ManagerId(string Manager, bool Applied, string A
     }
 }
 
-/// <summary>What one manager holds.</summary>
+/// <summary>The fields that one manager owns, with the apiVersion and time of its last change.</summary>
 internal sealed record ManagerEntry(string ApiVersion, string? Time, FieldSet Set);
 
-/// <summary>The managedFields of an object, by manager (apimachinery managedfields). Mutable; entries are replaced, not changed.</summary>
+/// <summary>An object's managedFields, indexed by manager. The collection is mutable; entries are replaced, never modified.</summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields</remarks>
 internal sealed class ManagerEntries
 {
-    /// <summary>apimachinery: DefaultMaxUpdateManagers. More are merged into the oldest.</summary>
+    /// <summary>The limit of Update entries; the oldest beyond it are merged into one.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields DefaultMaxUpdateManagers</remarks>
     private const int UpdatersMax = 10;
 
     private const string OldUpdates = "ancient-changes";
@@ -32,8 +35,8 @@ internal sealed class ManagerEntries
     public Dictionary<ManagerId, ManagerEntry> All { get; } = [];
 
     /// <summary>
-    /// From the object of the request, or from the live one when the request says nothing (clients that do not know managedFields
-    /// must not lose them) or nonsense. A single empty entry asks to start anew. A subresource never sets managedFields.
+    /// Reads the entries from the request's object, or from the live object if they are absent or malformed, so that clients unaware of
+    /// managedFields do not erase them. A single empty entry resets them. Requests to a subresource cannot set them.
     /// </summary>
     public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource)
     {
@@ -53,7 +56,7 @@ internal sealed class ManagerEntries
         return read is null || read.All.Count == 0 ? Read(liveList) ?? new ManagerEntries() : read;
     }
 
-    /// <summary>Null when an entry is malformed.</summary>
+    /// <summary>Parses a managedFields list; null if an entry is malformed.</summary>
     public static ManagerEntries? Read(JsonArray? list)
     {
         ManagerEntries entries = new();
@@ -75,7 +78,7 @@ internal sealed class ManagerEntries
         return entries;
     }
 
-    /// <summary>Writes the list into the object, in upstream's order; no entry, no list.</summary>
+    /// <summary>Writes managedFields into the object in upstream's order, or removes the field if there are no entries.</summary>
     public void WriteTo(JsonObject obj)
     {
         JsonArray list = [];
@@ -118,11 +121,11 @@ internal sealed class ManagerEntries
         }
     }
 
-    /// <summary>What others hold of the changed paths, per manager.</summary>
+    /// <summary>Returns, for each other manager, the changed paths that it owns.</summary>
     public List<(ManagerId Manager, FieldSet Set)> ConflictsWith(FieldSet changed, ManagerId self) =>
         [.. All.Where(e => e.Key != self).Select(e => (e.Key, e.Value.Set.Intersection(changed))).Where(c => !c.Item2.IsEmpty)];
 
-    /// <summary>Others lose what was changed or removed.</summary>
+    /// <summary>Removes the changed or removed paths from all other managers' entries.</summary>
     public void TakeFromOthers(FieldSet lost, ManagerId? self)
     {
         foreach ((ManagerId id, ManagerEntry entry) in All.ToArray())
@@ -134,7 +137,7 @@ internal sealed class ManagerEntries
         }
     }
 
-    /// <summary>An entry that holds nothing goes.</summary>
+    /// <summary>Stores a manager's entry, or removes it if it owns no fields.</summary>
     public void Put(ManagerId id, ManagerEntry entry)
     {
         if (entry.Set.IsEmpty)

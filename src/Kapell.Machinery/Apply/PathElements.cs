@@ -5,14 +5,14 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Apply;
 
-/// <summary>Path elements in their written form, and paths in the form that messages show.</summary>
+/// <summary>Serializes FieldsV1 path elements and formats field paths for messages.</summary>
 internal static class PathElements
 {
     public static string Field(string name) => "f:" + name;
 
     /// <summary>
-    /// What identifies an item of a set or keyed list. Absent keys take the schema's default (a port's protocol is TCP); a key that
-    /// has none is left out (<paramref name="missingKey"/> names it).
+    /// Returns the path element of an item in a set or keyed list. An absent key takes the schema's default (TCP for a port's protocol); a
+    /// key without a default is omitted and returned in <paramref name="missingKey"/>.
     /// </summary>
     public static string OfItem(JsonNode? item, FieldSchema list, out string? missingKey)
     {
@@ -44,7 +44,7 @@ internal static class PathElements
         return "k:" + Text(key);
     }
 
-    /// <summary>The one written form of an element read from FieldsV1, or null when it is none.</summary>
+    /// <summary>Returns the canonical form of a FieldsV1 path element; null if it is malformed.</summary>
     public static string? Normalize(string element)
     {
         if (element.Length < 2 || element[1] != ':')
@@ -72,12 +72,12 @@ internal static class PathElements
         }
         catch (ArgumentException)
         {
-            // A name twice in a key.
+            // The JSON has a duplicate property name.
             return null;
         }
     }
 
-    /// <summary><c>.spec.template.spec.containers[name="web"].image</c>.</summary>
+    /// <summary>Formats a path for messages: <c>.spec.template.spec.containers[name="web"].image</c>.</summary>
     public static string Show(IReadOnlyList<string> path)
     {
         StringBuilder text = new();

@@ -5,18 +5,20 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Apply;
 
 /// <summary>
-/// Server-side apply (KEP-555; apimachinery managedfields, structured-merge-diff merge.Updater): lays a configuration over the live
-/// object, takes what its manager applied before and no longer does, and refuses to change what others hold.
+/// Server-side apply (KEP-555): merges a configuration into the live object, removes the fields that the manager applied earlier but now
+/// omits, and reports conflicts with fields that other managers own.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields, sigs.k8s.io/structured-merge-diff/merge Updater</remarks>
 public static class ServerSideApply
 {
     private const string LastApplied = "kubectl.kubernetes.io/last-applied-configuration";
     private const string Kubectl = "kubectl";
 
-    /// <param name="live">Null when the object does not exist: the result is then to be created.</param>
-    /// <param name="config">Decoded by the schema, as sent by the caller, without defaults. Not changed.</param>
+    /// <summary>Applies a configuration as the given field manager; with <c>force</c> it takes over conflicting fields.</summary>
+    /// <param name="live">The stored object; null if the apply creates it.</param>
+    /// <param name="config">The caller's configuration, decoded but not defaulted. It is not modified.</param>
     /// <returns>A new object with its managedFields, to be defaulted, validated and stored.</returns>
-    /// <exception cref="StatusException">Conflict with one cause a field, or BadRequest.</exception>
+    /// <exception cref="StatusException">Conflict with one cause per field, or BadRequest.</exception>
     public static JsonObject Apply(
         JsonObject? live, JsonObject config, string manager, bool force, string apiVersion, string subresource, DateTimeOffset now,
         TypeSchema schema)
@@ -38,7 +40,7 @@ public static class ServerSideApply
         ManagerEntries entries = ManagerEntries.Read(live.Object("metadata").Array("managedFields")) ?? new ManagerEntries();
         if (live is not null && entries.All.Count == 0)
         {
-            // The object was never tracked: what stands now belongs to nobody in particular.
+            // The object has no managedFields yet: assign its existing fields to the manager "before-first-apply".
             ManagerId first = ManagerId.Of("before-first-apply", false, apiVersion, subresource);
             ManagedFields.Update(entries, [], before, first, apiVersion, now, schema);
         }
@@ -65,7 +67,7 @@ public static class ServerSideApply
         return result;
     }
 
-    // Keys must be there and name an item once: what identifies nothing cannot be owned.
+    // Each item of a keyed list needs complete and unique keys, because ownership is tracked by key.
     private static void Check(JsonNode? value, TypedPlace place, FieldPath path, JsonObject config, string apiVersion)
     {
         if (place.Shape == TypedShape.Items)
@@ -104,7 +106,7 @@ public static class ServerSideApply
 
     private static string Dotted(FieldPath path) => "." + path;
 
-    // Client-side apply's migration: what its annotation says was applied, and still stands so, "kubectl" may take over.
+    // Migration from client-side apply: "kubectl" may take over fields that still have the values in the last-applied annotation.
     private static List<(ManagerId Manager, FieldSet Set)> WithoutLastApplied(
         List<(ManagerId Manager, FieldSet Set)> conflicts, JsonObject live, string apiVersion, TypedPlace root)
     {
@@ -120,7 +122,7 @@ public static class ServerSideApply
         return [.. conflicts.Select(c => (c.Manager, Set: c.Set.Difference(allowed))).Where(c => !c.Set.IsEmpty)];
     }
 
-    // Someone who goes back to client-side apply finds the annotation as it should be.
+    // Keep the last-applied annotation current, so that the user can return to client-side apply.
     private static void RenewLastApplied(JsonObject result, JsonObject config)
     {
         JsonObject? annotations = result.Object("metadata").Object("annotations");
@@ -156,7 +158,7 @@ public static class ServerSideApply
 
     private static StatusException Bad(string message) => new(Status.BadRequest(message));
 
-    /// <summary>One apply: the sets it works with.</summary>
+    /// <summary>The state of one apply operation.</summary>
     private sealed class Run(
         ManagerEntries entries, JsonObject live, JsonObject config, ManagerId self, string apiVersion, DateTimeOffset now,
         TypeSchema schema)
@@ -176,7 +178,8 @@ public static class ServerSideApply
                 return merged;
             }
 
-            // merge.Updater prune: take what was applied last time, give back what any applier claims, keep what was not ours.
+            // Prune: remove the fields of this manager's last apply, then restore those that any applier still owns.
+            // Kubernetes: sigs.k8s.io/structured-merge-diff/merge Updater.prune
             FieldSet last = TypedWalks.WithNamedFields(_last, _root);
             FieldSet owned = entries.All.Where(e => e.Key.Applied && e.Key != self).Aggregate(_claimed, (all, e) => all.Union(e.Value.Set));
             owned = TypedWalks.WithNamedFields(owned, _root);

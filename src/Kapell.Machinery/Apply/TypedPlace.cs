@@ -3,7 +3,7 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Apply;
 
-/// <summary>How the schema lets apply see a field's value: as one leaf, as named fields, as items.</summary>
+/// <summary>How server-side apply treats a value: as one atomic leaf, as named fields, or as identifiable list items.</summary>
 internal enum TypedShape
 {
     Leaf,
@@ -11,7 +11,7 @@ internal enum TypedShape
     Items,
 }
 
-/// <summary>A place in a typed object: its value's schema and, for lists, the facts of the field that holds it.</summary>
+/// <summary>A position in a typed object: the value's schema and the field that holds it, which declares list type and keys.</summary>
 internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field)
 {
     public TypedShape Shape => Value.Kind switch
@@ -22,7 +22,7 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
         _ => TypedShape.Leaf,
     };
 
-    /// <summary>Go never sees this absent, so its coming and going is nobody's.</summary>
+    /// <summary>True if upstream's Go type always has this field, so that adding or removing it is not tracked as a change.</summary>
     public bool AlwaysThere => Field is not null && Field.Value == Value
         && (Field.AlwaysThere || (Field.Required && Value.Kind is ValueKind.List or ValueKind.Map));
 
@@ -39,7 +39,7 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
 
     public TypedPlace Item => new(Value.Items!, null);
 
-    /// <summary>The items by their path element, in order; the first of duplicates stands for all.</summary>
+    /// <summary>Returns a list's items with their path elements, in order. Of duplicates only the first is kept.</summary>
     public List<(string Element, JsonNode? Item)> Items(JsonNode? list)
     {
         List<(string, JsonNode?)> items = [];

@@ -2,19 +2,20 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Apply;
 
-/// <summary>What changed between two objects, as sets of paths.</summary>
+/// <summary>The paths added, modified and removed between two objects.</summary>
 internal sealed record Comparison(FieldSet Added, FieldSet Modified, FieldSet Removed)
 {
     public FieldSet Changed => Added.Union(Modified);
 }
 
 /// <summary>
-/// The walks over typed objects that apply is made of (structured-merge-diff typed: ToFieldSet, Compare, Merge, RemoveItems). None changes
-/// what it is given; results share no node with it. Depth is bounded by the decoder's.
+/// The schema-guided traversals that server-side apply is built from. They do not modify their inputs, and results share no nodes with
+/// them. The decoder's depth limit bounds the recursion.
 /// </summary>
+/// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/typed ToFieldSet, Compare, Merge, RemoveItems</remarks>
 internal static class TypedWalks
 {
-    /// <summary>The paths an applied configuration claims.</summary>
+    /// <summary>Returns the field paths that an applied configuration sets.</summary>
     public static FieldSet ToFieldSet(JsonObject value, TypedPlace root)
     {
         FieldSet set = new();
@@ -29,13 +30,14 @@ internal static class TypedWalks
         return result;
     }
 
-    /// <summary>The live object with the configuration laid over it.</summary>
+    /// <summary>Returns the live object with the configuration merged into it.</summary>
     public static JsonObject Merge(JsonObject live, JsonObject config, TypedPlace root) => (JsonObject)MergeNode(live, config, root)!;
 
-    /// <summary>The object without the members of the set; objects emptied by that go too.</summary>
+    /// <summary>Returns the object without the fields in the set; objects that become empty are removed too.</summary>
     public static JsonObject Remove(JsonObject value, FieldSet gone, TypedPlace root) => RemoveNode(value, gone, root) as JsonObject ?? [];
 
-    /// <summary>With the declared fields above its members as members too (Set.EnsureNamedFieldsAreMembers).</summary>
+    /// <summary>Returns the set plus the declared parent fields of its members.</summary>
+    /// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/fieldpath Set.EnsureNamedFieldsAreMembers</remarks>
     public static FieldSet WithNamedFields(FieldSet set, TypedPlace root)
     {
         FieldSet result = new();
@@ -146,7 +148,7 @@ internal static class TypedWalks
             }
         }
 
-        // A list, map or object that came or went is itself a path, beside what is in it.
+        // An added or removed list, map or object is recorded as a path itself, in addition to its contents.
         if (!place.AlwaysThere)
         {
             Mark(before, after, path, result);
@@ -203,8 +205,9 @@ internal static class TypedWalks
         return result;
     }
 
-    // Items of both have the configuration's order. Live items that it does not name keep their place before the next shared one, and new
-    // items come after them (structured-merge-diff: typed/merge.go).
+    // Items in both lists take the configuration's order. Items only in the live list stay before the next shared item, and new items
+    // follow them.
+    // Kubernetes: sigs.k8s.io/structured-merge-diff/typed/merge.go
     private static JsonArray MergeItems(JsonNode live, JsonNode config, TypedPlace place)
     {
         List<(string Element, JsonNode? Item)> old = place.Items(live);
@@ -221,7 +224,7 @@ internal static class TypedWalks
         int at = 0;
         foreach ((string element, JsonNode? item) in over)
         {
-            // Up to the shared item that comes next; those of a later turn are skipped here.
+            // Copy live-only items up to the next shared item; shared items that come later in the configuration are skipped here.
             for (; at < old.Count && (!named.Contains(old[at].Element)
                 || (shared.TryPeek(out string? next) && next != old[at].Element)); at++)
             {

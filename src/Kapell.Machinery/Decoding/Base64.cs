@@ -1,9 +1,9 @@
 namespace Kapell.Machinery.Decoding;
 
-/// <summary>Where base64 text goes wrong, as Go's decoder counts it. Line breaks are skipped, padding is demanded.</summary>
+/// <summary>Validates base64 as Go's decoder does: line breaks are skipped and padding is required.</summary>
 internal static class Base64
 {
-    /// <summary>-1 when the text is good.</summary>
+    /// <summary>Returns the offset that Go reports for the first error; -1 if the text is valid.</summary>
     public static int FirstFault(string text)
     {
         int inGroup = 0;

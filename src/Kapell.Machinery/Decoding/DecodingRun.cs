@@ -9,8 +9,8 @@ using ValueKind = Kapell.Machinery.Schemas.ValueKind;
 namespace Kapell.Machinery.Decoding;
 
 /// <summary>
-/// One decoding: keeps the first type error with Go's words (encoding/json UnmarshalTypeError: innermost struct, path of names without
-/// indices) and the strict errors with Kubernetes' (path with indices). Depth is bounded by the reader.
+/// The state of decoding one object. Records the first type error in the form of Go's UnmarshalTypeError (innermost struct, path without
+/// indices) and all strict errors in Kubernetes' form (path with indices). The JSON reader bounds the depth.
 /// </summary>
 internal sealed class DecodingRun
 {
@@ -22,8 +22,8 @@ internal sealed class DecodingRun
 
     public List<string> StrictErrors { get; } = [];
 
-    /// <summary>Reads the value the reader stands on; null means: leave it out.</summary>
-    /// <param name="required">An optional list or map that is empty is left out, as Go's omitempty does.</param>
+    /// <summary>Decodes the value at the reader's position; null if the field is to be omitted.</summary>
+    /// <param name="required">If false, an empty list or map is omitted, as with Go's omitempty.</param>
     public JsonNode? Value(ref Utf8JsonReader reader, ValueSchema schema, bool required)
     {
         if (schema.Kind == ValueKind.Raw)
@@ -94,7 +94,7 @@ internal sealed class DecodingRun
         return result;
     }
 
-    /// <summary>Upstream fills in policies that are absent, and refuses an empty list of them.</summary>
+    /// <summary>True for a field whose empty list must be kept: upstream defaults absent HPA policies but refuses an empty list.</summary>
     private static bool EmptyCounts(string type, string field) => (type, field) is ("HPAScalingRules", "policies");
 
     private JsonObject? Map(ref Utf8JsonReader reader, ValueSchema schema, bool required)
@@ -132,7 +132,7 @@ internal sealed class DecodingRun
         return result.Count == 0 && !required ? null : result;
     }
 
-    // A null among the items of a list or map is Go's zero value.
+    // A null item of a list or map decodes to Go's zero value.
     private static JsonNode? Zero(ValueSchema schema) => schema.Kind switch
     {
         ValueKind.Text or ValueKind.Bytes => JsonValue.Create(""),
@@ -212,7 +212,7 @@ internal sealed class DecodingRun
             return null;
         }
 
-        // Wrapped base64 is given back in one line.
+        // Remove the line breaks from wrapped base64.
         return JsonValue.Create(
             text.AsSpan().ContainsAny('\r', '\n')
                 ? text.Replace("\r", "", StringComparison.Ordinal).Replace("\n", "", StringComparison.Ordinal) : text);
@@ -236,7 +236,8 @@ internal sealed class DecodingRun
         return JsonValue.Create(kind == ValueKind.Time ? KubeTime.Format(time) : KubeTime.FormatMicro(time));
     }
 
-    // A quantity may be a bare number; it is stored as text (upstream: Quantity.UnmarshalJSON).
+    // A quantity may be a JSON number; it is stored as a string.
+    // Kubernetes: k8s.io/apimachinery/pkg/api/resource Quantity.UnmarshalJSON
     private JsonNode? AmountOf(ref Utf8JsonReader reader)
     {
         string text = reader.TokenType switch

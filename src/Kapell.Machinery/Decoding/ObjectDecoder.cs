@@ -7,26 +7,30 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Decoding;
 
 /// <summary>
-/// Bytes of a request to an object that matches its schema, as Go's decoder and Kubernetes' strict decoder would leave it: unknown
-/// fields dropped and reported, duplicates reported (the last wins), explicit nulls and empty optional lists and maps dropped,
-/// wrong types refused. Names are case-sensitive (sigs.k8s.io/json).
+/// Decodes a request body into an object that matches its schema, as Kubernetes' strict decoder does. Unknown fields are dropped and
+/// reported, duplicates are reported (the last wins), nulls and empty optional lists and maps are dropped, and wrong types are refused.
+/// Field names are case-sensitive.
 /// </summary>
+/// <remarks>Kubernetes: sigs.k8s.io/json</remarks>
 public static class ObjectDecoder
 {
-    /// <summary>etcd takes no more than 1.5 MiB; upstream's own limit for request bodies is 3 MiB.</summary>
+    /// <summary>The size limit of a request body: 3 MiB, as upstream. etcd's own limit is 1.5 MiB.</summary>
     public const int BytesMax = 3 * 1024 * 1024;
 
+    /// <summary>The maximum nesting depth of a request body.</summary>
     public const int DepthMax = JsonDepth.Max;
 
-    /// <summary>More strict errors than this tell nobody more.</summary>
+    /// <summary>The maximum number of strict decoding errors reported for one object.</summary>
     internal const int StrictErrorsMax = 100;
 
-    /// <summary>What upstream reads apiVersion and kind into before anything else.</summary>
+    /// <summary>The Go type in upstream's error message: the struct into which it first reads apiVersion and kind.</summary>
     private const string TypeMetaStruct =
         "struct { APIVersion string \"json:\\\"apiVersion,omitempty\\\"\"; Kind string \"json:\\\"kind,omitempty\\\"\" }";
 
+    /// <summary>Decodes UTF-8 JSON against a schema.</summary>
     /// <param name="strictErrors">
-    /// In upstream's words, for fieldValidation Warn (each is a warning) and Strict (see <see cref="StrictFailure"/>); empty when clean.
+    /// The unknown and duplicate fields, in upstream's wording: warnings for fieldValidation=Warn, an error for Strict (see <see
+    /// cref="StrictFailure"/>).
     /// </param>
     /// <exception cref="StatusException">BadRequest: not JSON, too large or deep, or a value of the wrong type.</exception>
     public static void Decode(ReadOnlyMemory<byte> utf8, TypeSchema schema, out JsonObject obj, out List<string> strictErrors)
@@ -70,20 +74,22 @@ public static class ObjectDecoder
     }
 
     /// <summary>
-    /// What fieldValidation=Strict answers: <c>Pod in version "v1" cannot be handled as a Pod:
-    /// strict decoding error: unknown field "spec.foo"</c>.
+    /// Builds the error for fieldValidation=Strict: <c>Pod in version "v1" cannot be handled as a Pod: strict decoding error: unknown field
+    /// "spec.foo"</c>.
     /// </summary>
     public static StatusException StrictFailure(JsonObject obj, TypeSchema schema, IReadOnlyList<string> strictErrors) =>
         new(Status.BadRequest(CannotBeHandled(obj, schema, StrictText(strictErrors))));
 
-    /// <summary><c>strict decoding error: unknown field "spec.foo", duplicate field "spec.replicas"</c>.</summary>
+    /// <summary>
+    /// Joins strict errors into one message: <c>strict decoding error: unknown field "spec.foo", duplicate field "spec.replicas"</c>.
+    /// </summary>
     public static string StrictText(IReadOnlyList<string> strictErrors) => "strict decoding error: " + string.Join(", ", strictErrors);
 
-    /// <summary>For an object already parsed (after a patch): drops what the schema does not know and reports it.</summary>
+    /// <summary>Decodes an already parsed object, such as the result of a patch; unknown fields are dropped and reported.</summary>
     public static void Decode(JsonObject raw, TypeSchema schema, out JsonObject obj, out List<string> strictErrors) =>
         Decode(JsonBytes.Of(raw), schema, out obj, out strictErrors);
 
-    /// <summary>A body that does not name its kind or version has the expected ones.</summary>
+    /// <summary>Builds upstream's "cannot be handled" message. If the body has no kind or version, the schema's is used.</summary>
     private static string CannotBeHandled(JsonObject obj, TypeSchema schema, string why)
     {
         string kind = schema.Kind?.Kind ?? schema.GoName;

@@ -2,13 +2,14 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Patches;
 
-/// <summary>JSON as Go's %v prints it, which upstream's messages show: <c>map[name:web ports:[1 2]]</c>.</summary>
+/// <summary>Formats JSON as Go's %v does, for messages that match upstream's: <c>map[name:web ports:[1 2]]</c>.</summary>
 public static class GoText
 {
-    /// <summary>The same for a text; of a name that stands twice the last counts.</summary>
+    /// <summary>Parses UTF-8 JSON and formats it as Go's %v does. Of duplicate properties the last wins.</summary>
     /// <exception cref="StatusException">BadRequest: not JSON.</exception>
     public static string OfJson(ReadOnlyMemory<byte> utf8) => Of(PatchBody.Parse(utf8, "invalid JSON document"));
 
+    /// <summary>Formats a JSON node as Go's %v does, with sorted keys.</summary>
     public static string Of(JsonNode? node) => node switch
     {
         null => "<nil>",

@@ -4,24 +4,28 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery.Patches;
 
 /// <summary>
-/// JSON patch (RFC 6902) with the words of the library upstream uses (evanphx/json-patch v4). Works on a copy; what a patch may
-/// do is bounded by its number of operations and by the size of the result.
+/// JSON Patch (RFC 6902), with the error messages of evanphx/json-patch v4, which upstream uses. The number of operations and the amount of
+/// copied data are limited.
 /// </summary>
 public static class JsonPatch
 {
-    /// <summary>apiserver: handlers/patch.go maxJSONPatchOperations.</summary>
+    /// <summary>The maximum number of operations in one patch.</summary>
+    /// <remarks>Kubernetes: k8s.io/apiserver/pkg/endpoints/handlers/patch.go maxJSONPatchOperations</remarks>
     public const int OperationsMax = 10_000;
 
     private const string Missing = "missing value";
     private const string BadIndex = "invalid index referenced";
 
     /// <summary>
-    /// "copy" can double a document with each operation; upstream bounds the sum too (jsonpatch.AccumulatedCopySizeLimit).
+    /// Limits the total size of "copy" operations, each of which can double the document. Upstream has the same limit
+    /// (jsonpatch.AccumulatedCopySizeLimit).
     /// </summary>
     private const int CopiedBytesMax = Decoding.ObjectDecoder.BytesMax;
 
-    /// <exception cref="StatusException">BadRequest: not a patch. RequestEntityTooLarge. 422 with
-    /// the operation's fault otherwise.</exception>
+    /// <summary>Returns a patched copy of the target.</summary>
+    /// <exception cref="StatusException">
+    /// BadRequest for a malformed patch, RequestEntityTooLarge for too many operations, 422 if an operation fails.
+    /// </exception>
     public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch)
     {
         if (PatchBody.Parse(patch, "invalid JSON patch") is not JsonArray operations)
@@ -104,12 +108,12 @@ public static class JsonPatch
         Set(ref document, path, value, verb, $"\"{path}\"",
             (a, key) => a.Insert(key == "-" ? a.Count : IndexOf(a.Count + 1, key, $"error in {verb} for path: '{path}': "), value));
 
-    // RFC 6902 wants the field to exist; upstream's library does not, and clients rely on it.
+    // RFC 6902 requires the field to exist; upstream's library does not, and clients rely on that.
     private static void Replace(ref JsonNode? document, string path, JsonNode? value) =>
         Set(ref document, path, value, "replace", path,
             (a, key) => a[IndexOf(a.Count, key, $"error in replace for path: '{path}': ")] = value);
 
-    /// <param name="shown">The path as upstream's message has it.</param>
+    /// <param name="shown">The path as upstream's error message prints it.</param>
     private static void Set(ref JsonNode? document, string path, JsonNode? value, string verb, string shown,
         Action<JsonArray, string> place)
     {
@@ -166,7 +170,7 @@ public static class JsonPatch
         }
     }
 
-    /// <summary>False when the parent is missing; an unset field of an object counts as null.</summary>
+    /// <summary>Looks up a JSON pointer; false if the parent is missing. An absent field of an object reads as null.</summary>
     private static bool TryFind(JsonNode? document, string path, out JsonNode? value)
     {
         value = document;

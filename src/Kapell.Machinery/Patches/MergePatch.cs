@@ -2,10 +2,11 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Patches;
 
-/// <summary>JSON merge patch (RFC 7386). Never changes or keeps a node it is given.</summary>
+/// <summary>JSON merge patch (RFC 7386). The inputs are never modified, and results share no nodes with them.</summary>
 public static class MergePatch
 {
-    /// <param name="target">As parsed: its depth is bounded by the parser, and so is the recursion here.</param>
+    /// <summary>Returns a patched copy of the target. A patch that is not an object replaces the target.</summary>
+    /// <param name="target">A parsed document, so that the parser's depth limit also bounds the recursion here.</param>
     public static JsonNode? Apply(JsonNode? target, JsonNode? patch)
     {
         if (patch is not JsonObject changes)
@@ -18,12 +19,13 @@ public static class MergePatch
         return result;
     }
 
+    /// <summary>Parses a UTF-8 merge patch and returns a patched copy of the target.</summary>
     /// <exception cref="StatusException">BadRequest: the patch is not a JSON object.</exception>
     public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch) =>
         (JsonObject)Apply(target, (JsonNode)PatchBody.Object(patch))!;
 
     /// <summary>
-    /// The smallest patch that makes <paramref name="to"/> of <paramref name="from"/>; objects that hold nulls cannot be expressed.
+    /// Returns the smallest patch that turns <paramref name="from"/> into <paramref name="to"/>. A merge patch cannot set a field to null.
     /// </summary>
     public static JsonObject Diff(JsonObject from, JsonObject to)
     {

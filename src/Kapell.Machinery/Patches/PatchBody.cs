@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Patches;
 
-/// <summary>Bytes of a patch to nodes, bounded in size and depth, duplicates refused by taking the last.</summary>
+/// <summary>Parses a patch body, with limits on size and depth. Of duplicate properties the last wins.</summary>
 internal static class PatchBody
 {
     /// <exception cref="StatusException">BadRequest: not a JSON object.</exception>
@@ -28,7 +28,7 @@ internal static class PatchBody
         }
         catch (InvalidOperationException)
         {
-            // A string or name that is not valid Unicode.
+            // A string or property name is not valid Unicode.
             throw Bad(words);
         }
     }

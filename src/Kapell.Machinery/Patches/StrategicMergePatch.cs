@@ -4,10 +4,11 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Patches;
 
 /// <summary>
-/// Strategic merge patch: objects merge, lists merge by the schema's keys where it says so, directives steer
-/// (<c>$patch</c>, <c>$deleteFromPrimitiveList/x</c>, <c>$setElementOrder/x</c>, <c>$retainKeys</c>). Behaviour and words:
-/// apimachinery strategicpatch. Works on copies; depth is bounded by the parser's.
+/// Strategic merge patch: objects are merged, and lists are merged by key where the schema says so. Supports the directives <c>$patch</c>,
+/// <c>$deleteFromPrimitiveList/x</c>, <c>$setElementOrder/x</c> and <c>$retainKeys</c>, with upstream's error messages. The parser's depth
+/// limit bounds the recursion.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/strategicpatch</remarks>
 public static class StrategicMergePatch
 {
     private const string Directive = "$patch";
@@ -17,14 +18,16 @@ public static class StrategicMergePatch
     private const string BadOrder = "invalid patch format of setElementOrder list";
     private const string BadRetain = "invalid patch format of retainKeys";
 
-    /// <exception cref="StatusException">BadRequest: not an object, or a directive that makes no sense.</exception>
+    /// <summary>Parses a UTF-8 strategic merge patch and returns a patched copy of the target.</summary>
+    /// <exception cref="StatusException">BadRequest: the patch is not an object or has an invalid directive.</exception>
     public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch, TypeSchema schema) =>
         Apply(target, PatchBody.Object(patch), schema);
 
+    /// <summary>Returns a patched copy of the target; neither input is modified.</summary>
     public static JsonObject Apply(JsonObject target, JsonObject patch, TypeSchema schema) =>
         Merge((JsonObject)target.DeepClone(), (JsonObject)patch.DeepClone(), schema.OpenValue);
 
-    /// <param name="original">A copy of ours, changed in place; the result may be it or the patch.</param>
+    /// <param name="original">A private copy, modified in place. The result may be this object or the patch.</param>
     private static JsonObject Merge(JsonObject original, JsonObject patch, ValueSchema schema)
     {
         if (patch.TryGetPropertyValue(Directive, out JsonNode? directive))
@@ -169,7 +172,8 @@ public static class StrategicMergePatch
         return replace ? (changes, []) : (before, changes);
     }
 
-    // Items named by the patch in its order, the others in the server's, interleaved as they stood (mergeSortedSlice).
+    // Items in the patch take the patch's order, the rest keep the server's; both are interleaved by their old positions.
+    // Kubernetes: k8s.io/apimachinery/pkg/util/strategicpatch mergeSortedSlice
     private static JsonArray Ordered(List<JsonNode?> merged, List<JsonNode?> patchOrder, List<JsonNode?> serverOrder, string key)
     {
         int IndexIn(List<JsonNode?> list, JsonNode? item) =>
@@ -242,7 +246,7 @@ public static class StrategicMergePatch
         }
     }
 
-    // What the patch names must stand in the order list, in the same order (deletions aside).
+    // Every item in the patch, except deletions, must appear in the $setElementOrder list in the same order.
     private static void CheckOrder(JsonArray changes, List<JsonNode?> order, string key)
     {
         if (order.Count == 0 || changes.Count == 0)
@@ -318,7 +322,7 @@ public static class StrategicMergePatch
         }
     }
 
-    // Directives mean nothing to what is new, nulls neither: they go, with the objects that carry $patch.
+    // Strips directives and nulls from a newly added value, and drops objects that carry $patch.
     private static bool Clean(JsonNode? value, out JsonNode? clean)
     {
         clean = value;

@@ -56,7 +56,7 @@ internal sealed class JsonToMessage(WireWriter wire)
 
     private void One(int number, JsonElement value, ValueSchema schema)
     {
-        bool isNull = value.ValueKind == JsonValueKind.Null; // an item of a list or map, which Go reads as zero
+        bool isNull = value.ValueKind == JsonValueKind.Null; // A null list or map item is written as the zero value.
         switch (schema.Kind)
         {
             case ValueKind.Text: wire.Text(number, value.GetString() ?? ""); break;
@@ -92,7 +92,7 @@ internal sealed class JsonToMessage(WireWriter wire)
             case ValueKind.Raw when schema.Type is { } type: SchemaOrElse(value, type, schema.GoName == ValueSchema.SchemaOrArray); break;
             case ValueKind.Raw: wire.Bytes(1, JsonMarshal.GetRawUtf8Value(value)); break;
             case ValueKind.Object: Fields(value, schema.Type!.Wire); break;
-            default: Field(1, value, schema); break; // a list inside a map is field 1 of a message of its own
+            default: Field(1, value, schema); break; // A list inside a map is wrapped in a message, as field 1.
         }
     }
 

@@ -5,14 +5,14 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Protobuf;
 
-/// <summary>Writes the fields of messages as JSON. One run serves one object.</summary>
+/// <summary>Writes the fields of protobuf messages as JSON. Use one instance per object.</summary>
 internal sealed class MessageToJson(Utf8JsonWriter json)
 {
-    // Seconds since 1970 of the years 1 to 9999, which RFC 3339 can say.
+    // The range of Unix seconds that RFC 3339 can express: the years 1 to 9999.
     private const long SecondsMin = -62135596800;
     private const long SecondsMax = 253402300799;
 
-    /// <summary>One value on the wire: a number, or a stretch of bytes.</summary>
+    /// <summary>One encoded value of a field: a number or a length-delimited byte range.</summary>
     private readonly record struct Occurrence(WireType Type, ulong Number, ReadOnlyMemory<byte> Bytes);
 
     public void Fields(ReadOnlyMemory<byte> message, TypeSchema schema, int depth)
@@ -34,11 +34,11 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         }
     }
 
-    // Go sends a time that is none as an empty message.
+    // Go encodes a zero time as an empty message.
     private static bool IsNone(FieldSchema field, List<Occurrence> values) =>
         field.Value.Kind is ValueKind.Time or ValueKind.MicroTime && values.All(static v => v.Bytes.Length == 0);
 
-    // Fields may come in any order and more than once; the groups' fields count as the message's own.
+    // Fields may come in any order and more than once. Fields of inlined structs are collected with the message's own.
     private static void Collect(ReadOnlyMemory<byte> message, WireNode node, Dictionary<FieldSchema, List<Occurrence>> found, int depth)
     {
         CheckDepth(depth);
@@ -103,7 +103,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         }
     }
 
-    /// <summary>Whether the value would stand in Go's JSON: a zero that is not held by pointer is left out (omitempty).</summary>
+    /// <summary>True if Go would write the value to JSON: omitempty drops a zero value unless the field is a pointer.</summary>
     private static bool Shows(WirePlace place, ValueKind kind, Occurrence value) => kind switch
     {
         ValueKind.Object or ValueKind.Quantity or ValueKind.IntOrString => true,
@@ -114,7 +114,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
     private static bool IsMessage(ValueKind kind) => kind
         is ValueKind.Object or ValueKind.Time or ValueKind.MicroTime or ValueKind.Quantity or ValueKind.IntOrString or ValueKind.Raw;
 
-    // A message that comes in pieces is their sum: the bytes one after the other.
+    // Protobuf merges repeated occurrences of a message field, which equals concatenating their bytes.
     private static Occurrence Joined(List<Occurrence> values)
     {
         if (values.Count == 1)
@@ -126,7 +126,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         return new Occurrence(WireType.Bytes, 0, values.SelectMany(v => v.Bytes.ToArray()).ToArray());
     }
 
-    // Numbers may come packed, many in one stretch of bytes.
+    // Repeated numbers may be packed into one length-delimited value.
     private void Items(Occurrence value, ValueSchema items, string name, int depth)
     {
         if (value.Type == WireType.Bytes && items.Kind is ValueKind.Int32 or ValueKind.Int64 or ValueKind.Boolean)
@@ -208,7 +208,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
                 json.WriteStartObject();
                 if (schema.Type!.Kind is { } standsAlone)
                 {
-                    // Upstream names them where one object holds another: the claims of a StatefulSet.
+                    // Upstream writes apiVersion and kind for an embedded object, such as a StatefulSet's claim templates.
                     json.WriteString("apiVersion"u8, standsAlone.ApiVersion);
                     json.WriteString("kind"u8, standsAlone.Kind);
                 }
@@ -220,7 +220,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         }
     }
 
-    // A list inside a map lies in a message of its own (authentication's ExtraValue: items = 1).
+    // A list inside a map is wrapped in a message, as field 1 (for example authentication's ExtraValue).
     private void WrappedList(ReadOnlyMemory<byte> message, ValueSchema items, string name, int depth)
     {
         CheckDepth(depth);
@@ -266,7 +266,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         }
     }
 
-    // Fields 1 and 2 as numbers, 3 as bytes.
+    // Reads a small message: fields 1 and 2 as varints, field 3 as bytes.
     private static (long First, long Second, ReadOnlyMemory<byte> Third) Numbers(ReadOnlyMemory<byte> message)
     {
         long first = 0;

@@ -6,15 +6,13 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Protobuf;
 
 /// <summary>
-/// A protobuf object to its JSON form, by the schema: what Go would write as JSON after reading the message. Unknown numbers are skipped,
-/// as protobuf wants; a field that comes again replaces a plain one and adds to a message, list or map.
+/// Converts a protobuf object to the JSON that Go would write for it, guided by the schema. As protobuf specifies, unknown fields are
+/// skipped, and a repeated occurrence replaces a scalar but is merged into a message, list or map.
 /// </summary>
 public static class ProtobufDecoder
 {
-    /// <summary>
-    /// Decodes an enveloped object. The outcome is a JSON object with the kind that the envelope names, and the version of the schema.
-    /// </summary>
-    /// <param name="find">The schema of the kind that the envelope names; null refuses it.</param>
+    /// <summary>Decodes an enveloped object to JSON with the envelope's kind and the schema's version.</summary>
+    /// <param name="find">Returns the schema for the envelope's apiVersion and kind, or null to refuse the object.</param>
     /// <exception cref="WireFormatException">Malformed bytes, a kind without a schema, or nesting
     /// deeper than the JSON decoder allows.</exception>
     public static byte[] ToJson(ReadOnlyMemory<byte> body, Func<string, string, TypeSchema?> find)
@@ -49,7 +47,7 @@ public static class ProtobufDecoder
         return buffer.WrittenSpan.ToArray();
     }
 
-    /// <summary>Go keeps any bytes in a string; JSON cannot, so what is no UTF-8 is refused.</summary>
+    /// <summary>Refuses invalid UTF-8, which a Go string can hold but JSON cannot.</summary>
     internal static ReadOnlySpan<byte> Utf8(ReadOnlySpan<byte> text) =>
         System.Text.Unicode.Utf8.IsValid(text) ? text : throw new WireFormatException("a string field contains invalid UTF-8");
 }

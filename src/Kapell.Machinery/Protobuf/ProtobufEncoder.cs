@@ -4,19 +4,20 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Protobuf;
 
 /// <summary>
-/// JSON objects to Kubernetes' protobuf form, by the schema. One encoder serves one answer: each result is valid until its next call.
+/// Encodes JSON objects in Kubernetes' protobuf format, guided by the schema. Use one encoder per response: each result is valid only until
+/// the next call.
 /// </summary>
 public sealed class ProtobufEncoder(SchemaSet schemas)
 {
     private const string Meta = "io.k8s.apimachinery.pkg.apis.meta.v1.";
-    private const int ListItems = 2; // every list has metadata = 1 and items = 2
+    private const int ListItems = 2; // Every list message has metadata = 1 and items = 2.
     private static readonly JsonDocumentOptions Deep = new() { MaxDepth = JsonDepth.Inner };
     private readonly WireWriter _wire = new();
 
-    /// <summary>Whether objects of a kind have a protobuf form. Those of custom resources have none.</summary>
+    /// <summary>True if a kind has a protobuf encoding. Custom resources have none.</summary>
     public static bool Knows(SchemaSet schemas, GroupVersionKind kind) => schemas.Find(kind) is { Wire.IsEmpty: false };
 
-    /// <summary>An object in the envelope of <see cref="ProtobufEnvelope"/>.</summary>
+    /// <summary>Encodes an object and wraps it in a <see cref="ProtobufEnvelope"/>.</summary>
     /// <returns>Empty when the kind that the object names has no protobuf form.</returns>
     public ReadOnlyMemory<byte> Enveloped(ReadOnlyMemory<byte> json)
     {
@@ -24,7 +25,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
         return WriteEnveloped(json) ? _wire.Written : default;
     }
 
-    /// <summary>A WatchEvent message, which has no envelope of its own; its object has one.</summary>
+    /// <summary>Encodes a WatchEvent. The event has no envelope; the object inside it has one.</summary>
     public ReadOnlyMemory<byte> WatchEvent(string type, ReadOnlyMemory<byte> json)
     {
         _wire.Clear();
@@ -36,7 +37,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
         return _wire.Written;
     }
 
-    /// <summary>One item as it stands in a list.</summary>
+    /// <summary>Encodes an object as one entry of a list's <c>items</c> field.</summary>
     public ReadOnlyMemory<byte> ListItem(ReadOnlyMemory<byte> json)
     {
         _wire.Clear();
@@ -47,7 +48,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
         return _wire.Written;
     }
 
-    /// <summary>The beginning of an enveloped list: all but its items, which follow it.</summary>
+    /// <summary>Encodes the start of an enveloped list, up to its items, which the caller appends.</summary>
     /// <param name="json">The list without its items.</param>
     /// <param name="itemBytes">The sum of the lengths of all <see cref="ListItem"/>s.</param>
     public ReadOnlyMemory<byte> ListHead(ReadOnlyMemory<byte> json, long itemBytes)

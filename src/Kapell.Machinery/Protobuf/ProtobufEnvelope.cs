@@ -3,19 +3,22 @@ using System.Text;
 namespace Kapell.Machinery.Protobuf;
 
 /// <summary>
-/// How Kubernetes wraps a protobuf object: four magic bytes, then a message runtime.Unknown with apiVersion and kind (1: 1, 2), the
-/// object's own bytes (2), contentEncoding (3) and contentType (4). Source: apimachinery, runtime/serializer/protobuf.
+/// Kubernetes' envelope for protobuf objects: four magic bytes, then a runtime.Unknown message with typeMeta (field 1: apiVersion 1, kind
+/// 2), the object's bytes (2), contentEncoding (3) and contentType (4).
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apimachinery/pkg/runtime/serializer/protobuf</remarks>
 public static class ProtobufEnvelope
 {
+    /// <summary>The media type of Kubernetes' protobuf encoding.</summary>
     public const string MediaType = "application/vnd.kubernetes.protobuf";
 
     private const string Undecodable = "provided data does not appear to be a protobuf message";
 
-    /// <summary><c>k8s\0</c>.</summary>
+    /// <summary>The magic bytes at the start of every envelope: <c>k8s\0</c>.</summary>
     public static ReadOnlySpan<byte> Magic => "k8s\0"u8;
 
-    /// <exception cref="WireFormatException">Not such an envelope, or one whose content is encoded in a way we do not know.</exception>
+    /// <summary>Unwraps an envelope and returns the apiVersion, kind and protobuf bytes of its object.</summary>
+    /// <exception cref="WireFormatException">The envelope is malformed or has an unsupported content encoding or type.</exception>
     public static (string ApiVersion, string Kind, ReadOnlyMemory<byte> Object) Open(ReadOnlyMemory<byte> body)
     {
         if (body.Length == 0)

@@ -1,6 +1,6 @@
 namespace Kapell.Machinery.Protobuf;
 
-/// <summary>The four wire types in use; groups (3, 4) have long been out of it and are refused.</summary>
+/// <summary>The four protobuf wire types in use. The deprecated group types (3, 4) are refused.</summary>
 internal enum WireType
 {
     Varint = 0,
@@ -9,10 +9,10 @@ internal enum WireType
     Fixed32 = 5,
 }
 
-/// <summary>Thrown for bytes that are no protobuf message; the text says what is wrong, without a place.</summary>
+/// <summary>Thrown for bytes that are not a valid protobuf message. The message gives the reason but no offset.</summary>
 public sealed class WireFormatException(string message) : Exception(message);
 
-/// <summary>Reads the fields of one message from a span; every length is checked against what is there.</summary>
+/// <summary>Reads the fields of one protobuf message from a span, checking every length against the remaining bytes.</summary>
 internal ref struct WireReader(ReadOnlySpan<byte> message)
 {
     private readonly ReadOnlySpan<byte> _message = message;
@@ -21,7 +21,7 @@ internal ref struct WireReader(ReadOnlySpan<byte> message)
 
     public readonly bool IsAtEnd => At == _message.Length;
 
-    /// <exception cref="WireFormatException">Cut short, number 0, or a wire type that is not in use.</exception>
+    /// <exception cref="WireFormatException">The tag is truncated, or has an invalid field number or wire type.</exception>
     public (int Number, WireType Type) Tag()
     {
         ulong tag = Varint();
@@ -62,7 +62,7 @@ internal ref struct WireReader(ReadOnlySpan<byte> message)
 
     public uint Fixed32() => System.Buffers.Binary.BinaryPrimitives.ReadUInt32LittleEndian(Take(4));
 
-    /// <summary>A length and so many bytes: where they begin and end in the message.</summary>
+    /// <summary>Reads a length-delimited value and returns its start and end offsets in the message.</summary>
     public (int Start, int End) Bytes()
     {
         ulong length = Varint();

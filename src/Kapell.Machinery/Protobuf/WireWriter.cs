@@ -44,7 +44,7 @@ internal sealed class WireWriter
         Raw(value);
     }
 
-    /// <summary>The tag and length of a field whose bytes follow.</summary>
+    /// <summary>Writes the tag and length of a length-delimited field; the caller writes the bytes.</summary>
     public void Head(int field, long length)
     {
         Tag(field, WireType.Bytes);
@@ -58,7 +58,7 @@ internal sealed class WireWriter
     }
 
     /// <summary>Begins a nested message.</summary>
-    /// <returns>What <see cref="End"/> needs.</returns>
+    /// <returns>The offset to pass to <see cref="End"/>.</returns>
     public int Begin(int field)
     {
         Head(field, 0);

@@ -1,51 +1,66 @@
 namespace Kapell.Machinery.Schemas;
 
-/// <summary>How server-side apply sees a list: one value, a set of values, or objects known by keys.</summary>
+/// <summary>How server-side apply merges a list (<c>x-kubernetes-list-type</c>).</summary>
 public enum ListType
 {
+    /// <summary>The list is owned and replaced as a whole.</summary>
     Atomic,
+
+    /// <summary>The items are unique values, each owned separately.</summary>
     Set,
+
+    /// <summary>The items are objects identified by key fields, each merged separately.</summary>
     Map,
 }
 
-/// <summary>One field of a type.</summary>
+/// <summary>The schema of one field of an API type.</summary>
 public sealed record FieldSchema
 {
+    /// <summary>The field's name in JSON.</summary>
     public required string Name { get; init; }
 
+    /// <summary>The type of the field's value.</summary>
     public required ValueSchema Value { get; init; }
 
+    /// <summary>The field's description in OpenAPI documents; may be empty.</summary>
     public string Description { get; init; } = "";
 
+    /// <summary>True if the schema lists the field as required.</summary>
     public bool Required { get; init; }
 
-    /// <summary>Strategic merge: <c>merge</c>, <c>retainKeys</c>; empty means replace for lists and merge for objects.</summary>
+    /// <summary>
+    /// The strategic merge patch strategies: <c>merge</c>, <c>retainKeys</c>. If empty, lists are replaced and objects merged.
+    /// </summary>
     public IReadOnlyList<string> PatchStrategy { get; init; } = [];
 
+    /// <summary>The field that identifies list items in a strategic merge patch; empty if there is none.</summary>
     public string PatchMergeKey { get; init; } = "";
 
-    /// <summary>As declared; a list that declares nothing is atomic.</summary>
+    /// <summary>The list type for server-side apply; atomic unless the schema declares another.</summary>
     public ListType ListType { get; init; }
 
     /// <summary>Whether the list type was declared (OpenAPI shows only declared ones).</summary>
     public bool HasListType { get; init; }
 
+    /// <summary>The fields that identify an item in a list of type map (<c>x-kubernetes-list-map-keys</c>).</summary>
     public IReadOnlyList<string> ListMapKeys { get; init; } = [];
 
-    /// <summary>An object or map that apply owns as one value.</summary>
+    /// <summary>True for an object or map that server-side apply owns and replaces as a whole.</summary>
     public bool Atomic { get; init; }
 
-    /// <summary>An object that Go holds by value, so upstream never sees it absent (<c>spec</c>, <c>metadata</c>).</summary>
+    /// <summary>True for a non-pointer struct in Go, which upstream never sees as absent (<c>spec</c>, <c>metadata</c>).</summary>
     public bool AlwaysThere { get; init; }
 
-    /// <summary>The default as JSON text, or empty: <c>"TCP"</c>.</summary>
+    /// <summary>The default value as JSON text, such as <c>"TCP"</c>; empty if there is none.</summary>
     public string DefaultJson { get; init; } = "";
 
-    /// <summary>Where the field lies in the protobuf form; null when it has none.</summary>
+    /// <summary>The field's position in the protobuf message; null if it has no protobuf encoding.</summary>
     public WirePlace? Wire { get; init; }
 
+    /// <summary>True if a strategic merge patch merges this list instead of replacing it.</summary>
     public bool Merges => PatchStrategy.Contains("merge");
 
+    /// <summary>True if the field has the patch strategy <c>retainKeys</c>.</summary>
     [Obsolete("Kapell does not use it. A later version drops it.")]
     public bool RetainsKeys => PatchStrategy.Contains("retainKeys");
 }

@@ -3,10 +3,10 @@ using System.Text.Json;
 
 namespace Kapell.Machinery.Schemas;
 
-/// <summary>All types the program knows, as tools/Kapell.SchemaGen wrote them. Immutable.</summary>
+/// <summary>An immutable set of API type schemas, read from the output of tools/Kapell.SchemaGen.</summary>
 public sealed class SchemaSet
 {
-    /// <summary>An object whose presence says everything.</summary>
+    /// <summary>The schema of an object without fields, where only its presence matters.</summary>
     private static readonly TypeSchema Empty = new("empty", "", atomic: false, null, []);
 
     private FrozenDictionary<string, TypeSchema> _types = FrozenDictionary<string, TypeSchema>.Empty;
@@ -16,11 +16,11 @@ public sealed class SchemaSet
     {
     }
 
-    /// <summary>By name: <c>io.k8s.api.core.v1.Pod</c>.</summary>
+    /// <summary>The types by OpenAPI name, such as <c>io.k8s.api.core.v1.Pod</c>.</summary>
     public IReadOnlyDictionary<string, TypeSchema> Types => _types;
 
-    /// <summary>Reads the document <c>{"types": {...}}</c>.</summary>
-    /// <exception cref="JsonException">Not such a document.</exception>
+    /// <summary>Reads a schema document of the form <c>{"types": {...}}</c>.</summary>
+    /// <exception cref="JsonException">The document is malformed.</exception>
     public static SchemaSet Read(ReadOnlyMemory<byte> utf8)
     {
         SchemaSet set = new();
@@ -36,12 +36,15 @@ public sealed class SchemaSet
         return set;
     }
 
+    /// <summary>Returns the type with the given OpenAPI name.</summary>
     /// <exception cref="KeyNotFoundException">No such type.</exception>
     public TypeSchema Get(string name) =>
         _types.TryGetValue(name, out TypeSchema? type) ? type : throw new KeyNotFoundException($"no type {name} in the embedded schema");
 
+    /// <summary>Returns the type with the given OpenAPI name, or null.</summary>
     public TypeSchema? Find(string name) => _types.GetValueOrDefault(name);
 
+    /// <summary>Returns the type of a group, version and kind, or null.</summary>
     public TypeSchema? Find(GroupVersionKind kind) => _kinds.GetValueOrDefault(kind);
 
     private TypeSchema ReadType(string name, JsonElement type)
@@ -113,7 +116,7 @@ public sealed class SchemaSet
         };
     }
 
-    // Go prints the package's last name: v1.DeploymentSpec.
+    // Go qualifies a type with the last element of its package path: v1.DeploymentSpec.
     private static string GoTypeName(string name)
     {
         string[] parts = name.Split('.');

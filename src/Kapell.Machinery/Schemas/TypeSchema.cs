@@ -2,10 +2,7 @@ using System.Collections.Frozen;
 
 namespace Kapell.Machinery.Schemas;
 
-/// <summary>
-/// One object type of the API by its OpenAPI name (<c>io.k8s.api.core.v1.Pod</c>): fields, list facts, descriptions. Immutable and
-/// shared by all threads.
-/// </summary>
+/// <summary>The schema of one API object type: its fields, their merge rules and descriptions. Immutable and thread-safe.</summary>
 public sealed class TypeSchema
 {
     private readonly FrozenDictionary<string, FieldSchema> _byName;
@@ -23,30 +20,33 @@ public sealed class TypeSchema
         OpenValue = new ValueSchema(ValueKind.Object, null, () => this, GoName);
     }
 
+    /// <summary>The type's OpenAPI name, such as <c>io.k8s.api.core.v1.Pod</c>.</summary>
     public string Name { get; }
 
     /// <summary>The last part of the name: <c>DeploymentSpec</c>.</summary>
     public string GoName { get; }
 
+    /// <summary>The type's description in OpenAPI documents; may be empty.</summary>
     public string Description { get; }
 
-    /// <summary>Apply owns an object of this type as one value (structType=atomic).</summary>
+    /// <summary>True if server-side apply owns and replaces an object of this type as a whole (structType=atomic).</summary>
     public bool Atomic { get; }
 
-    /// <summary>For a type that stands alone: its group, version and kind.</summary>
+    /// <summary>The group, version and kind of a top-level type; null for a type that only occurs nested.</summary>
     public GroupVersionKind? Kind { get; }
 
-    /// <summary>In the order of their names.</summary>
+    /// <summary>The fields, sorted by name.</summary>
     public IReadOnlyList<FieldSchema> Fields { get; }
 
     /// <summary>The fields by their protobuf numbers; empty when the type has no protobuf form.</summary>
     internal WireNode Wire { get; }
 
-    /// <summary>This type as a value.</summary>
+    /// <summary>The schema of a value that is an object of this type.</summary>
     public ValueSchema OpenValue { get; }
 
-    /// <summary>Null when the type has no such field. Names are case-sensitive.</summary>
+    /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
     public FieldSchema? Field(string name) => _byName.GetValueOrDefault(name);
 
+    /// <inheritdoc/>
     public override string ToString() => Name;
 }

@@ -1,37 +1,58 @@
 namespace Kapell.Machinery.Schemas;
 
-/// <summary>What a JSON value may be. All but the last four stand for themselves.</summary>
+/// <summary>The type of a JSON value in an API schema. Raw, Object, List and Map may contain other values; the rest are scalars.</summary>
 public enum ValueKind
 {
+    /// <summary>A string.</summary>
     Text,
+
+    /// <summary>A 32-bit integer.</summary>
     Int32,
+
+    /// <summary>A 64-bit integer.</summary>
     Int64,
+
+    /// <summary>A boolean.</summary>
     Boolean,
+
+    /// <summary>A floating-point number.</summary>
     Double,
 
-    /// <summary>Base64 text.</summary>
+    /// <summary>Bytes, as a base64 string.</summary>
     Bytes,
 
     /// <summary>RFC 3339 text to the second (metav1.Time).</summary>
     Time,
+
+    /// <summary>RFC 3339 text to the microsecond (metav1.MicroTime).</summary>
     MicroTime,
+
+    /// <summary>A resource quantity, such as <c>500m</c>.</summary>
     Quantity,
+
+    /// <summary>A 32-bit integer or a string (intstr.IntOrString).</summary>
     IntOrString,
 
     /// <summary>Any JSON: RawExtension, FieldsV1, custom resources.</summary>
     Raw,
+
+    /// <summary>An object of a named type with declared fields.</summary>
     Object,
+
+    /// <summary>An array of items of one type.</summary>
     List,
+
+    /// <summary>An object with arbitrary keys and values of one type.</summary>
     Map,
 }
 
-/// <summary>The type of a value: a plain one, an object of a named type, a list or a map of others. Immutable after loading.</summary>
+/// <summary>The schema of a value: a scalar, an object of a named type, a list or a map. Immutable after loading.</summary>
 public sealed class ValueSchema
 {
-    /// <summary>A JSON schema, or a list of them.</summary>
+    /// <summary>The Go type of a field that holds a JSON schema or a list of schemas.</summary>
     internal const string SchemaOrArray = "v1.JSONSchemaPropsOrArray";
 
-    /// <summary>A JSON schema, or yes or no.</summary>
+    /// <summary>The Go type of a field that holds a JSON schema or a boolean.</summary>
     internal const string SchemaOrBool = "v1.JSONSchemaPropsOrBool";
 
     private readonly Func<TypeSchema>? _type;
@@ -44,19 +65,21 @@ public sealed class ValueSchema
         GoName = goName;
     }
 
-    /// <summary>Any JSON at all: what custom resources without a schema, and fields below Raw, are treated as.</summary>
+    /// <summary>The schema that allows any JSON, used for schemaless custom resources and for fields inside a Raw value.</summary>
     public static ValueSchema AnyJson { get; } = new(ValueKind.Raw);
 
+    /// <summary>Whether the value is a scalar (and which), an object, a list or a map.</summary>
     public ValueKind Kind { get; }
 
-    /// <summary>Of a list or a map: the type of its items. Map keys are always text.</summary>
+    /// <summary>The schema of a list's items or a map's values; otherwise null. Map keys are always strings.</summary>
     public ValueSchema? Items { get; }
 
-    /// <summary>Of an object: its type. Of a raw value that may be an object of a known type: that type.</summary>
+    /// <summary>The type of an object, or of a raw value that may hold an object of a known type; otherwise null.</summary>
     public TypeSchema? Type => _type?.Invoke();
 
     /// <summary>The Go type's name as decoding errors print it: <c>int32</c>, <c>v1.PullPolicy</c>, <c>[]v1.Container</c>.</summary>
     public string GoName { get; }
 
+    /// <inheritdoc/>
     public override string ToString() => GoName;
 }

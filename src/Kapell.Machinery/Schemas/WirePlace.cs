@@ -1,12 +1,15 @@
 namespace Kapell.Machinery.Schemas;
 
-/// <summary>Where a field lies in a message: field numbers from the outside in (mostly one), and how Go holds its value.</summary>
-/// <param name="Path">At least one number, each 1 to 536870911.</param>
-/// <param name="ByPointer">Zero is a value of its own, absence is none.</param>
-/// <param name="ZeroShown">The zero stands in the JSON form too.</param>
+/// <summary>The position of a field in a protobuf message, and how Go treats its zero value.</summary>
+/// <param name="Path">The field numbers from the outermost message inwards; usually just one. Each is from 1 to 536870911.</param>
+/// <param name="ByPointer">True for a Go pointer field, where a zero value differs from an absent one.</param>
+/// <param name="ZeroShown">True if the JSON form includes the zero value (no omitempty).</param>
 public sealed record WirePlace(IReadOnlyList<int> Path, bool ByPointer, bool ZeroShown)
 {
-    /// <summary><c>2/2*</c>: in field 2 of the message in field 2, by pointer. Null for an empty text.</summary>
+    /// <summary>
+    /// Parses a position such as <c>2/2*</c>: field 2 of the message in field 2. A trailing <c>*</c> means ByPointer, <c>!</c> ZeroShown.
+    /// Returns null for an empty text.
+    /// </summary>
     internal static WirePlace? Parse(string text) => text.Length == 0
         ? null
         : new WirePlace(
@@ -14,14 +17,14 @@ public sealed record WirePlace(IReadOnlyList<int> Path, bool ByPointer, bool Zer
             text[^1] == '*', text[^1] == '!');
 }
 
-/// <summary>The numbers of one message: each stands for a field, or for a group whose fields JSON shows beside the others.</summary>
+/// <summary>The field numbers of a protobuf message, as a tree: each maps to a JSON field or to a struct that JSON inlines.</summary>
 internal sealed class WireNode
 {
     private readonly SortedDictionary<int, WireNode> _inner = [];
 
     public FieldSchema? Field { get; private set; }
 
-    /// <summary>In the order of the numbers, as Go writes them.</summary>
+    /// <summary>The child nodes by field number, in ascending order, which is the order that Go writes.</summary>
     public IReadOnlyDictionary<int, WireNode> Inner => _inner;
 
     public bool IsEmpty => _inner.Count == 0;

@@ -2,10 +2,11 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Structural;
 
-/// <summary>Fills in the defaults of a custom object's schema (upstream: apiserver/schema/defaulting).</summary>
+/// <summary>Applies the defaults of a structural schema to a custom resource.</summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting</remarks>
 public static class Defaulting
 {
-    /// <summary>Changes the object. A null that the schema does not allow counts as absent.</summary>
+    /// <summary>Sets defaults in place. A null in a field that is not nullable is treated as absent.</summary>
     public static void Apply(JsonNode? node, StructuralSchema schema)
     {
         if (node is JsonArray list && schema.Items is { } items)

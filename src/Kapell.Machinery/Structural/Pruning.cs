@@ -2,13 +2,14 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Structural;
 
-/// <summary>Removes from custom objects what their schema does not declare (upstream: apiserver/schema/pruning).</summary>
+/// <summary>Removes the fields of a custom resource that its schema does not declare.</summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning</remarks>
 public static class Pruning
 {
     private const int ReportedMax = 100;
 
-    /// <summary>Changes the object.</summary>
-    /// <returns>The paths of what was removed: <c>spec.foo</c>, <c>spec.list[0].bar</c>.</returns>
+    /// <summary>Removes undeclared fields in place.</summary>
+    /// <returns>The paths of up to 100 removed fields, such as <c>spec.foo</c> or <c>spec.list[0].bar</c>.</returns>
     public static List<string> Prune(JsonObject obj, StructuralSchema schema)
     {
         List<string> removed = [];
@@ -36,7 +37,7 @@ public static class Pruning
         List<string>? unknown = null;
         foreach ((string name, JsonNode? value) in map)
         {
-            // Every object has these, whether its schema says so or not.
+            // apiVersion, kind and metadata are never pruned from a Kubernetes object, even if its schema omits them.
             if (isObject && name is "apiVersion" or "kind" or "metadata")
             {
                 continue;

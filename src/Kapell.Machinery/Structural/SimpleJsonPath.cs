@@ -4,9 +4,10 @@ using System.Text.Json;
 namespace Kapell.Machinery.Structural;
 
 /// <summary>
-/// The JSON paths that printer columns, scale subresources and selectable fields use: <c>.spec.a</c>, <c>.a[0]</c>, <c>.a[*].b</c>,
-/// <c>.a['b.c']</c>, <c>.conditions[?(@.type=="Ready")].status</c> (upstream: client-go util/jsonpath).
+/// The JSONPath subset for printer columns, scale subresources and selectable fields: <c>.spec.a</c>, <c>.a[0]</c>, <c>.a[*].b</c>,
+/// <c>.a['b.c']</c>, <c>.conditions[?(@.type=="Ready")].status</c>.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/client-go/util/jsonpath</remarks>
 public sealed class SimpleJsonPath
 {
     private readonly IReadOnlyList<Func<JsonElement, IEnumerable<JsonElement>>> _steps;
@@ -17,9 +18,11 @@ public sealed class SimpleJsonPath
         _steps = steps;
     }
 
+    /// <summary>The text that the path was parsed from.</summary>
     public string Text { get; }
 
-    /// <exception cref="FormatException">Says what is wrong.</exception>
+    /// <summary>Parses a path, with or without surrounding braces.</summary>
+    /// <exception cref="FormatException">The path is malformed.</exception>
     public static SimpleJsonPath Parse(string text)
     {
         string path = text.Trim().TrimStart('{').TrimEnd('}').Trim();
@@ -42,6 +45,7 @@ public sealed class SimpleJsonPath
         return new SimpleJsonPath(text, steps);
     }
 
+    /// <summary>Returns all elements that the path selects.</summary>
     public IReadOnlyList<JsonElement> Find(JsonElement root)
     {
         IEnumerable<JsonElement> found = [root];
@@ -59,7 +63,7 @@ public sealed class SimpleJsonPath
         int i = start;
         for (; i < path.Length && path[i] is not ('.' or '['); i++)
         {
-            // A dot within a name is written with a backslash.
+            // A backslash escapes a dot inside a name.
             name.Append(path[i] == '\\' && i + 1 < path.Length ? path[++i] : path[i]);
         }
 

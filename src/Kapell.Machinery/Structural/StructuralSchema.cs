@@ -4,8 +4,8 @@ using System.Text.RegularExpressions;
 namespace Kapell.Machinery.Structural;
 
 /// <summary>
-/// The schema of a custom resource, or of a value in it, as its definition declares it (apiextensions v1 JSONSchemaProps). Read once,
-/// then immutable and shared. A child below <c>allOf</c>, <c>anyOf</c>, <c>oneOf</c> or <c>not</c> only adds conditions.
+/// The immutable schema of a custom resource or of a value in it, as its CRD declares it (JSONSchemaProps). Subschemas in <c>allOf</c>,
+/// <c>anyOf</c>, <c>oneOf</c> and <c>not</c> only add constraints.
 /// </summary>
 public sealed class StructuralSchema
 {
@@ -39,58 +39,75 @@ public sealed class StructuralSchema
         _pattern = new(() => json.Text("pattern") is { Length: > 0 } pattern ? GoRegex.Compile(pattern) : null);
     }
 
-    /// <summary>As declared, for OpenAPI documents and for what is rarely asked.</summary>
+    /// <summary>The schema as declared, for OpenAPI documents and for keywords that have no property here.</summary>
     public JsonObject Json { get; }
 
+    /// <summary>The <c>type</c> keyword, such as <c>object</c>; empty if absent.</summary>
     public string Type { get; }
 
+    /// <summary>True if the value may be null.</summary>
     public bool Nullable { get; }
 
+    /// <summary>The default value; null if there is none.</summary>
     public JsonNode? Default { get; }
 
+    /// <summary>The schemas of an object's declared properties, by name.</summary>
     public IReadOnlyDictionary<string, StructuralSchema> Properties { get; }
 
+    /// <summary>The schema of an array's items; null if there is none.</summary>
     public StructuralSchema? Items { get; }
 
-    /// <summary>The type of a map's values.</summary>
+    /// <summary>The schema of a map's values; null if there is none.</summary>
     public StructuralSchema? AdditionalProperties { get; }
 
+    /// <summary>True if <c>additionalProperties</c> is the boolean true.</summary>
     public bool AllowsAnyProperty { get; }
 
+    /// <summary>True if undeclared fields are kept instead of pruned (<c>x-kubernetes-preserve-unknown-fields</c>).</summary>
     public bool PreservesUnknown { get; }
 
-    /// <summary>A whole Kubernetes object stands here.</summary>
+    /// <summary>True if the value is a complete Kubernetes object (<c>x-kubernetes-embedded-resource</c>).</summary>
     public bool IsEmbedded { get; }
 
+    /// <summary>True if the value may be an integer or a string (<c>x-kubernetes-int-or-string</c>).</summary>
     public bool IsIntOrString { get; }
 
-    /// <summary><c>set</c>, <c>map</c>, <c>atomic</c> or empty.</summary>
+    /// <summary>The <c>x-kubernetes-list-type</c>: <c>set</c>, <c>map</c>, <c>atomic</c> or empty.</summary>
     public string ListType { get; }
 
+    /// <summary>The fields that identify an item in a list of type map (<c>x-kubernetes-list-map-keys</c>).</summary>
     public IReadOnlyList<string> ListMapKeys { get; }
 
+    /// <summary>The <c>x-kubernetes-map-type</c>: <c>granular</c>, <c>atomic</c> or empty.</summary>
     public string MapType { get; }
 
+    /// <summary>The names of the required properties.</summary>
     public IReadOnlyList<string> Required { get; }
 
+    /// <summary>The subschemas that the value must all satisfy.</summary>
     public IReadOnlyList<StructuralSchema> AllOf { get; }
 
+    /// <summary>The subschemas of which the value must satisfy at least one.</summary>
     public IReadOnlyList<StructuralSchema> AnyOf { get; }
 
+    /// <summary>The subschemas of which the value must satisfy exactly one.</summary>
     public IReadOnlyList<StructuralSchema> OneOf { get; }
 
+    /// <summary>The subschema that the value must not satisfy; null if there is none.</summary>
     public StructuralSchema? Not { get; }
 
-    /// <summary>Null when there is none.</summary>
-    /// <exception cref="ArgumentException">The pattern is broken: the definition's validation says so.</exception>
+    /// <summary>The compiled <c>pattern</c> of a string; null if there is none.</summary>
+    /// <exception cref="ArgumentException">The pattern is invalid; CRD validation reports this.</exception>
     public Regex? Pattern => _pattern.Value;
 
-    /// <summary>Keeps a copy: the caller may change what it gave.</summary>
+    /// <summary>Reads a schema from a copy of the JSON, so that the caller may modify the original.</summary>
     public static StructuralSchema Read(JsonObject json) => new((JsonObject)json.DeepClone());
 
     /// <summary>
-    /// The same with the fields that rules may read of every Kubernetes object, declared or not (apiextensions: WithTypeAndObjectMeta).
+    /// Returns this schema plus the fields that CEL rules may read on any Kubernetes object: apiVersion, kind, metadata.name and
+    /// metadata.generateName.
     /// </summary>
+    /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel/model WithTypeAndObjectMeta</remarks>
     public StructuralSchema AsObject()
     {
         static JsonObject Text() => new() { ["type"] = "string" };
@@ -106,7 +123,7 @@ public sealed class StructuralSchema
         return new StructuralSchema(json);
     }
 
-    /// <summary>The schema of a property by its name, a map's for every name; null when there is none.</summary>
+    /// <summary>Returns the schema of a declared property, otherwise that of additionalProperties; null if there is neither.</summary>
     public StructuralSchema? Property(string name) => Properties.GetValueOrDefault(name) ?? AdditionalProperties;
 
     private static string[] Texts(JsonNode? node) => [.. (node as JsonArray ?? []).Select(n => n.AsText()).OfType<string>()];

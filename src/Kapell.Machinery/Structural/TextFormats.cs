@@ -5,9 +5,11 @@ using System.Text.RegularExpressions;
 
 namespace Kapell.Machinery.Structural;
 
-/// <summary>The formats of texts that schemas may ask for (upstream: kube-openapi strfmt). An unknown format asks for nothing.</summary>
+/// <summary>Validates strings against the <c>format</c> keyword of a schema.</summary>
+/// <remarks>Kubernetes: k8s.io/kube-openapi/pkg/validation/strfmt</remarks>
 public static partial class TextFormats
 {
+    /// <summary>True if the value has the format, such as <c>date-time</c> or <c>ipv4</c>. An unknown format accepts every value.</summary>
     public static bool Fits(string format, string value) => format switch
     {
         "date" => DateOnly.TryParseExact(value, "yyyy-MM-dd", CultureInfo.InvariantCulture, DateTimeStyles.None, out _),

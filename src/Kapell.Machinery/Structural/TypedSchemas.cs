@@ -2,11 +2,12 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Structural;
 
-/// <summary>A custom resource's schema in the form in which server-side apply reads all types.</summary>
+/// <summary>Converts a custom resource's structural schema to the <see cref="TypeSchema"/> that server-side apply uses.</summary>
 public static class TypedSchemas
 {
     private static readonly ValueSchema Text = new(ValueKind.Text, null, null, "string");
 
+    /// <summary>Builds the type of a custom resource, including apiVersion, kind and metadata.</summary>
     /// <param name="name">The type's name in OpenAPI documents: <c>com.example.stable.v1.CronTab</c>.</param>
     /// <param name="metadata">The type of every object's metadata.</param>
     public static TypeSchema Of(string name, GroupVersionKind kind, StructuralSchema schema, TypeSchema metadata)

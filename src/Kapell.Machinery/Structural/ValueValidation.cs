@@ -4,16 +4,17 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Structural;
 
-/// <summary>
-/// Checks a custom object against its schema, in upstream's words (kube-openapi validation, apiserver/validation, schema/listtype).
-/// Objects and lists end early after a hundred faults: more tell nobody more.
-/// </summary>
+/// <summary>Validates a custom resource against its schema, with upstream's messages. Validation stops after 100 errors.</summary>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/validation, apiserver/schema/listtype</remarks>
 public static class ValueValidation
 {
     private const int FaultsMax = 100;
 
-    /// <param name="old">What stood here before, or null. Parts that did not change are not judged anew, so that a
-    /// stricter schema does not block other changes.</param>
+    /// <summary>Validates a value against a schema and returns the errors.</summary>
+    /// <param name="old">
+    /// The previous value, or null. Unchanged parts are not validated again (ratcheting), so that a stricter schema does not block other
+    /// changes.
+    /// </param>
     public static List<FieldError> Validate(JsonNode? value, StructuralSchema schema, FieldPath path, JsonNode? old = null)
     {
         List<FieldError> errors = [];
@@ -118,7 +119,7 @@ public static class ValueValidation
         }
     }
 
-    // What must be unique: the whole item of a set, the keys of a map's item.
+    // Returns the part of a list item that must be unique: the whole item in a set, its key fields in a list of type map.
     private static JsonNode? KeyOf(JsonNode? item, StructuralSchema schema)
     {
         if (schema.ListType == "set")
@@ -227,7 +228,7 @@ public static class ValueValidation
 
     private static bool Fits(JsonNode? value, StructuralSchema schema, FieldPath path) => Validate(value, schema, path).Count == 0;
 
-    // Of several possibilities the one with the fewest faults is most likely what was meant.
+    // Report the errors of the alternative with the fewest errors, which the user most likely meant.
     private static void AddClosest(JsonNode? value, IReadOnlyList<StructuralSchema> schemas, FieldPath path, List<FieldError> errors) =>
         errors.AddRange(schemas.Select(s => Validate(value, s, path)).MinBy(e => e.Count) ?? []);
 

@@ -3,12 +3,12 @@ using System.Text;
 namespace Kapell.Machinery.Yaml;
 
 /// <summary>
-/// Indents the lines that begin in the first column inside a quoted text or a flow collection as far as its first line. This changes no
-/// value: quoted texts lose the white space around their line breaks, and flow collections have no indentation.
+/// Indents YAML continuation lines that start in the first column inside a quoted scalar or flow collection, because the parser refuses
+/// them. No value changes: quoted scalars drop white space around line breaks, and flow collections ignore indentation.
 /// </summary>
 internal static class FlowIndentation
 {
-    /// <returns>The same text when it would grow too much, which only made-up ones do.</returns>
+    /// <returns>The unchanged text if the result would be over four times as long plus 64 KiB, as with crafted input.</returns>
     public static string Indent(string text)
     {
         int lengthMax = (4 * text.Length) + 65536;
@@ -32,14 +32,14 @@ internal static class FlowIndentation
         return result.ToString(0, result.Length - 1);
     }
 
-    /// <summary>Follows quotes and brackets from line to line, past comments, plain scalars and block scalars.</summary>
+    /// <summary>Tracks open quotes and brackets across lines, skipping comments, plain scalars and block scalars.</summary>
     private sealed class Scanner
     {
         private int _brackets;
         private char _quote;
-        private int _blockIndent = -1; // of the line that began a block scalar; -1 outside of one
+        private int _blockIndent = -1; // The indentation of the line that began a block scalar; -1 outside of one.
 
-        /// <summary>Where the quoted text or flow collection began: always behind the block it belongs to.</summary>
+        /// <summary>The column where the quoted scalar or flow collection began, always to the right of its enclosing block.</summary>
         public int Column { get; private set; }
 
         public bool IsInside => _quote != 0 || _brackets > 0;
@@ -53,7 +53,7 @@ internal static class FlowIndentation
             }
 
             _blockIndent = -1;
-            bool begins = true; // a new value can begin here
+            bool begins = true; // True where a new value can begin.
             for (int i = 0; i < line.Length; i++)
             {
                 char c = line[i];
@@ -83,14 +83,14 @@ internal static class FlowIndentation
                 }
                 else if (c is not (' ' or '\t' or '\r'))
                 {
-                    // After "key: ", "- " and "? ", and in flow collections after a comma.
+                    // A value can begin after "key: ", "- " and "? ", and in flow collections after a comma.
                     bool ends = i + 1 == line.Length || line[i + 1] is ' ' or '\t';
                     begins = (c is ':' or '-' or '?' && ends) || (_brackets > 0 && c is ',' or ':');
                 }
             }
         }
 
-        /// <returns>How many more characters belong to this one.</returns>
+        /// <returns>The number of following characters to skip: 1 for an escape sequence, otherwise 0.</returns>
         private int Quoted(string line, int i)
         {
             if (_quote == '"' && line[i] == '\\')

@@ -4,7 +4,7 @@ using YamlDotNet.Core.Events;
 
 namespace Kapell.Machinery.Yaml;
 
-/// <summary>Builds JSON of a parser's events, counting what it builds: a few aliases can stand for a billion values.</summary>
+/// <summary>Builds JSON from a YAML parser's events. It counts the nodes, because a few aliases can expand to billions of values.</summary>
 internal sealed class YamlComposer(IParser parser)
 {
     private readonly Dictionary<AnchorName, JsonNode?> _anchors = [];
@@ -103,7 +103,7 @@ internal sealed class YamlComposer(IParser parser)
         return result;
     }
 
-    // Keys are text in JSON: a key that YAML reads as a number or a boolean is written as that.
+    // JSON keys are strings: a key that YAML resolves to a number or boolean is converted to that value's text.
     private static string KeyText(Scalar scalar) =>
         YamlToJson.Resolve(scalar) is { } node ? node.AsText() ?? node.ToJsonString() : scalar.Value.Length == 0 || scalar.Value == "~"
             ? "null"

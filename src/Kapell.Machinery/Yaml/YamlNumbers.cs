@@ -3,10 +3,10 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Yaml;
 
-/// <summary>The numbers among YAML 1.1's plain scalars.</summary>
+/// <summary>Parses plain scalars as YAML 1.1 numbers.</summary>
 internal static class YamlNumbers
 {
-    /// <summary>Null when the text is no number; infinities and NaN stay text, JSON has none.</summary>
+    /// <summary>Returns the number, or null if the text is not one. Infinities and NaN stay strings, because JSON lacks them.</summary>
     public static JsonNode? Parse(string text)
     {
         char first = text[0];
@@ -37,7 +37,7 @@ internal static class YamlNumbers
             : null;
     }
 
-    // 0x1F, 0b101, 0o17 and 017 are whole numbers too.
+    // Integers may be hexadecimal (0x1F), binary (0b101) or octal (0o17, 017).
     private static long? Whole(string digits)
     {
         if (digits.Length > 2 && digits[0] == '0' && char.ToLowerInvariant(digits[1]) is 'x' or 'b' or 'o' && digits.Length > 2)

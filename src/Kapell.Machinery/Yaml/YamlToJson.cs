@@ -6,18 +6,21 @@ using YamlDotNet.Core.Events;
 namespace Kapell.Machinery.Yaml;
 
 /// <summary>
-/// YAML to JSON as Kubernetes reads it (sigs.k8s.io/yaml): YAML 1.1 booleans, octal and hexadecimal integers, merge keys; keys become
-/// text. Aliases may not expand a document beyond <see cref="NodesMax"/> values, nor may it nest deeper than <see cref="DepthMax"/>.
+/// Converts YAML to JSON as Kubernetes does: YAML 1.1 booleans, octal and hexadecimal integers and merge keys are supported, and keys
+/// become strings. Documents are limited by <see cref="NodesMax"/> and <see cref="DepthMax"/>.
 /// </summary>
+/// <remarks>Kubernetes: sigs.k8s.io/yaml</remarks>
 public static class YamlToJson
 {
+    /// <summary>The maximum nesting depth of a document.</summary>
     public const int DepthMax = JsonDepth.Max;
 
+    /// <summary>The maximum number of values after aliases are expanded.</summary>
     public const int NodesMax = 200_000;
 
     private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
-    /// <summary>The first document. An empty one is JSON's null.</summary>
+    /// <summary>Converts the first YAML document. An empty document becomes JSON null.</summary>
     /// <exception cref="StatusException">BadRequest: not YAML, too deep, too large.</exception>
     public static JsonNode? Convert(ReadOnlySpan<byte> utf8, out List<string> duplicates)
     {
@@ -26,12 +29,13 @@ public static class YamlToJson
     }
 
     /// <summary>
-    /// As bytes of JSON, for decoders. Duplicate keys: the last wins, as with JSON; strict checking reports <paramref name="duplicates"/>.
+    /// Converts the first YAML document to UTF-8 JSON. Of duplicate keys the last wins; they are listed in <paramref name="duplicates"/>
+    /// for strict field validation.
     /// </summary>
     public static byte[] ToUtf8(ReadOnlySpan<byte> utf8, out List<string> duplicates) =>
         Convert(utf8, out duplicates) is { } node ? JsonBytes.Of(node) : "null"u8.ToArray();
 
-    /// <summary>All documents of a stream, the empty ones left out.</summary>
+    /// <summary>Converts all documents of a YAML stream, skipping empty ones.</summary>
     public static List<JsonNode?> ConvertAll(ReadOnlySpan<byte> utf8) => ConvertAll(utf8, int.MaxValue, out _);
 
     private static List<JsonNode?> ConvertAll(ReadOnlySpan<byte> utf8, int documentsMax, out List<string> duplicates)
@@ -52,8 +56,8 @@ public static class YamlToJson
         }
         catch (Exception first) when (first is YamlException or InvalidOperationException or ArgumentException)
         {
-            // The library wants every line of a quoted text or a flow collection to be indented.
-            // Kubernetes takes them from the first column on, too.
+            // YamlDotNet requires continuation lines of quoted scalars and flow collections to be indented. Kubernetes does not, so indent
+            // them and retry.
             string indented = FlowIndentation.Indent(text);
             try
             {
@@ -77,7 +81,7 @@ public static class YamlToJson
     {
         if (e is not YamlException yaml)
         {
-            // The library's for some text that is no YAML; its words say nothing of that.
+            // YamlDotNet throws other exception types for some invalid YAML, with messages that do not help the user.
             return Refused("it is not valid YAML");
         }
 
@@ -85,7 +89,7 @@ public static class YamlToJson
         long line = yaml.Start.Line;
         if (why.Contains("invalid tab", StringComparison.Ordinal))
         {
-            // The library names the place where the mapping begins.
+            // YamlDotNet reports the line where the mapping begins: find the line with the tab.
             string[] lines = text.Split('\n');
             int tab = Array.FindIndex(lines, (int)Math.Clamp(line - 1, 0, lines.Length),
                 static l => l.AsSpan(0, l.Length - l.AsSpan().TrimStart().Length).Contains('\t'));
@@ -97,7 +101,7 @@ public static class YamlToJson
 
     private static StatusException Refused(string why) => new(Status.BadRequest("error converting YAML to JSON: yaml: " + why));
 
-    /// <summary>A plain scalar's value by YAML 1.1's rules, as gopkg.in/yaml.v2 resolves them.</summary>
+    /// <summary>Resolves a scalar's value by the rules of YAML 1.1, as gopkg.in/yaml.v2 does.</summary>
     internal static JsonNode? Resolve(Scalar scalar)
     {
         string text = scalar.Value;
