@@ -4,9 +4,10 @@ using Kapell.Cel.Values;
 namespace Kapell.Cel;
 
 /// <summary>
-/// The cost of a function for the largest arguments, and the size of its result. The numbers are part of the API: they decide which rules a
-/// definition may have (cel-go: checker/cost.go; apiserver: pkg/cel/library/cost.go).
+/// Estimates the worst-case cost of a function call and the size of its result. The numbers must equal upstream's, because they decide
+/// which rules a CRD may have.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/cel/library/cost.go; cel-go: checker/cost.go</remarks>
 internal sealed class CallCosts(Func<string[], Size?> sizeAt)
 {
     private const double PerCharacter = 0.1;
@@ -14,7 +15,7 @@ internal sealed class CallCosts(Func<string[], Size?> sizeAt)
     private const int NamedPatternMax = 128;
     private const ulong AddressBytesMax = 16;
 
-    /// <summary>Without the cost of the target and the arguments.</summary>
+    /// <summary>Estimates one call, excluding the cost of evaluating its target and arguments.</summary>
     public (ulong Cost, Size? Result) Of(Call call, string name, Estimate? target, Estimate[] a) => target is null ? (name, a.Length) switch
     {
         ("url" or "jsonpatch.escapeKey", 1) => (Through(a[0]), a[0].SizeOrUnknown),
@@ -82,7 +83,7 @@ internal sealed class CallCosts(Func<string[], Size?> sizeAt)
 
     private static ulong Comparison(Estimate a, Estimate b) => Size.Scale(Math.Min(a.SizeOrUnknown.Max, b.SizeOrUnknown.Max), PerCharacter);
 
-    // An empty text is not free: its pattern still runs.
+    // Add 1 to the string's size, because matching costs something even for an empty string.
     private static ulong Matching(Size text, Estimate pattern) =>
         Size.Multiply((text + new Size(1, 1)).Cost(PerCharacter), pattern.SizeOrUnknown.Cost(PerPatternCharacter));
 

@@ -2,10 +2,10 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Cel;
 
-/// <summary>What is known of a variable before an expression runs.</summary>
-/// <param name="Schema">The fields that it has; null when anything may be asked of it.</param>
+/// <summary>The compile-time type of a CEL variable.</summary>
+/// <param name="Schema">The variable's schema; null for a dynamically typed variable.</param>
 public sealed record CelDeclaration(StructuralSchema? Schema = null)
 {
-    /// <summary>Anything at all.</summary>
+    /// <summary>A dynamically typed variable (<c>dyn</c>), on which any field access compiles.</summary>
     public static readonly CelDeclaration Any = new();
 }

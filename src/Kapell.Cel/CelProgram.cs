@@ -3,7 +3,7 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Cel;
 
-/// <summary>An expression that has been read and checked. Immutable; may run on several threads at once.</summary>
+/// <summary>A parsed and type-checked CEL expression. Immutable; it may be evaluated on several threads at once.</summary>
 public sealed class CelProgram
 {
     private readonly Expression _expression;
@@ -15,18 +15,20 @@ public sealed class CelProgram
         (_expression, _schema) = (expression, schema);
     }
 
+    /// <summary>The expression's source text.</summary>
     public string Text { get; }
 
-    /// <summary>The type of the result as CEL names it (bool, int, double, string); empty when only a run shows it.</summary>
+    /// <summary>The CEL type of the result (bool, int, double or string); empty if it is not known at compile time.</summary>
     public string Kind { get; }
 
-    /// <summary>The most steps that a run can take when its variables are the largest values of the first schema in <c>types</c>.</summary>
+    /// <summary>The worst-case cost of an evaluation, for the largest values of the first schema among the declared variables.</summary>
     [Obsolete($"Use {nameof(EstimateCost)}.")]
     public double CostEstimate =>
         new CostEstimator((_schema is null ? null : CostType.Of(_schema)) ?? CostType.Unknown).Of(_expression).Cost;
 
-    /// <param name="types">The variables that there are, with what is known of their types.</param>
-    /// <exception cref="CelException">Where and why the expression is wrong.</exception>
+    /// <summary>Parses and type-checks an expression.</summary>
+    /// <param name="types">The declared variables and their types.</param>
+    /// <exception cref="CelException">The expression is invalid; the message gives the position and the reason.</exception>
     public static CelProgram Compile(string text, IReadOnlyDictionary<string, CelDeclaration> types)
     {
         Expression expression = Parser.Parse(text);
@@ -34,12 +36,13 @@ public sealed class CelProgram
         return new CelProgram(text, expression, kind, types.Values.FirstOrDefault(static t => t.Schema is not null)?.Schema);
     }
 
-    /// <summary>The most steps that a run can take when its variables are the largest values of that schema.</summary>
+    /// <summary>Returns the worst-case cost of an evaluation, for the largest values that the scope's schema allows.</summary>
     public ulong EstimateCost(CostScope scope) => new CostEstimator(scope.Type).Of(_expression).Cost;
 
-    /// <param name="variables">Each is asked for when it is first needed.</param>
-    /// <param name="costMax">So many steps at most.</param>
-    /// <exception cref="CelException">The expression has no value for these variables.</exception>
+    /// <summary>Evaluates the expression and reports the actual cost.</summary>
+    /// <param name="variables">The variables' values by name. Each function is called lazily, when its variable is needed.</param>
+    /// <param name="costMax">The cost limit, above which the evaluation fails.</param>
+    /// <exception cref="CelException">The evaluation failed or exceeded the cost limit.</exception>
     public object? Run(IReadOnlyDictionary<string, Func<object?>> variables, long costMax, out long cost)
     {
         Evaluation run = new(variables, costMax);

@@ -8,8 +8,8 @@ using Kapell.Machinery.Structural;
 namespace Kapell.Cel;
 
 /// <summary>
-/// Finds names and fields that do not exist before an expression ever runs. It follows schemas as far as it can; where a type is not known,
-/// the run decides.
+/// The type checker: finds undeclared names and fields at compile time. Where the schemas give no type, the check is left to the
+/// evaluation.
 /// </summary>
 internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclaration> variables)
 {
@@ -20,7 +20,7 @@ internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclar
     private static readonly StructuralSchema Words = Plain("string");
     private readonly List<(string Name, StructuralSchema? Schema)> _bound = [];
 
-    /// <returns>The schema of the value, when it is known.</returns>
+    /// <returns>The schema of the expression's value; null if it is unknown.</returns>
     public StructuralSchema? Check(Expression expression)
     {
         switch (expression)
@@ -84,7 +84,7 @@ internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclar
 
     private StructuralSchema? Over(Loop loop, StructuralSchema? of)
     {
-        // Over a map the first variable is a key, over a list with two variables it is a number.
+        // The first loop variable is a map's key, or a list's index if there are two variables.
         StructuralSchema? item = of?.Items;
         (string, StructuralSchema?)[] names = loop.Second is null ? [(loop.First, item)]
             : [(loop.First, Unknown), (loop.Second, item ?? of?.AdditionalProperties)];
@@ -138,7 +138,9 @@ internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclar
         }
     }
 
-    /// <summary>What CEL calls the type; empty when it is not sure. A text with a format may be a time.</summary>
+    /// <summary>
+    /// Returns the CEL name of a scalar schema's type; empty if uncertain, as for a string whose format may make it a timestamp.
+    /// </summary>
     public static string KindOf(StructuralSchema? schema) =>
         schema is null || schema.IsIntOrString || schema.Json.Text("format").Length > 0 ? "" : schema.Type switch
     {

@@ -5,9 +5,10 @@ using Kapell.Cel.Values;
 namespace Kapell.Cel;
 
 /// <summary>
-/// The most steps that an expression can take, for the largest values that a schema allows. The API server refuses rules by this number, so
-/// it is upstream's to the step (cel-go: checker/cost.go).
+/// Estimates an expression's worst-case cost for the largest values that a schema allows. The API server refuses rules by this number, so
+/// it must equal upstream's exactly.
 /// </summary>
+/// <remarks>cel-go: checker/cost.go</remarks>
 internal sealed class CostEstimator
 {
     private const ulong ListCost = 10;
@@ -127,7 +128,7 @@ internal sealed class CostEstimator
             loop.Second is null ? [(loop.First, first)] : [(loop.First, first), (loop.Second, value)]);
     }
 
-    /// <summary>The steps that the macro stands for: a condition and a step for each item, and the result.</summary>
+    /// <summary>Estimates a macro as its expanded comprehension: a condition and a step for each item, plus the result.</summary>
     private Estimate OfLoop(Loop loop, Estimate range, Estimate first)
     {
         Estimate body = Of(loop.Body);
@@ -180,7 +181,7 @@ internal sealed class CostEstimator
     }
 
     /// <summary>
-    /// A value that the schema knows by its path. Only what it does not know has the size of its type, or that of the variable.
+    /// Estimates a value reached by a field path. Its size comes from the schema, otherwise from its type or its variable.
     /// </summary>
     private Estimate Reached(ulong cost, CostType type, string[] path, Estimate? variable = null) =>
         new(cost, type, path, SizeAt(path) ?? (type.IsScalar ? new Size(1, 1) : variable?.Size), variable?.Entries);
@@ -189,7 +190,7 @@ internal sealed class CostEstimator
 
     private static Estimate? Sized(Size? size) => size is null ? null : new Estimate(0, CostType.Unknown, [], size);
 
-    /// <summary>Follows the path behind the variable through the schema.</summary>
+    /// <summary>Looks up a value's size in the schema. The path's first element is the variable and is skipped.</summary>
     private Size? SizeAt(string[] path)
     {
         if (path.Length == 0)

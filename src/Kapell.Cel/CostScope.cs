@@ -2,16 +2,19 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Cel;
 
-/// <summary>How large a value of a schema can get, for the estimated costs of the rules about it.</summary>
+/// <summary>The size limits of a schema's values, used to estimate the cost of the validation rules on that schema.</summary>
 public sealed class CostScope
 {
     private CostScope(CostType type) => Type = type;
 
-    /// <summary>How many such values fit into one request: the estimate for values in lists and maps without a limit.</summary>
+    /// <summary>
+    /// The number of such values that fit into one request: the assumed cardinality in lists and maps without a size limit.
+    /// </summary>
     public ulong TimesMax => (ulong)(CostType.RequestBytes / (Type.BytesMin + 1));
 
     internal CostType Type { get; }
 
-    /// <returns>Null for a schema whose values expressions do not see: one without a type, for example.</returns>
+    /// <summary>Computes the size limits of a schema.</summary>
+    /// <returns>Null for a schema that is not exposed to CEL, such as one without a type.</returns>
     public static CostScope? Of(StructuralSchema schema) => CostType.Of(schema) is { } type ? new CostScope(type) : null;
 }

@@ -5,9 +5,9 @@ using Kapell.Machinery.Structural;
 namespace Kapell.Cel;
 
 /// <summary>
-/// The type of a value, with the most elements that it can have and the bytes of its shortest JSON, both for a request of the largest size
-/// (apiserver: pkg/cel/common/schemas.go and pkg/cel/limits.go).
+/// A type for cost estimation, with its maximum number of elements in a request of the largest size, and its minimum size in JSON.
 /// </summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/cel/common/schemas.go, cel/limits.go</remarks>
 internal sealed record CostType(ValueKind Kind)
 {
     public const long RequestBytes = 3 << 20;
@@ -21,17 +21,17 @@ internal sealed record CostType(ValueKind Kind)
     public static readonly CostType Double = new(ValueKind.Double) { BytesMin = 1 };
     public static readonly CostType Small = new(ValueKind.Small);
 
-    /// <summary>Items of a list, values of a map, what an optional holds.</summary>
+    /// <summary>The type of a list's items, a map's values or an optional's content.</summary>
     public CostType? Element { get; init; }
 
-    /// <summary>By the names that expressions use.</summary>
+    /// <summary>The types of an object's fields, by their escaped CEL names.</summary>
     public IReadOnlyDictionary<string, CostType>? Fields { get; init; }
 
     public long ElementsMax { get; init; }
 
     public long BytesMin { get; init; }
 
-    /// <summary>One value, however large its text or number: no length is asked for.</summary>
+    /// <summary>True for a type whose size always counts as 1.</summary>
     public bool IsScalar => Kind is ValueKind.Bool or ValueKind.Int or ValueKind.Uint or ValueKind.Double or ValueKind.Duration
         or ValueKind.Timestamp
         || (Kind == ValueKind.Optional && Element?.IsScalar == true);
@@ -44,7 +44,7 @@ internal sealed record CostType(ValueKind Kind)
 
     public static CostType OptionalOf(CostType element) => new(ValueKind.Optional) { Element = element };
 
-    /// <returns>Null for a schema whose values expressions do not see.</returns>
+    /// <returns>Null for a schema that is not exposed to CEL.</returns>
     public static CostType? Of(StructuralSchema schema)
     {
         if (schema.IsIntOrString)

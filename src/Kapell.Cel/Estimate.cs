@@ -2,18 +2,18 @@ using Kapell.Cel.Values;
 
 namespace Kapell.Cel;
 
-/// <summary>What is known of one part of an expression before it runs.</summary>
-/// <param name="Cost">At most.</param>
+/// <summary>The estimated cost, type and size of a subexpression.</summary>
+/// <param name="Cost">The worst-case cost.</param>
 /// <param name="Path">How the value is reached from the variable: field names, and <c>@items</c>, <c>@keys</c>
 /// or <c>@values</c>. Empty for a computed value.</param>
-/// <param name="Size">Null when it is not known.</param>
+/// <param name="Size">The value's size range; null if it is unknown.</param>
 /// <param name="Entries">The sizes of a computed list's or map's content.</param>
 internal sealed record Estimate(ulong Cost, CostType Type, string[] Path, Size? Size, EntrySizes? Entries = null)
 {
     public Size SizeOrUnknown => Size ?? Values.Size.Unknown;
 }
 
-/// <summary>Sizes of the keys and values in a list or map that the expression itself makes.</summary>
+/// <summary>The sizes of the keys and values in a list or map that the expression creates.</summary>
 internal sealed record EntrySizes(bool IsList, Size Key, Size Value)
 {
     public static EntrySizes? Union(EntrySizes? a, EntrySizes? b) =>

@@ -4,10 +4,10 @@ using Kapell.Cel.Values;
 
 namespace Kapell.Cel;
 
-/// <summary>One run of an expression. Counts its steps, and ends when they are too many.</summary>
+/// <summary>One evaluation of an expression. It tracks the actual cost and fails when the limit is exceeded.</summary>
 internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> variables, long costMax)
 {
-    // How much text costs as much as one step, as upstream counts it.
+    // As upstream, traversing ten characters costs one unit.
     private const int TextPerStep = 10;
     private readonly List<(string Name, object? Value)> _bound = [];
 
@@ -133,7 +133,7 @@ internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> vari
                 operand is CelMap ? $"no such key: {Conversions.Text(key)}" : $"index out of bounds: {Conversions.Text(key)}");
     }
 
-    // A side that decides alone does so even when the other fails.
+    // CEL's logical operators are commutative: an operand that determines the result wins over an error in the other.
     private object Decide(Logic logic)
     {
         string function = logic.And ? "_&&_" : "_||_";

@@ -4,7 +4,7 @@ using Kapell.Cel.Values;
 namespace Kapell.Cel;
 
 /// <summary>
-/// Runs a macro's loop: over the items of a list, or over the keys of a map. With two variables they are index and item, or key and value.
+/// Evaluates a comprehension macro over a list's items or a map's keys. With two variables it binds index and item, or key and value.
 /// </summary>
 internal sealed class LoopRun(Evaluation run, Loop loop)
 {
@@ -28,7 +28,7 @@ internal sealed class LoopRun(Evaluation run, Loop loop)
         };
     }
 
-    // As && and || do it: an item that decides makes up for others that fail.
+    // As with the logical operators, an item that determines the result wins over errors in other items.
     private bool Quantified(IEnumerable<(object? First, object? Second)> items, bool stopAt)
     {
         CelException? failure = null;

@@ -1,6 +1,6 @@
 namespace Kapell.Cel;
 
-/// <summary>The types of functions' results, as far as costs depend on them.</summary>
+/// <summary>The result types of functions, as far as cost estimation needs them.</summary>
 internal static class ResultTypes
 {
     public static CostType Of(string name, CostType? target, CostType[] a)
@@ -51,7 +51,7 @@ internal static class ResultTypes
             case "dyn" or "type":
                 return CostType.Unknown;
             default:
-                // What is left are questions: startsWith, isQuantity, containsIP, comparisons.
+                // The remaining functions are predicates: startsWith, isQuantity, containsIP, comparisons.
                 return CostType.Truth;
         }
     }

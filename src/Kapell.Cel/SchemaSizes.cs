@@ -3,11 +3,12 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.Cel;
 
-/// <summary>How large a value of a schema can get in a request of the largest size.</summary>
+/// <summary>The maximum size of a schema's values in a request of the largest size.</summary>
 [Obsolete($"Use {nameof(CostScope)}.")]
 public static class SchemaSizes
 {
-    /// <returns>The most items of a list, entries of a map or bytes of a text; 1 for other values.</returns>
+    /// <summary>Returns the maximum size of a value of the schema.</summary>
+    /// <returns>The maximum number of list items, map entries or string bytes; 1 for other types.</returns>
     public static double Most(JsonObject? schema) =>
         schema is null ? 1 : Math.Max(1, CostType.Of(StructuralSchema.Read(schema))?.ElementsMax ?? 1);
 }

@@ -3,12 +3,10 @@ using Kapell.Cel.Values;
 
 namespace Kapell.Cel;
 
-/// <summary>
-/// Names of types with dots in them, such as <c>google.protobuf.Timestamp</c>: an expression has them as fields of a variable.
-/// </summary>
+/// <summary>Recognizes qualified type names such as <c>google.protobuf.Timestamp</c>, which the parser reads as field selections.</summary>
 internal static class TypeNames
 {
-    /// <summary>Null when the expression is a field of a value.</summary>
+    /// <summary>Returns the type that the expression names; null if it is an ordinary field selection.</summary>
     public static CelType? Of(Expression expression)
     {
         string name = "";

@@ -2,7 +2,7 @@ namespace Kapell.Cel;
 
 internal enum ValueKind
 {
-    /// <summary>Only a run shows it (CEL: dyn).</summary>
+    /// <summary>The type is known only at run time (CEL's <c>dyn</c>).</summary>
     Unknown,
     Bool,
     Int,
@@ -17,6 +17,6 @@ internal enum ValueKind
     Object,
     Optional,
 
-    /// <summary>A type of Kubernetes whose values are compared in one step: quantities, addresses, versions.</summary>
+    /// <summary>A Kubernetes type whose comparison costs one unit: quantities, IP addresses, semantic versions.</summary>
     Small,
 }

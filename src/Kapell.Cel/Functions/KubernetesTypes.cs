@@ -5,9 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>
-/// Kubernetes' own types: quantities, addresses, ranges of addresses, URLs and named formats (apiserver/pkg/cel/library).
-/// </summary>
+/// <summary>Kubernetes' CEL libraries for quantities, IP addresses, CIDRs, URLs and named formats.</summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/cel/library</remarks>
 internal static class KubernetesTypes
 {
     private static readonly Dictionary<string, Func<string, IReadOnlyList<string>>> Formats = new(StringComparer.Ordinal)
@@ -125,7 +124,7 @@ internal static class KubernetesTypes
         Uri.TryCreate(text, text.StartsWith('/') ? UriKind.Relative : UriKind.Absolute, out Uri? url)
             && !text.Contains(' ', StringComparison.Ordinal) ? url : null;
 
-    // Leading zeros and IPv4 in IPv6 are refused: two readers could see two addresses.
+    // Leading zeros and IPv4-mapped IPv6 addresses are refused, because parsers disagree on their meaning.
     private static IPAddress? Address(string text) =>
         IPAddress.TryParse(text, out IPAddress? ip) && !text.Contains('%', StringComparison.Ordinal) && !ip.IsIPv4MappedToIPv6
         && (ip.AddressFamily == AddressFamily.InterNetworkV6 || ip.ToString() == text) ? ip : null;

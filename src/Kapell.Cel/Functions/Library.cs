@@ -2,19 +2,19 @@ using Kapell.Cel.Values;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>Finds the function that a call means. Each part of the library knows its own; null from a part means: not mine.</summary>
+/// <summary>Dispatches function calls to the parts of the library. A part returns null if it has no matching overload.</summary>
 internal static class Library
 {
-    /// <summary>Words before a dot that are no values.</summary>
+    /// <summary>The function namespaces: identifiers before a dot that are not variables, as in <c>sets.contains</c>.</summary>
     public static readonly IReadOnlySet<string> Namespaces = new HashSet<string>(StringComparer.Ordinal) { "sets", "math", "optional",
         "strings", "ip", "cidr", "format", "base64" };
 
-    /// <summary>A function without a receiver: <c>size(x)</c>, <c>sets.contains(a, b)</c>.</summary>
+    /// <summary>Calls a global function, such as <c>size(x)</c> or <c>sets.contains(a, b)</c>.</summary>
     public static object? Global(string name, object?[] a) =>
         Found(name, a, Standard(name, a)
             ?? Collections.Global(name, a) ?? Texts.Global(name, a) ?? KubernetesTypes.Global(name, a) ?? SemanticVersion.Global(name, a));
 
-    /// <summary>A function of a value: <c>x.startsWith(y)</c>.</summary>
+    /// <summary>Calls a member function, such as <c>x.startsWith(y)</c>.</summary>
     public static object? Member(string name, object? target, object?[] a) => target is ICelReceiver receiver
         ? receiver.Call(name, a)
         : Found(name, [target, .. a], (target switch
@@ -27,7 +27,7 @@ internal static class Library
         }) ?? KubernetesTypes.Member(name, target, a)
             ?? (target as SemanticVersion)?.Member(name, a) ?? (name == "size" && a.Length == 0 ? Size(target) : null));
 
-    /// <summary>A result that is null itself, told apart from "no such function".</summary>
+    /// <summary>The sentinel for a function result of CEL null, because a C# null means "no matching overload".</summary>
     public static readonly object Null = new();
 
     private static object? Found(string name, object?[] all, object? result) =>

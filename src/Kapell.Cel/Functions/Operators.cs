@@ -2,7 +2,7 @@ using Kapell.Cel.Values;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>Arithmetic, comparison and membership. Whole numbers that do not fit are an error, not another number.</summary>
+/// <summary>The arithmetic, comparison and membership operators. Integer overflow is an error; it never wraps around.</summary>
 internal static class Operators
 {
     public static object? Apply(string op, object? a, object? b)
@@ -39,7 +39,7 @@ internal static class Operators
         _ => throw CelException.NoOverload("@in", item, container),
     };
 
-    /// <summary>Durations are nanoseconds in 64 bits: 292 years.</summary>
+    /// <summary>Refuses a duration that does not fit into 64-bit nanoseconds (about 292 years).</summary>
     private static TimeSpan Bounded(TimeSpan duration) =>
         Math.Abs(duration.TotalSeconds) * 1e9 < long.MaxValue ? duration : throw new CelException("duration overflow");
 

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>The functions of texts: the standard's, cel-go's strings extension, and Kubernetes' find and findAll.</summary>
+/// <summary>The string functions: CEL's standard ones, cel-go's strings extension, and Kubernetes' find and findAll.</summary>
 internal static class Texts
 {
     public static object? Global(string name, object?[] a) => (name, a) switch

@@ -3,7 +3,9 @@ using Kapell.Core.Schedules;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>The parts of times and durations. Without a zone a time is in UTC; months, days and weekdays begin with 0.</summary>
+/// <summary>
+/// The accessor functions of timestamps and durations. The default time zone is UTC; months, days and weekdays are zero-based.
+/// </summary>
 internal static class Times
 {
     public static object? Member(string name, object target, object?[] a)

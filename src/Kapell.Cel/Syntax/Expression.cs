@@ -1,21 +1,21 @@
 namespace Kapell.Cel.Syntax;
 
-/// <summary>A node of an expression. <paramref name="At"/> is its place in the text, for messages.</summary>
+/// <summary>A node of the syntax tree. <paramref name="At"/> is its offset in the source text, for error messages.</summary>
 internal abstract record Expression(int At);
 
 internal sealed record Literal(int At, object? Value) : Expression(At);
 
 internal sealed record Name(int At, string Text) : Expression(At);
 
-/// <summary><c>a.b</c>, or <c>a.?b</c>. With <paramref name="Test"/> it is <c>has(a.b)</c>.</summary>
+/// <summary>A field selection: <c>a.b</c> or <c>a.?b</c>. With <paramref name="Test"/> it is the presence test <c>has(a.b)</c>.</summary>
 internal sealed record Select(int At, Expression Operand, string Field, bool Optional, bool Test) : Expression(At);
 
-/// <summary><c>f(x)</c>, <c>a.f(x)</c>, and every operator but those that may leave a side out.</summary>
+/// <summary>A function call, <c>f(x)</c> or <c>a.f(x)</c>, or an operator that does not short-circuit.</summary>
 internal sealed record Call(int At, string Function, Expression? Target, IReadOnlyList<Expression> Arguments) : Expression(At);
 
 internal sealed record Index(int At, Expression Operand, Expression Key, bool Optional) : Expression(At);
 
-/// <summary><c>&amp;&amp;</c> and <c>||</c>: one side can decide alone, even when the other fails.</summary>
+/// <summary>A logical AND or OR. Either operand can determine the result, even if the other fails.</summary>
 internal sealed record Logic(int At, bool And, Expression Left, Expression Right) : Expression(At);
 
 internal sealed record Conditional(int At, Expression Condition, Expression Then, Expression Else) : Expression(At);
@@ -24,11 +24,11 @@ internal sealed record ListOf(int At, IReadOnlyList<(Expression Value, bool Opti
 
 internal sealed record MapOf(int At, IReadOnlyList<(Expression Key, Expression Value, bool Optional)> Entries) : Expression(At);
 
-/// <summary>A loop that a macro stands for.</summary>
+/// <summary>A comprehension, expanded from a macro such as <c>all</c> or <c>map</c>.</summary>
 internal sealed record Loop(int At, LoopKind Kind, Expression Over, string First, string? Second, Expression? Filter, Expression Body)
     : Expression(At);
 
-/// <summary><c>cel.bind(name, value, body)</c>.</summary>
+/// <summary>A local variable binding: <c>cel.bind(name, value, body)</c>.</summary>
 internal sealed record Bind(int At, string Variable, Expression Value, Expression Body) : Expression(At);
 
 internal enum LoopKind
@@ -39,6 +39,6 @@ internal enum LoopKind
     Map,
     Filter,
 
-    /// <summary>The two-variable macros that make a map.</summary>
+    /// <summary>The two-variable macros that produce a map.</summary>
     TransformMap,
 }

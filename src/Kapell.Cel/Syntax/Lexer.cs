@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Kapell.Cel.Syntax;
 
-/// <summary>Cuts an expression into its words (cel-spec, syntax).</summary>
+/// <summary>Splits an expression into tokens, following the syntax in cel-spec.</summary>
 internal sealed class Lexer(string text)
 {
     private static readonly string[] Symbols = ["&&", "||", "==", "!=", "<=", ">=", ".?", "[?", "{", "}", "[", "]", "(", ")", ".", ",", "?",
@@ -148,13 +148,13 @@ internal sealed class Lexer(string text)
                 : throw Fault(start, "invalid uint literal");
         }
 
-        // One more than the largest: the smallest number is written with a minus before it.
+        // Allow long.MaxValue + 1, because long.MinValue is written as that number after a minus sign.
         return ulong.TryParse(digits, style, CultureInfo.InvariantCulture, out ulong number) && number <= (ulong)long.MaxValue + 1
             ? new Token(TokenKind.Value, start, digits, number > long.MaxValue ? long.MinValue : (long)number)
             : throw Fault(start, "invalid int literal");
     }
 
-    // Prefixes r and b, in any order and case, before a quote.
+    // A string literal may have the prefixes r (raw) and b (bytes), in any order and case.
     private (bool Raw, bool Bytes, int QuoteAt)? StringStart()
     {
         bool raw = false;

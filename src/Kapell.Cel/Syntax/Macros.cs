@@ -1,6 +1,8 @@
 namespace Kapell.Cel.Syntax;
 
-/// <summary>Calls that stand for more than a function: their arguments are not values but what is done with each item.</summary>
+/// <summary>
+/// Expands CEL's macros (<c>has</c>, <c>cel.bind</c> and the comprehensions), whose arguments are not evaluated like a function's.
+/// </summary>
 internal static class Macros
 {
     public static Expression Expand(Call call, Lexer lexer)

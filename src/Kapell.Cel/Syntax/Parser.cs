@@ -1,6 +1,6 @@
 namespace Kapell.Cel.Syntax;
 
-/// <summary>Reads an expression. Depth and size are limited, so that no text can exhaust the stack.</summary>
+/// <summary>Parses an expression into a syntax tree. Length and depth are limited, so that no input can overflow the stack.</summary>
 internal sealed class Parser
 {
     private const int TextMax = 100_000;
@@ -18,7 +18,7 @@ internal sealed class Parser
         _tokens = _lexer.All();
     }
 
-    /// <exception cref="CelException">Says where the text is wrong.</exception>
+    /// <exception cref="CelException">The text has a syntax error; the message gives its position.</exception>
     public static Expression Parse(string text)
     {
         if (text.Length > TextMax)
@@ -232,7 +232,7 @@ internal sealed class Parser
             return Map(token.At);
         }
 
-        // A leading dot only says that the name is a global one.
+        // A leading dot only marks the name as global.
         Take(".");
         if (Now.Kind != TokenKind.Name)
         {

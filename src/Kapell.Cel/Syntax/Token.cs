@@ -8,5 +8,5 @@ internal enum TokenKind
     Symbol,
 }
 
-/// <summary>One word of an expression. <paramref name="Value"/> is a literal's.</summary>
+/// <summary>One token of an expression. <paramref name="Value"/> is set for literals.</summary>
 internal readonly record struct Token(TokenKind Kind, int At, string Text, object? Value = null);

@@ -1,6 +1,6 @@
 namespace Kapell.Cel;
 
-/// <summary>An expression cannot be read, or has no value. The message says why, in cel-go's words where users know them.</summary>
+/// <summary>A CEL expression failed to compile or to evaluate. Common errors use cel-go's messages.</summary>
 public sealed class CelException(string message) : Exception(message)
 {
     internal static CelException NoOverload(string function, params object?[] arguments) =>

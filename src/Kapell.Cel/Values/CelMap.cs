@@ -2,20 +2,23 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Kapell.Cel.Values;
 
-/// <summary>A map or an object. Keys are compared as values: 1, 1u and 1.0 are one key.</summary>
+/// <summary>A CEL map or object. Numeric keys are compared by value: 1, 1u and 1.0 are the same key.</summary>
 public abstract class CelMap
 {
+    /// <summary>The number of entries.</summary>
     public abstract int Count { get; }
 
+    /// <summary>The keys of all entries.</summary>
     public abstract IEnumerable<object> Keys { get; }
 
+    /// <summary>Looks up a key; returns false if it is absent. A present value may be null.</summary>
     public abstract bool TryGet(object key, [MaybeNullWhen(true)] out object? value);
 
-    /// <summary>True for an object with declared fields: those are read with a dot, under names that CEL allows.</summary>
+    /// <summary>True for an object with declared fields, which expressions select by their escaped names; false for a map.</summary>
     public virtual bool IsObject => false;
 }
 
-/// <summary>A map that an expression made.</summary>
+/// <summary>A map created by an expression.</summary>
 internal sealed class MadeMap(IReadOnlyList<KeyValuePair<object, object?>> entries) : CelMap
 {
     private readonly Dictionary<object, object?> _byKey = new(entries, KeyComparer.Instance);

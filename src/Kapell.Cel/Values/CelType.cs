@@ -1,6 +1,6 @@
 namespace Kapell.Cel.Values;
 
-/// <summary>A type as a value: what <c>type(x)</c> gives and names such as <c>int</c> are.</summary>
+/// <summary>A CEL type as a value: the result of <c>type(x)</c>, or a type name such as <c>int</c>.</summary>
 internal sealed record CelType(string Name)
 {
     public override string ToString() => Name;

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cel.Values;
 
-/// <summary>The names of values' types, as messages and <c>type(x)</c> say them.</summary>
+/// <summary>The CEL type names of values, for error messages and <c>type(x)</c>.</summary>
 internal static class CelTypes
 {
     public static string NameOf(object? value) => value switch

@@ -2,9 +2,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cel.Values;
 
-/// <summary>
-/// Equality and order of values (cel-spec: equality and ordering). Numbers compare by what they are worth, whatever their type.
-/// </summary>
+/// <summary>Equality and ordering of values, as cel-spec defines them. Numbers are compared by value across int, uint and double.</summary>
 internal static class CelValues
 {
     public static bool Same(object? a, object? b)
@@ -29,7 +27,7 @@ internal static class CelValues
         }
     }
 
-    /// <summary>Null when the two cannot be put in order.</summary>
+    /// <summary>Compares two values; null if their types have no ordering.</summary>
     public static int? Compare(object? a, object? b) => (a, b) switch
     {
         (long or ulong or double, long or ulong or double) => CompareNumbers(a, b),
@@ -42,7 +40,7 @@ internal static class CelValues
         _ => null,
     };
 
-    // By code points; ordinal order of .NET is that of UTF-16.
+    // Compare by code points; .NET's ordinal comparison uses UTF-16 code units.
     private static int CompareTexts(string a, string b)
     {
         int i = a.AsSpan().CommonPrefixLength(b);
@@ -54,7 +52,7 @@ internal static class CelValues
         return char.IsSurrogate(a[i]) == char.IsSurrogate(b[i]) ? a[i].CompareTo(b[i]) : char.IsSurrogate(a[i]) ? 1 : -1;
     }
 
-    // NaN is neither less, equal nor greater: no result of 2 is ever asked for by name.
+    // Returns 2 if either number is NaN, so that NaN is never equal to anything.
     private static int CompareNumbers(object a, object b)
     {
         if (a is double || b is double)

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cel.Values;
 
-/// <summary>From one type to another: <c>int(x)</c>, <c>string(x)</c>, <c>duration(x)</c>.</summary>
+/// <summary>The type conversion functions, such as <c>int(x)</c>, <c>string(x)</c> and <c>duration(x)</c>.</summary>
 internal static class Conversions
 {
     private static readonly SearchValues<char> NumberSigns = SearchValues.Create("0123456789.");
@@ -89,7 +89,7 @@ internal static class Conversions
         _ => throw CelException.NoOverload("timestamp", value),
     };
 
-    /// <summary>Go's form: <c>1h30m</c>, <c>-1.5s</c>, <c>0</c>.</summary>
+    /// <summary>Parses a duration in Go's syntax: <c>1h30m</c>, <c>-1.5s</c>, <c>0</c>.</summary>
     public static bool TryDuration(string text, out TimeSpan duration)
     {
         duration = TimeSpan.Zero;

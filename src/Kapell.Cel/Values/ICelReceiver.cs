@@ -1,8 +1,9 @@
 namespace Kapell.Cel;
 
-/// <summary>An object of the caller's whose functions an expression may call, such as Kubernetes' <c>authorizer</c>.</summary>
+/// <summary>A host object whose methods an expression may call, such as Kubernetes' <c>authorizer</c>.</summary>
 public interface ICelReceiver
 {
-    /// <exception cref="CelException">There is no such function for these arguments.</exception>
+    /// <summary>Calls a member function with already evaluated arguments and returns its CEL value.</summary>
+    /// <exception cref="CelException">No function matches the name and arguments.</exception>
     object? Call(string function, IReadOnlyList<object?> arguments);
 }

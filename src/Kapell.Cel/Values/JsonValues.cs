@@ -7,8 +7,8 @@ using Kapell.Machinery.Structural;
 namespace Kapell.Cel.Values;
 
 /// <summary>
-/// JSON as values of expressions. With a schema, texts that are times or durations become those, and the fields of objects are read under
-/// names that CEL allows. Children are converted when they are asked for.
+/// Converts between JSON and CEL values. With a schema, formatted strings become timestamps or durations, and object fields are selected by
+/// their escaped names.
 /// </summary>
 public static class JsonValues
 {
@@ -19,6 +19,7 @@ public static class JsonValues
         "var", "void", "while",
     ];
 
+    /// <summary>Wraps a JSON node as a CEL value. Children are converted lazily, on access.</summary>
     public static object? Of(JsonNode? node, StructuralSchema? schema = null)
     {
         switch (node)
@@ -34,10 +35,10 @@ public static class JsonValues
         }
     }
 
-    /// <summary>A value that may be missing, for expressions that ask whether it is there.</summary>
+    /// <summary>Creates a CEL optional that holds the value, or an empty one.</summary>
     public static object Maybe(bool isThere, object? value) => isThere ? new CelOptional(true, value) : CelOptional.None;
 
-    /// <summary>The other way: for what an expression made. Times become texts.</summary>
+    /// <summary>Converts a CEL value to JSON. Timestamps and durations become strings, bytes become base64.</summary>
     /// <exception cref="CelException">The value has no JSON form.</exception>
     public static JsonNode? ToJson(object? value) => value switch
     {
@@ -56,7 +57,7 @@ public static class JsonValues
     };
 
     /// <summary>
-    /// How a field is written in an expression: <c>a-b</c> is <c>a__dash__b</c>, <c>namespace</c> is <c>__namespace__</c>.
+    /// Escapes a field name for CEL: <c>a-b</c> becomes <c>a__dash__b</c>, and <c>namespace</c> becomes <c>__namespace__</c>.
     /// </summary>
     public static string Escape(string name) => Reserved.Contains(name) ? $"__{name}__"
         : name.Replace("__", "__underscores__", StringComparison.Ordinal).Replace(".", "__dot__", StringComparison.Ordinal)
@@ -120,7 +121,7 @@ public static class JsonValues
 
         public override IEnumerable<object> Keys => map.Select(p => p.Key);
 
-        // A map of the schema has free keys; everything else has fields.
+        // A schema with additionalProperties describes a map; any other JSON object has declared fields.
         public override bool IsObject => schema?.AdditionalProperties is null;
 
         public override bool TryGet(object key, out object? value)

@@ -3,12 +3,13 @@ using System.Text.RegularExpressions;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>Semantic versions (apiserver/pkg/cel/library/semverlib.go).</summary>
+/// <summary>A semantic version, as in Kubernetes' CEL semver library. <c>Before</c> is the pre-release part, or empty.</summary>
+/// <remarks>Kubernetes: k8s.io/apiserver/pkg/cel/library/semverlib.go</remarks>
 public sealed partial record SemanticVersion(long Major, long Minor, long Patch, string Before)
 {
-    /// <summary>Null for a text that is no version.</summary>
+    /// <summary>Parses a semantic version; null if the text is not one.</summary>
     /// <param name="text">The version.</param>
-    /// <param name="lenient">Also takes <c>v1.2</c>.</param>
+    /// <param name="lenient">True to also accept a leading v, leading zeros and missing parts, as in <c>v1.2</c>.</param>
     public static SemanticVersion? Parse(string text, bool lenient = false)
     {
         Match match = (lenient ? Lenient() : Strict()).Match(text);
@@ -20,7 +21,7 @@ public sealed partial record SemanticVersion(long Major, long Minor, long Patch,
                 : long.TryParse(match.Groups[group].Value, CultureInfo.InvariantCulture, out long n) ? n : null;
     }
 
-    /// <summary>Less than 0 when this version is the older one.</summary>
+    /// <summary>Compares by precedence: negative if this version is lower than the other.</summary>
     internal int Against(SemanticVersion other)
     {
         int numbers = (Major, Minor, Patch).CompareTo((other.Major, other.Minor, other.Patch));
@@ -49,7 +50,10 @@ public sealed partial record SemanticVersion(long Major, long Minor, long Patch,
         _ => null,
     };
 
-    /// <summary>Numbers by their worth and before words, words by their letters, fewer parts before more (semver.org, 11).</summary>
+    /// <summary>
+    /// Compares pre-release identifiers: numeric ones by value and before alphanumeric ones, those in ASCII order, and a shorter list
+    /// before a longer one (semver.org, rule 11).
+    /// </summary>
     private static int Compare(string[] a, string[] b)
     {
         for (int i = 0; i < Math.Min(a.Length, b.Length); i++)

@@ -1,9 +1,9 @@
 namespace Kapell.Cel.Values;
 
 /// <summary>
-/// The number of characters, bytes, items or entries that a value can have. Sums and products stop at the largest number instead of
-/// overflowing (cel-go: checker.SizeEstimate).
+/// The range of a value's size in characters, bytes, items or entries. Sums and products saturate instead of overflowing.
 /// </summary>
+/// <remarks>cel-go: checker.SizeEstimate</remarks>
 internal readonly record struct Size(ulong Min, ulong Max)
 {
     public static readonly Size Unknown = new(0, ulong.MaxValue);
@@ -16,7 +16,7 @@ internal readonly record struct Size(ulong Min, ulong Max)
 
     public Size Union(Size other) => new(Math.Min(Min, other.Min), Math.Max(Max, other.Max));
 
-    /// <summary>The cost of going through the largest value, rounded up.</summary>
+    /// <summary>Returns the cost of traversing the largest value, rounded up.</summary>
     public ulong Cost(double perUnit) => Scale(Max, perUnit);
 
     public static ulong Add(ulong a, ulong b) => a > ulong.MaxValue - b ? ulong.MaxValue : a + b;
