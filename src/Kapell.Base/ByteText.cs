@@ -3,11 +3,11 @@ using System.Text;
 
 namespace Kapell.Base;
 
-/// <summary>Bytes for people.</summary>
+/// <summary>Formats raw bytes for logs and messages.</summary>
 public static class ByteText
 {
-    /// <summary>As they are where they are plain text (without quotes and backslashes), otherwise by their numbers.</summary>
-    /// <param name="shownMax">Three dots stand for the bytes beyond.</param>
+    /// <summary>Formats printable ASCII as it is, and all other bytes, quotes and backslashes as <c>\xNN</c>.</summary>
+    /// <param name="shownMax">The number of bytes to show; the rest is replaced by "...".</param>
     public static string Show(ReadOnlySpan<byte> bytes, int shownMax)
     {
         StringBuilder text = new();

@@ -4,16 +4,18 @@ using System.Security.Cryptography.X509Certificates;
 namespace Kapell.Base;
 
 /// <summary>
-/// The name and groups in a certificate's subject. Without a CommonName the platform answers with another attribute, such as the
-/// organization's unit, which nobody has vouched for as a name. Source: Go, crypto/x509/pkix Name.FillFromRDNSequence
+/// The common name and organizations of a certificate's subject. .NET's GetNameInfo is not used, because without a common name it falls
+/// back to another attribute, such as the organizational unit, which must not become a user name.
 /// </summary>
-/// <param name="CommonName">The last if there are several; empty without one, or when the subject cannot be read.</param>
-/// <param name="Organizations">All, in order; empty when the subject cannot be read.</param>
+/// <remarks>Go: crypto/x509/pkix Name.FillFromRDNSequence</remarks>
+/// <param name="CommonName">The last CN attribute; empty if there is none or the subject is malformed.</param>
+/// <param name="Organizations">All O attributes, in order; empty if the subject is malformed.</param>
 public sealed record CertificateSubject(string CommonName, IReadOnlyList<string> Organizations)
 {
     private const string CommonNameOid = "2.5.4.3";
     private const string OrganizationOid = "2.5.4.10";
 
+    /// <summary>Reads the common name and organizations of a subject.</summary>
     public static CertificateSubject Of(X509Certificate2 certificate) => Of(certificate.SubjectName);
 
     /// <inheritdoc cref="Of(X509Certificate2)"/>
@@ -41,7 +43,7 @@ public sealed record CertificateSubject(string CommonName, IReadOnlyList<string>
         }
         catch (Exception e) when (e is AsnContentException or ArgumentException)
         {
-            // A subject that cannot be read names nobody.
+            // A malformed subject yields no identity.
             return new CertificateSubject("", []);
         }
 

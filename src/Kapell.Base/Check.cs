@@ -29,5 +29,5 @@ public static class Check
         throw new InvariantBrokenException($"invariant broken: {expression} ({Path.GetFileName(file)}:{line})");
 }
 
-/// <summary>A programmer's error was found at run time. Nobody catches it but the top of the process, which stops.</summary>
+/// <summary>An assertion failed, which means a bug. Only the process's top level catches this exception, and then exits.</summary>
 public sealed class InvariantBrokenException(string message) : Exception(message);

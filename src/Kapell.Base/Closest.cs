@@ -1,9 +1,10 @@
 namespace Kapell.Base;
 
-/// <summary>Finds the word that somebody has probably meant.</summary>
+/// <summary>Finds "did you mean" suggestions for mistyped words.</summary>
 public static class Closest
 {
-    /// <returns>The known word with the fewest typing mistakes; null when none is near.</returns>
+    /// <summary>Returns the known word with the smallest edit distance.</summary>
+    /// <returns>Null if no known word is within one to three edits, depending on the word's length.</returns>
     public static string? To(string word, IEnumerable<string> known)
     {
         int mistakesMax = Math.Clamp(word.Length / 3, 1, 3);
@@ -17,7 +18,9 @@ public static class Closest
         return best.Word;
     }
 
-    /// <summary>The optimal string alignment distance: letters missing, added, exchanged, or swapped with their neighbour.</summary>
+    /// <summary>
+    /// The optimal string alignment distance: the number of insertions, deletions, substitutions and adjacent transpositions.
+    /// </summary>
     private static int Mistakes(string a, string b)
     {
         int[,] table = new int[a.Length + 1, b.Length + 1];

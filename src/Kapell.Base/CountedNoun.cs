@@ -2,10 +2,11 @@ using System.Globalization;
 
 namespace Kapell.Base;
 
-/// <summary>Counted nouns in messages: <c>1 pod</c>, <c>2 pods</c>.</summary>
+/// <summary>Pluralizes nouns in messages: <c>1 pod</c>, <c>2 pods</c>.</summary>
 public static class CountedNoun
 {
-    /// <param name="many">The plural, where it is not the singular with an <c>s</c>.</param>
+    /// <summary>Formats a count with its noun in singular or plural.</summary>
+    /// <param name="many">The plural form; null to append <c>s</c> to the singular.</param>
     public static string Of(long count, string one, string? many = null) =>
         string.Create(CultureInfo.InvariantCulture, $"{count} {Form(count, one, many)}");
 

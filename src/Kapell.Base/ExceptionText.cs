@@ -3,19 +3,17 @@ using System.Text.Json;
 
 namespace Kapell.Base;
 
-/// <summary>An exception that the outside world causes, such as a refused request. Its message says all: logs show no stack.</summary>
+/// <summary>Marks an exception with an external cause, such as a refused request. Logs show its message without a stack trace.</summary>
 public interface IExpectedFailure;
 
-/// <summary>How logs show exceptions.</summary>
+/// <summary>Formats exceptions for logs.</summary>
 public static class ExceptionText
 {
-    /// <summary>
-    /// True for failures of networks, disks, servers and their answers; false for what can only be a mistake in the program.
-    /// </summary>
+    /// <summary>True for network, disk and server failures and malformed responses; false for exceptions that indicate a bug.</summary>
     public static bool IsExpected(Exception failure) =>
         failure is IExpectedFailure or IOException or SocketException or HttpRequestException or TimeoutException
         or UnauthorizedAccessException or OperationCanceledException or JsonException;
 
-    /// <summary>The message of an expected failure. Of any other exception the stack too.</summary>
+    /// <summary>Returns only the message of an expected failure, and the full stack trace of any other exception.</summary>
     public static string Of(Exception failure) => IsExpected(failure) ? failure.Message : failure.ToString();
 }

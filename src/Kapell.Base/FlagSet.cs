@@ -4,9 +4,9 @@ using System.Text;
 namespace Kapell.Base;
 
 /// <summary>
-/// Command-line flags with Go's semantics, for upstream's flag names: <c>--name=value</c>, <c>--name value</c>, <c>-name value</c>,
-/// a bool flag alone means true and takes its value only after <c>=</c>, <c>--</c> ends the flags. Repeated list flags add up.
-/// Errors are Go's words, as <see cref="FlagException"/>.
+/// Parses command-line flags as upstream's Go programs do: <c>--name=value</c>, <c>--name value</c> or <c>-name value</c>. A bool flag
+/// alone means true and takes a value only after <c>=</c>; <c>--</c> ends the flags. Errors are thrown as <see cref="FlagException"/> with
+/// Go's messages.
 /// </summary>
 public sealed class FlagSet(string program, string synopsis, FlagWords words = FlagWords.Pflag)
 {
@@ -17,13 +17,13 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
     private readonly HashSet<string> _named = new(StringComparer.Ordinal);
     private string _group = "";
 
-    /// <summary>What is run, as its help says it.</summary>
+    /// <summary>The command's name, as shown in the usage line of the help.</summary>
     public string Program => program;
 
-    /// <summary>The words after the flags.</summary>
+    /// <summary>The positional arguments: everything on the command line that is not a flag.</summary>
     public List<string> Arguments { get; } = [];
 
-    /// <summary>True when <c>--help</c> or <c>-h</c> was given: print <see cref="Help"/> and leave with 0.</summary>
+    /// <summary>True if <c>--help</c> or <c>-h</c> was given: the caller should print <see cref="Help"/> and exit with 0.</summary>
     public bool HelpWanted { get; private set; }
 
     /// <summary>Example lines printed at the end of the help.</summary>
@@ -32,39 +32,49 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
     /// <summary>Flags declared after this belong to the named group in <see cref="Help"/>.</summary>
     public void Group(string title) => _group = title;
 
+    /// <summary>Declares a string flag with a default value.</summary>
     public FlagValue<string> String(string name, string value, string help) => Add(name, value, help, static s => s, "string");
 
-    /// <summary>One of a few words.</summary>
+    /// <summary>Declares a flag whose value must be one of the given choices.</summary>
     public FlagValue<string> Choice(string name, string value, IReadOnlyList<string> choices, string help) =>
         Add(name, value, help, s => choices.Contains(s) ? s : throw new FormatException($"invalid value \"{s}\""), ChoiceKind);
 
+    /// <summary>Declares a boolean flag, which is true when given without a value.</summary>
     public FlagValue<bool> Bool(string name, bool value, string help) => Add(name, value, help, ParseBool, "");
 
+    /// <summary>Declares a 32-bit integer flag.</summary>
     public FlagValue<int> Int(string name, int value, string help) =>
         Add(name, value, help, s => words == FlagWords.Go ? checked((int)GoNumber.ParseSigned(s))
             : int.Parse(s, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture), "int");
 
+    /// <summary>Declares a 64-bit integer flag.</summary>
     public FlagValue<long> Long(string name, long value, string help) =>
         Add(name, value, help, s => words == FlagWords.Go ? GoNumber.ParseSigned(s)
             : long.Parse(s, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture), "int");
 
+    /// <summary>Declares an unsigned 64-bit integer flag.</summary>
     public FlagValue<ulong> Unsigned(string name, ulong value, string help) =>
         Add(name, value, help, static s => GoNumber.ParseUnsigned(s), "uint");
 
+    /// <summary>Declares an unsigned 32-bit integer flag.</summary>
     public FlagValue<uint> Unsigned32(string name, uint value, string help) =>
         Add(name, value, help, static s => (uint)GoNumber.ParseUnsigned(s, uint.MaxValue), "uint32");
 
+    /// <summary>Declares a floating-point flag.</summary>
     public FlagValue<double> Double(string name, double value, string help) =>
         Add(name, value, help, static s => double.Parse(s, NumberStyles.Float, CultureInfo.InvariantCulture), "float");
 
-    /// <summary>A Go duration: <c>300ms</c>, <c>1h30m</c>, <c>10s</c>.</summary>
+    /// <summary>Declares a flag with a Go duration: <c>300ms</c>, <c>1h30m</c>, <c>10s</c>.</summary>
     public FlagValue<TimeSpan> Duration(string name, TimeSpan value, string help) => Add(name, value, help, GoDuration.Parse, "duration");
 
-    /// <summary>A comma-separated list; in pflag's programs a repeated flag adds to it, in etcd's the last one counts.</summary>
-    /// <param name="name">Of the flag.</param>
+    /// <summary>
+    /// Declares a comma-separated list flag. If it is repeated, the values accumulate with <see cref="FlagWords.Pflag"/>, and the last one
+    /// wins with <see cref="FlagWords.Go"/>.
+    /// </summary>
+    /// <param name="name">The flag's name, without dashes.</param>
     /// <param name="value">The default.</param>
-    /// <param name="help">A sentence.</param>
-    /// <param name="wrongWith">Judges one item: the error, or null.</param>
+    /// <param name="help">The help text.</param>
+    /// <param name="wrongWith">Validates one item: returns the error message, or null.</param>
     public FlagValue<IReadOnlyList<string>> List(string name, IReadOnlyList<string> value, string help,
         Func<string, string?>? wrongWith = null)
     {
@@ -87,14 +97,16 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
         }, "strings");
     }
 
-    /// <summary>A flag that may be repeated, and whose values may contain commas.</summary>
+    /// <summary>Declares a flag that may be repeated and whose values may contain commas.</summary>
     public FlagValue<IReadOnlyList<string>> Repeated(string name, string help)
     {
         List<string> all = [];
         return Add<IReadOnlyList<string>>(name, [], help, s => all = [.. all, s], "strings");
     }
 
-    /// <summary>A text that is taken only after <c>=</c>; the flag alone has the value <c>true</c>, as <c>--version</c> does.</summary>
+    /// <summary>
+    /// Declares a string flag that takes its value only after <c>=</c>; given alone it is <c>true</c>, like <c>--version</c>.
+    /// </summary>
     public FlagValue<string> OptionalText(string name, string help)
     {
         FlagValue<string> value = String(name, "", help);
@@ -111,30 +123,32 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
     /// <summary>True when the flag's current value is its default, set or not.</summary>
     public bool HasDefault(string name) => ValueOf(name) == DefaultOf(name);
 
+    /// <summary>Returns the flag's default value as text.</summary>
     public string DefaultOf(string name) => _byName[name].DefaultText;
 
-    /// <summary>One sentence for the log about each flag without effect that has another value than its default.</summary>
+    /// <summary>One log message for each flag that has no effect but was given a non-default value.</summary>
     public IEnumerable<string> Notices => _flags.Where(f => f.Effect == FlagEffect.None && !HasDefault(f.Name))
         .Select(static f => $"--{f.Name} has no effect: {f.Reason}");
 
-    /// <summary>Notes why a declared flag does not act. See <see cref="UnusedFlags"/>.</summary>
+    /// <summary>Records that a declared flag is ignored or refused, and why. See <see cref="UnusedFlags"/>.</summary>
     internal void Mark(string name, FlagEffect effect, string reason) => (_byName[name].Effect, _byName[name].Reason) = (effect, reason);
 
-    /// <summary>Another name of a declared flag (<c>-w</c> for <c>--write-out</c>), not shown in the help.</summary>
+    /// <summary>Adds another name for a declared flag (<c>-w</c> for <c>--write-out</c>). Aliases are not shown in the help.</summary>
     public void Alias(string alias, string name) => _byName.Add(alias, _byName[name]);
 
     /// <summary>Whether the flag was set, by any of its names and from any source.</summary>
     public bool WasSet(string name) => _byName.TryGetValue(name, out Flag? flag) && flag.Set;
 
-    /// <summary>Whether it was set by just this name.</summary>
+    /// <summary>True if a flag was set by exactly this name, rather than by another of its names.</summary>
     public bool WasNamed(string name) => _named.Contains(name);
 
-    /// <summary>All declared names, for environment and config files.</summary>
+    /// <summary>All declared flag names and aliases, for matching environment variables and config file fields.</summary>
     public IEnumerable<string> Names => _byName.Keys;
 
-    /// <summary>The text it was last set to; empty when it was not.</summary>
+    /// <summary>Returns the text that the flag was last set to; empty if it was never set.</summary>
     public string TextOf(string name) => _byName[name].Text;
 
+    /// <summary>Returns the kind of value that the flag takes.</summary>
     public FlagKind KindOf(string name) => _byName[name].Kind switch
     {
         "" => FlagKind.Bool,
@@ -145,7 +159,7 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
         _ => FlagKind.Number,
     };
 
-    /// <summary>Every flag has its default again.</summary>
+    /// <summary>Resets every flag to its default.</summary>
     public void Reset()
     {
         _named.Clear();
@@ -159,6 +173,7 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
     /// <summary>Sets a flag from another source (environment, config file). An error names that source.</summary>
     public void SetFromText(string name, string text, string? source = null) => Apply(_byName[name], name, text, source);
 
+    /// <summary>Parses the command line; throws <see cref="FlagException"/> for an unknown flag or an invalid value.</summary>
     public void Parse(IReadOnlyList<string> args)
     {
         for (int i = 0; i < args.Count; i++)
@@ -185,7 +200,8 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
                 return;
             }
 
-            // Kubernetes' programs read an underscore in a name as a dash (cliflag.WordSepNormalizeFunc).
+            // Kubernetes' programs accept an underscore for a dash in a flag's name.
+            // Kubernetes: k8s.io/component-base/cli/flag WordSepNormalizeFunc
             if (!_byName.TryGetValue(name, out Flag? flag)
                 && !(words == FlagWords.Pflag && _byName.TryGetValue(name.Replace('_', '-'), out flag)))
             {
@@ -215,6 +231,7 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
         }
     }
 
+    /// <summary>Builds the help text: synopsis, usage, flags by group, and examples.</summary>
     public string Help()
     {
         StringBuilder text = new();
@@ -251,7 +268,7 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
         }
         catch (Exception e) when (e is FormatException or OverflowException or ArgumentException)
         {
-            // Go's package flag hides what the parsers of its own kinds say.
+            // For its built-in types, Go's flag package replaces the parser's message with "parse error" or "value out of range".
             string reason = !flag.IsBool && flag.Kind is not ("int" or "uint" or "float" or "duration") ? e.Message
                 : e is OverflowException && flag.Kind is not "duration" ? "value out of range"
                 : "parse error";
@@ -312,30 +329,45 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
 /// <summary>The kind of value that a flag takes.</summary>
 public enum FlagKind
 {
+    /// <summary>Any string.</summary>
     Text,
+
+    /// <summary>True or false.</summary>
     Bool,
+
+    /// <summary>An integer or a floating-point number.</summary>
     Number,
+
+    /// <summary>A Go duration, such as <c>10s</c>.</summary>
     Duration,
+
+    /// <summary>A list of strings.</summary>
     List,
+
+    /// <summary>One of a fixed set of strings.</summary>
     Choice,
 }
 
-/// <summary>Chooses the words of errors: the programs of Kubernetes use one flag library of Go, etcd another.</summary>
+/// <summary>The Go flag library whose error messages and parsing details a <see cref="FlagSet"/> imitates.</summary>
 public enum FlagWords
 {
+    /// <summary>spf13/pflag, which Kubernetes' programs use.</summary>
     Pflag,
+
+    /// <summary>Go's standard flag package, which the etcd server uses.</summary>
     Go,
 }
 
 /// <summary>The value of one flag, read after <see cref="FlagSet.Parse"/>.</summary>
 public sealed class FlagValue<T>(T value)
 {
+    /// <summary>The parsed value, or the default if the flag was not set.</summary>
     public T Value { get; internal set; } = value;
 }
 
-/// <summary>The command line is wrong; the message says how, in Go's words.</summary>
+/// <summary>The command line or configuration is invalid; the message says why.</summary>
 public sealed class FlagException(string message) : Exception(message)
 {
-    /// <summary>The flag that an unknown one probably means.</summary>
+    /// <summary>For an unknown flag, the closest known one as a "did you mean" suggestion; otherwise null.</summary>
     public string? Meant { get; init; }
 }

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Kapell.Base;
 
-/// <summary>Durations as Go writes them: <c>1h30m</c>, <c>500ms</c>, <c>1.5s</c>; resolution 100 ns.</summary>
+/// <summary>Parses and formats durations in Go's syntax: <c>1h30m</c>, <c>500ms</c>, <c>1.5s</c>. The resolution is 100 ns.</summary>
 public static class GoDuration
 {
     private static readonly (string Unit, double Ticks)[] Units =
@@ -12,6 +12,7 @@ public static class GoDuration
         ("m", TimeSpan.TicksPerMinute), ("h", TimeSpan.TicksPerHour),
     ];
 
+    /// <summary>Parses a duration as Go's time.ParseDuration does.</summary>
     /// <exception cref="FormatException">The text is not a duration.</exception>
     public static TimeSpan Parse(string text)
     {
@@ -70,6 +71,7 @@ public static class GoDuration
             : TimeSpan.FromTicks((long)Math.Round(negative ? -ticks : ticks));
     }
 
+    /// <summary>Formats a duration in Go's style, such as <c>1m30s</c>.</summary>
     public static string Format(TimeSpan value)
     {
         if (value == TimeSpan.Zero)

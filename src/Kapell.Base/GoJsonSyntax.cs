@@ -3,12 +3,13 @@ using System.Text;
 namespace Kapell.Base;
 
 /// <summary>
-/// The words of Go's scanner for a text that is not JSON (encoding/json scanner.go). Only used after our own reader has refused a text, so
-/// that clients see familiar words.
+/// Produces the error messages of Go's JSON scanner. It runs only after the .NET reader has refused the input, so that clients see
+/// upstream's messages.
 /// </summary>
+/// <remarks>Go: encoding/json/scanner.go</remarks>
 public sealed class GoJsonSyntax
 {
-    /// <summary>The text is the beginning of a value.</summary>
+    /// <summary>Go's message for input that ends in the middle of a value.</summary>
     public const string EndOfInput = "unexpected end of JSON input";
     private const string BeginValue = "looking for beginning of value";
     private const string BeginKey = "looking for beginning of object key string";
@@ -17,10 +18,10 @@ public sealed class GoJsonSyntax
 
     private GoJsonSyntax(ReadOnlySpan<byte> text) => _text = text.ToArray();
 
-    /// <summary>The fault of the first value in the text, whatever follows it, or null when Go would find none.</summary>
+    /// <summary>Returns Go's syntax error for the first JSON value, ignoring the rest of the input; null if the value is valid.</summary>
     public static string? FaultOfFirst(ReadOnlySpan<byte> text) => new GoJsonSyntax(text).Document();
 
-    /// <summary>The fault, or null when Go would find none.</summary>
+    /// <summary>Returns Go's syntax error for the whole input; null if it is valid JSON.</summary>
     public static string? FaultOf(ReadOnlySpan<byte> text)
     {
         GoJsonSyntax scanner = new(text);
@@ -33,7 +34,9 @@ public sealed class GoJsonSyntax
         return scanner._at < text.Length ? scanner.Unexpected("after top-level value") : null;
     }
 
-    /// <summary>One value with all that is in it; the open brackets stand on a stack of our own, however deep they are.</summary>
+    /// <summary>
+    /// Scans one complete value. Open brackets are kept on an explicit stack, so deep nesting cannot overflow the call stack.
+    /// </summary>
     private string? Document()
     {
         Stack<bool> open = [];
@@ -60,7 +63,7 @@ public sealed class GoJsonSyntax
         }
     }
 
-    /// <summary>A value's beginning: scalars are read whole, brackets are opened.</summary>
+    /// <summary>Scans the start of a value: a whole scalar, or the opening bracket of an object or array.</summary>
     private string? Begin(Stack<bool> open, out bool complete)
     {
         complete = true;

@@ -3,19 +3,21 @@ using System.Globalization;
 namespace Kapell.Base;
 
 /// <summary>
-/// Whole numbers as Go writes them: <c>10</c>, <c>0xA</c>, <c>0o12</c>, <c>012</c>, <c>0b1010</c>, <c>1_000</c>. Go: strconv, base 0
+/// Parses integers as Go's strconv does with base 0: <c>10</c>, <c>0xA</c>, <c>0o12</c>, <c>012</c>, <c>0b1010</c>, <c>1_000</c>.
 /// </summary>
 public static class GoNumber
 {
     private const uint Octal = 8;
     private const uint Hexadecimal = 16;
 
-    /// <exception cref="FormatException">It is not such a number, or below zero.</exception>
-    /// <exception cref="OverflowException">It is more than the bound.</exception>
+    /// <summary>Parses an unsigned integer of at most <paramref name="max"/>.</summary>
+    /// <exception cref="FormatException">The text is not an unsigned integer.</exception>
+    /// <exception cref="OverflowException">The number exceeds the maximum.</exception>
     public static ulong ParseUnsigned(string text, ulong max = ulong.MaxValue) => Parse(text, text, max, "ParseUint");
 
-    /// <exception cref="FormatException">It is not such a number.</exception>
-    /// <exception cref="OverflowException">It does not fit.</exception>
+    /// <summary>Parses a 64-bit integer with an optional sign.</summary>
+    /// <exception cref="FormatException">The text is not an integer.</exception>
+    /// <exception cref="OverflowException">The number does not fit into 64 bits.</exception>
     public static long ParseSigned(string text)
     {
         bool negative = text.StartsWith('-');

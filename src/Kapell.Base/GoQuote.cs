@@ -4,10 +4,11 @@ using System.Text;
 namespace Kapell.Base;
 
 /// <summary>
-/// Go's <c>%q</c>, which upstream's messages are made with: characters that nobody sees, such as a no-break space, become visible.
+/// Quotes strings like Go's <c>%q</c>, which upstream's messages use. Invisible characters, such as a no-break space, are escaped.
 /// </summary>
 public static class GoQuote
 {
+    /// <summary>Returns the string in double quotes, with Go's escape sequences.</summary>
     public static string Of(string text)
     {
         StringBuilder quoted = new(text.Length + 2);
@@ -35,7 +36,7 @@ public static class GoQuote
         return quoted.Append('"').ToString();
     }
 
-    /// <summary>As Go prints a list of texts with <c>%q</c>: <c>["a" "b"]</c>.</summary>
+    /// <summary>Formats a list of strings as Go's <c>%q</c> does: <c>["a" "b"]</c>.</summary>
     public static string List(IEnumerable<string> texts) => "[" + string.Join(' ', texts.Select(Of)) + "]";
 
     /// <summary>As Go's strconv.IsPrint: letters, marks, numbers, punctuation, symbols, and of the spaces only ASCII's.</summary>

@@ -1,27 +1,31 @@
 namespace Kapell.Base;
 
-/// <summary>Counts of observations by upper bounds, as Prometheus shows them. From any thread.</summary>
+/// <summary>A thread-safe Prometheus histogram: counts observations in buckets with upper bounds.</summary>
 public sealed class Histogram
 {
     private readonly double[] _bounds;
     private readonly long[] _counts;
     private double _sum;
 
-    /// <param name="bounds">Rising.</param>
+    /// <summary>Creates an empty histogram.</summary>
+    /// <param name="bounds">The buckets' inclusive upper bounds, in ascending order, without +Inf.</param>
     public Histogram(params double[] bounds)
     {
         _bounds = bounds;
         _counts = new long[bounds.Length + 1];
     }
 
+    /// <summary>The buckets' inclusive upper bounds, without +Inf.</summary>
     public IReadOnlyList<double> Bounds => _bounds;
 
+    /// <summary>The sum of all observed values.</summary>
     public double Sum => Volatile.Read(ref _sum);
 
-    /// <summary>A bound and its multiples by the powers of a factor: <paramref name="count"/> bounds in all.</summary>
+    /// <summary>Creates a histogram with <paramref name="count"/> bounds, each a constant factor above the previous one.</summary>
     public static Histogram Exponential(double first, double factor, int count) =>
         new([.. Enumerable.Range(0, count).Select(i => first * Math.Pow(factor, i))]);
 
+    /// <summary>Records one value.</summary>
     public void Observe(double value)
     {
         int bucket = 0;
@@ -38,7 +42,7 @@ public sealed class Histogram
         }
     }
 
-    /// <summary>Observations at or below each bound, then all.</summary>
+    /// <summary>Returns the cumulative count for each bound, followed by the total count (the +Inf bucket).</summary>
     public long[] Cumulated()
     {
         long[] cumulated = new long[_counts.Length];

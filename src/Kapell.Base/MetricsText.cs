@@ -5,18 +5,18 @@ using System.Text;
 namespace Kapell.Base;
 
 /// <summary>
-/// Writes metrics in the text format of Prometheus, version 0.0.4. It writes line by line into the buffers that are sent. As one string the
-/// metrics of a member have hundreds of kilobytes, and the collector frees such strings only together with all old objects, which can stop
-/// everything for tens of milliseconds.
+/// Writes metrics in Prometheus' text format, version 0.0.4, directly into the response buffers. As one string, a member's metrics would
+/// take hundreds of kilobytes on the large object heap, which only a gen 2 collection frees, with pauses of tens of milliseconds.
 /// </summary>
 public sealed class MetricsText(IBufferWriter<byte> output)
 {
+    /// <summary>The Content-Type of Prometheus' text format.</summary>
     public const string ContentType = "text/plain; version=0.0.4; charset=utf-8";
 
-    // Of a number: a decimal has 29 digits, a long 19.
+    // Bytes reserved for one formatted number: a decimal has up to 29 digits, a long 19.
     private const int NumberMax = 64;
 
-    /// <summary>A short text as a whole.</summary>
+    /// <summary>Renders metrics into a string. Use it only for short output.</summary>
     public static string Of(Action<MetricsText> write)
     {
         ArrayBufferWriter<byte> bytes = new();
@@ -24,23 +24,30 @@ public sealed class MetricsText(IBufferWriter<byte> output)
         return Encoding.UTF8.GetString(bytes.WrittenSpan);
     }
 
+    /// <summary>Writes a gauge without labels.</summary>
     public void Gauge(string name, string help, decimal value) => Add(name, "gauge", help, value);
 
+    /// <summary>Writes a counter without labels.</summary>
     public void Counter(string name, string help, decimal value) => Add(name, "counter", help, value);
 
-    /// <summary>Values with labels, such as <c>To="8e9e05c52164694d"</c>; writes nothing without a value.</summary>
+    /// <summary>
+    /// Writes a gauge with one sample per label set, such as <c>To="8e9e05c52164694d"</c>; nothing if there are no samples.
+    /// </summary>
     public void Gauges<T>(string name, string help, IEnumerable<(string Labels, T Value)> samples)
         where T : IUtf8SpanFormattable => Add(name, "gauge", help, samples);
 
+    /// <summary>Writes a counter with one sample per label set; nothing if there are no samples.</summary>
     public void Counters(string name, string help, IEnumerable<(string Labels, long Value)> samples) => Add(name, "counter", help, samples);
 
+    /// <summary>Writes a metric of the given type (<c>gauge</c> or <c>counter</c>) with one sample and no labels.</summary>
     public void Add<T>(string name, string kind, string help, T value)
         where T : IUtf8SpanFormattable => Add(name, kind, help, [("", value)]);
 
-    /// <param name="name">What all the values are called.</param>
-    /// <param name="kind">gauge or counter.</param>
-    /// <param name="help">Says what they mean.</param>
-    /// <param name="samples">Labels as <see cref="Labels"/> writes them, and values. Nothing is written without any.</param>
+    /// <summary>Writes a metric with one sample per label set; nothing if there are no samples.</summary>
+    /// <param name="name">The metric's name.</param>
+    /// <param name="kind">The metric's type: <c>gauge</c> or <c>counter</c>.</param>
+    /// <param name="help">The text of the HELP line.</param>
+    /// <param name="samples">The values, each with its labels as <see cref="Labels"/> formats them.</param>
     public void Add<T>(string name, string kind, string help, IEnumerable<(string Labels, T Value)> samples)
         where T : IUtf8SpanFormattable
     {
@@ -57,8 +64,10 @@ public sealed class MetricsText(IBufferWriter<byte> output)
         }
     }
 
+    /// <summary>Writes a histogram without labels: its buckets, sum and count.</summary>
     public void Histogram(string name, string help, Histogram histogram) => Histograms(name, help, [("", histogram)]);
 
+    /// <summary>Writes one histogram per label set; nothing if there are none.</summary>
     public void Histograms(string name, string help, IEnumerable<(string Labels, Histogram Times)> histograms)
     {
         bool any = false;
@@ -82,7 +91,7 @@ public sealed class MetricsText(IBufferWriter<byte> output)
         }
     }
 
-    /// <summary><c>name="value"</c> with commas between.</summary>
+    /// <summary>Formats labels as comma-separated <c>name="value"</c> pairs, escaping the values.</summary>
     public static string Labels(params ReadOnlySpan<(string Name, string Value)> labels)
     {
         StringBuilder text = new();
@@ -94,7 +103,7 @@ public sealed class MetricsText(IBufferWriter<byte> output)
         return text.ToString();
     }
 
-    /// <summary>A label's value: whatever a client said may stand in it.</summary>
+    /// <summary>Escapes backslashes, quotes and line breaks in a label value, which may come from a client.</summary>
     public static string Escape(string value) =>
         value.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal).Replace("\n", "\\n",
             StringComparison.Ordinal);
@@ -102,7 +111,7 @@ public sealed class MetricsText(IBufferWriter<byte> output)
     private void Head(string name, string help, string kind) =>
         Put("# HELP ").Put(name).Put(" ").Put(help).Put("\n# TYPE ").Put(name).Put(" ").Put(kind).Put("\n");
 
-    // Up to the bound's first digit.
+    // Writes the start of a bucket line, up to the opening quote of the le label.
     private MetricsText Bucket(string name, string labels) => Put(name).Put("_bucket{").Put(labels, "", ",").Put("le=\"");
 
     private MetricsText Put(string text)
@@ -111,7 +120,7 @@ public sealed class MetricsText(IBufferWriter<byte> output)
         return this;
     }
 
-    // With something around it, if there is any of it.
+    // Writes the text between a prefix and a suffix, or nothing if the text is empty.
     private MetricsText Put(string text, string before, string behind) => text.Length > 0 ? Put(before).Put(text).Put(behind) : this;
 
     private MetricsText Put<T>(T number, string format = "")

@@ -1,11 +1,11 @@
 namespace Kapell.Base;
 
-/// <summary>Files that only their owner may read.</summary>
+/// <summary>Creates files that only their owner can read and write.</summary>
 public static class OwnerOnly
 {
     private const UnixFileMode Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
-    /// <summary>Sets what a new file begins with. On Windows it has the access rules of its folder.</summary>
+    /// <summary>Sets the Unix mode for a newly created file, 0600 by default. On Windows the file inherits its folder's ACL.</summary>
     public static FileStreamOptions Create(FileStreamOptions options, UnixFileMode mode = Mode)
     {
         if (!OperatingSystem.IsWindows())

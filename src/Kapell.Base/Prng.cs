@@ -3,14 +3,15 @@ using System.Numerics;
 namespace Kapell.Base;
 
 /// <summary>
-/// The only source of randomness below the edge: xoshiro256++ (Blackman and Vigna), seeded through SplitMix64.
-/// One seed gives one sequence on every machine and runtime. Not for secrets. Not safe for concurrent use: split a child for
-/// each owner instead.
+/// The seeded random number generator for all deterministic code: xoshiro256++ (Blackman and Vigna), seeded through SplitMix64. A seed
+/// gives the same sequence on every machine and runtime. Not for secrets. Not thread-safe: give each owner its own generator with <see
+/// cref="Split"/>.
 /// </summary>
 public sealed class Prng
 {
     private ulong _s0, _s1, _s2, _s3;
 
+    /// <summary>Creates a generator whose sequence depends only on the seed.</summary>
     public Prng(ulong seed)
     {
         _s0 = SplitMix(ref seed);
@@ -19,6 +20,7 @@ public sealed class Prng
         _s3 = SplitMix(ref seed);
     }
 
+    /// <summary>Returns the next 64 random bits.</summary>
     public ulong NextUInt64()
     {
         ulong result = unchecked(BitOperations.RotateLeft(_s0 + _s3, 23) + _s0);
@@ -32,7 +34,7 @@ public sealed class Prng
         return result;
     }
 
-    /// <summary>Uniform in [0, <paramref name="exclusiveMax"/>); unbiased (Lemire's multiply and reject).</summary>
+    /// <summary>Returns a uniform integer in [0, <paramref name="exclusiveMax"/>), without bias (Lemire's method).</summary>
     public ulong NextBelow(ulong exclusiveMax)
     {
         Check.That(exclusiveMax > 0);
@@ -47,20 +49,20 @@ public sealed class Prng
         }
     }
 
-    /// <summary>Uniform in [<paramref name="inclusiveMin"/>, <paramref name="exclusiveMax"/>).</summary>
+    /// <summary>Returns a uniform integer in [<paramref name="inclusiveMin"/>, <paramref name="exclusiveMax"/>).</summary>
     public int NextInt(int inclusiveMin, int exclusiveMax)
     {
         Check.That(inclusiveMin < exclusiveMax);
         return checked((int)(inclusiveMin + (long)NextBelow((ulong)((long)exclusiveMax - inclusiveMin))));
     }
 
-    /// <summary>Uniform in [0, 1), 53 bits.</summary>
+    /// <summary>Returns a uniform number in [0, 1) with 53 random bits.</summary>
     public double NextDouble() => (NextUInt64() >> 11) * (1.0 / (1UL << 53));
 
-    /// <summary>True with the given probability.</summary>
+    /// <summary>Returns true with the given probability.</summary>
     public bool Chance(double probability) => NextDouble() < probability;
 
-    /// <summary>A child with a sequence of its own: draws of one owner do not shift those of another.</summary>
+    /// <summary>Creates an independent child generator, so that one owner's draws do not shift another's sequence.</summary>
     public Prng Split() => new(NextUInt64());
 
     private static ulong SplitMix(ref ulong state)

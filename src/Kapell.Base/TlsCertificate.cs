@@ -2,18 +2,21 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Base;
 
-/// <summary>Certificates with their private keys, for connections.</summary>
+/// <summary>Loads certificates with their private keys in a form that TLS can use on every platform.</summary>
 public static class TlsCertificate
 {
-    /// <exception cref="System.Security.Cryptography.CryptographicException">They are no such thing, or do not belong together.</exception>
-    /// <exception cref="ArgumentException">The same.</exception>
+    /// <summary>Loads a TLS certificate and its private key from PEM.</summary>
+    /// <exception cref="System.Security.Cryptography.CryptographicException">The certificate or key is malformed.</exception>
+    /// <exception cref="ArgumentException">The key does not match the certificate.</exception>
     public static X509Certificate2 FromPem(string certificate, string key) => Prepare(X509Certificate2.CreateFromPem(certificate, key));
 
     /// <inheritdoc cref="FromPem"/>
     public static X509Certificate2 FromPemFile(string certificateFile, string keyFile) =>
         Prepare(X509Certificate2.CreateFromPemFile(certificateFile, keyFile));
 
-    /// <summary>The same certificate in a form that the system's TLS takes; the given one is not to be used any more.</summary>
+    /// <summary>
+    /// Returns the certificate in a form that the platform's TLS library accepts. The argument may be disposed: use only the result.
+    /// </summary>
     public static X509Certificate2 Prepare(X509Certificate2 certificate)
     {
         if (Platform.IsLinux || OperatingSystem.IsMacOS())
@@ -21,8 +24,8 @@ public static class TlsCertificate
             return certificate;
         }
 
-        // Windows does not use keys that are only in memory (SChannel). One that is read from PKCS #12 lies in the user's key store until
-        // the certificate is disposed of.
+        // Windows' SChannel cannot use ephemeral in-memory keys. A key loaded from PKCS #12 stays in the user's key store until the
+        // certificate is disposed.
         using (certificate)
         {
             return X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), null);

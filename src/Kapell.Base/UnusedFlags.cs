@@ -3,18 +3,19 @@ namespace Kapell.Base;
 /// <summary>Whether a flag acts, has no effect, or is refused.</summary>
 public enum FlagEffect
 {
+    /// <summary>The flag is implemented.</summary>
     Acts,
 
-    /// <summary>Any value is accepted and changes nothing.</summary>
+    /// <summary>The flag accepts any value and is ignored.</summary>
     None,
 
-    /// <summary>Any value but the default ends the start.</summary>
+    /// <summary>The program refuses to start if the flag has a non-default value.</summary>
     Refused,
 }
 
 /// <summary>
-/// Declares upstream's flags that do not act here. The type of the default (bool, int, double, string, TimeSpan or string[]) decides how
-/// a value is parsed, and the reason becomes the help.
+/// Declares upstream's flags that Kapell does not implement. The type of the default (bool, int, double, string, TimeSpan or string[])
+/// decides how a value is parsed, and the reason becomes the help.
 /// </summary>
 public static class UnusedFlags
 {
@@ -26,7 +27,7 @@ public static class UnusedFlags
     }
 
     /// <summary>Declares an unimplemented flag that would be unsafe to ignore. Only its default is accepted.</summary>
-    /// <param name="reason">Why it cannot act, and what to do instead.</param>
+    /// <param name="reason">Why the flag is not supported, and what to do instead.</param>
     public static void Refused<T>(this FlagSet flags, string name, T value, string reason)
     {
         Declare(flags, name, value, $"Refused unless it has its default: {reason}.");
