@@ -16,7 +16,7 @@ public static class BuiltinSchemas
 
     private static SchemaSet Load()
     {
-        // Both files have the form {"types":{...}}: merge them by replacing the first file's closing braces with a comma.
+        // Merge the two {"types":{...}} documents by replacing the closing braces of the first with a comma.
         byte[] models = Read("Kapell.Schema.json");
         return SchemaSet.Read((byte[])[.. models.AsSpan(0, models.Length - 2), (byte)',',
             .. Read("Kapell.Schema.Beta.json").AsSpan(Start.Length)]);

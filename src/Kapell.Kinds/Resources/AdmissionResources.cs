@@ -36,7 +36,7 @@ internal static class AdmissionResources
         Columns =
         [
             Columns.Name, Columns.Number("Validations", "How many expressions the policy has."),
-            Columns.Text("ParamKind", "The kind of its parameters."), Columns.Age,
+            Columns.Text("ParamKind", "The kind of the policy's parameter resource."), Columns.Age,
         ],
         Row = static (o, now) => [Columns.NameOf(o), (long)o.Get("spec").Items("validations").Count(), KindOf(o.Get("spec", "paramKind")),
             HumanDuration.Age(o, now)],
@@ -52,7 +52,8 @@ internal static class AdmissionResources
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
         Validate = PolicyValidation.Binding,
-        Columns = [Columns.Name, Columns.Text("PolicyName", "The policy that is bound."), Columns.Text("ParamRef", "Its parameters here."),
+        Columns = [Columns.Name, Columns.Text("PolicyName", "The policy that is bound."),
+            Columns.Text("ParamRef", "The parameter resource that the binding selects."),
             Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), o.Get("spec").Text("policyName"),
             o.Get("spec", "paramRef").Text("name") is { Length: > 0 } name ? name : "<unset>", HumanDuration.Age(o, now)],

@@ -25,8 +25,8 @@ internal static class ApiServiceResource
         Subresources = [Strategies.Status(Kind)],
         Columns =
         [
-            Columns.Name, Columns.Text("Service", "The service that serves it; Local for this server."),
-            Columns.Text("Available", "Whether it answers."), Columns.Age,
+            Columns.Name, Columns.Text("Service", "The service that serves the API; Local for this server."),
+            Columns.Text("Available", "Whether the API service is available."), Columns.Age,
         ],
         Row = static (o, now) => [Columns.NameOf(o), ServiceOf(o.Get("spec", "service")), AvailableOf(o), HumanDuration.Age(o, now)],
     };

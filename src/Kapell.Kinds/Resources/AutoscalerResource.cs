@@ -33,11 +33,11 @@ internal static class AutoscalerResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Reference", "What is scaled."),
-            Columns.Text("Targets", "Each metric: what it is and what it should be."),
-            Columns.Text("MinPods", "The fewest replicas."),
-            Columns.Text("MaxPods", "The most replicas."),
-            Columns.Text("Replicas", "How many replicas there are."),
+            Columns.Text("Reference", "The workload that is scaled."),
+            Columns.Text("Targets", "Current and target value of each metric."),
+            Columns.Text("MinPods", "Minimum number of replicas."),
+            Columns.Text("MaxPods", "Maximum number of replicas."),
+            Columns.Text("Replicas", "Current number of replicas."),
             Columns.Age,
         ],
         Row = static (o, now) =>

@@ -37,9 +37,10 @@ internal static class AutoscalerV1Resource
         Subresources = [Strategies.Status("autoscaling/v1 HorizontalPodAutoscaler")],
         Columns =
         [
-            Columns.Name, Columns.Text("Reference", "What is scaled."), Columns.Text("Targets", "The CPU's use and what it should be."),
-            Columns.Text("MinPods", "The fewest replicas."),
-            Columns.Text("MaxPods", "The most replicas."), Columns.Text("Replicas", "How many replicas there are."), Columns.Age,
+            Columns.Name, Columns.Text("Reference", "The workload that is scaled."),
+            Columns.Text("Targets", "Current and target CPU utilization."),
+            Columns.Text("MinPods", "Minimum number of replicas."),
+            Columns.Text("MaxPods", "Maximum number of replicas."), Columns.Text("Replicas", "Current number of replicas."), Columns.Age,
         ],
         Row = static (o, now) =>
         {

@@ -46,7 +46,7 @@ internal static class DaemonSetResource
         [
             Columns.Name,
             Columns.Number("Desired", "Number of nodes that should run the daemon pod."),
-            Columns.Number("Current", "Number of nodes that run it and should."),
+            Columns.Number("Current", "Number of nodes that run the daemon pod and are supposed to."),
             Columns.Number("Ready", "Number of nodes with a ready daemon pod."),
             Columns.Number("Up-to-date", "Number of nodes with a pod of the newest template."),
             Columns.Number("Available", "Number of nodes with an available daemon pod."),

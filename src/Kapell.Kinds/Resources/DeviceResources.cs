@@ -58,7 +58,7 @@ internal static class DeviceResources
         },
         ValidateUpdate = static (updated, old) => Fixed(updated, old),
         Subresources = [Strategies.Status("resource.k8s.io/v1 ResourceClaim")],
-        Columns = [Columns.Name, Columns.Text("State", "Whether devices are allocated, and whether pods have them."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("State", "Whether devices are allocated and reserved for pods."), Columns.Age],
         Row = static (o, now) =>
         [
             Columns.NameOf(o),
@@ -116,8 +116,9 @@ internal static class DeviceResources
         ValidateUpdate = ValidateSliceUpdate,
         Columns =
         [
-            Columns.Name, Columns.Text("Node", "The node that has the devices."), Columns.Text("Driver", "The driver that has them."),
-            Columns.Text("Pool", "The pool they belong to."), Columns.Age,
+            Columns.Name, Columns.Text("Node", "The node that has the devices."),
+            Columns.Text("Driver", "The driver that manages the devices."),
+            Columns.Text("Pool", "The resource pool of the devices."), Columns.Age,
         ],
         Row = static (o, now) =>
         [

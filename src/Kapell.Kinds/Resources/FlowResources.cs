@@ -29,10 +29,10 @@ internal static class FlowResources
         Subresources = [Strategies.Status($"{Group}/v1 FlowSchema")],
         Columns =
         [
-            Columns.Name, Columns.Text("PriorityLevel", "The level that its requests belong to."),
-            Columns.Number("MatchingPrecedence", "The lowest that matches counts."),
-            Columns.Text("DistinguisherMethod", "What makes flows of them."), Columns.Age,
-            Columns.Text("MissingPL", "Whether the level is missing."),
+            Columns.Name, Columns.Text("PriorityLevel", "The priority level of matching requests."),
+            Columns.Number("MatchingPrecedence", "Of all matching schemas, the one with the lowest value applies."),
+            Columns.Text("DistinguisherMethod", "How matching requests are divided into flows."), Columns.Age,
+            Columns.Text("MissingPL", "Whether the referenced priority level is missing."),
         ],
         Row = static (o, now) =>
         [
@@ -52,9 +52,10 @@ internal static class FlowResources
         Columns =
         [
             Columns.Name, Columns.Text("Type", "Exempt or Limited."),
-            Columns.Text("NominalConcurrencyShares", "Its part of the requests served at a time."),
-            Columns.Text("Queues", "How many queues it has."), Columns.Text("HandSize", "How many of them a flow may use."),
-            Columns.Text("QueueLengthLimit", "How many requests may wait in each."), Columns.Age,
+            Columns.Text("NominalConcurrencyShares", "The level's share of the server's concurrency limit."),
+            Columns.Text("Queues", "Number of queues of the priority level."),
+            Columns.Text("HandSize", "Number of queues that one flow may use."),
+            Columns.Text("QueueLengthLimit", "Maximum number of waiting requests per queue."), Columns.Age,
         ],
         Row = static (o, now) =>
         [

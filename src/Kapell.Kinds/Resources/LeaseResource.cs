@@ -28,7 +28,7 @@ internal static class LeaseResource
             spec.Remove("preferredHolder");
         },
         Validate = LeaseValidation.Lease,
-        Columns = [Columns.Name, Columns.Text("Holder", "Who holds the lease."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("Holder", "Identity of the lease's holder."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), o.Get("spec").Text("holderIdentity"), HumanDuration.Age(o, now)],
     };
 }

@@ -25,7 +25,7 @@ internal static class MutatingPolicyResources
         PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
         Validate = PolicyValidation.MutatingPolicy,
         Columns = [Columns.Name, Columns.Number("Mutations", "How many changes the policy makes."),
-            Columns.Text("ParamKind", "The kind of its parameters."), Columns.Age],
+            Columns.Text("ParamKind", "The kind of the policy's parameter resource."), Columns.Age],
         Row = static (o, now) =>
             [Columns.NameOf(o), (long)o.Get("spec").Items("mutations").Count(), AdmissionResources.KindOf(o.Get("spec", "paramKind")),
                 HumanDuration.Age(o, now)],

@@ -67,7 +67,7 @@ internal static class NetworkAddressResources
                 : [FieldError.Invalid(Spec.Child("cidrs"), updated.Object("spec")?["cidrs"], Validating.FieldIsImmutable)];
         },
         Subresources = [Strategies.Status("networking.k8s.io/v1 ServiceCIDR")],
-        Columns = [Columns.Name, Columns.Text("CIDRs", "Where services get their addresses from."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("CIDRs", "The ranges from which cluster IPs are allocated."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), string.Join(',', o.Get("spec").Items("cidrs").Select(static c => c.GetString())),
             HumanDuration.Age(o, now)],
     };

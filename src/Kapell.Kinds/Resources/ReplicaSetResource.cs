@@ -17,7 +17,7 @@ internal static class ReplicaSetResource
     [
         Columns.Name,
         Columns.Number("Desired", "Number of desired pods."),
-        Columns.Number("Current", "Number of pods there are."),
+        Columns.Number("Current", "Current number of pods."),
         Columns.Number("Ready", "Number of ready pods."),
         .. Columns.OfTemplate,
     ];

@@ -43,9 +43,10 @@ internal static class SigningRequestResource
             .Text("signerName") },
         Columns =
         [
-            Columns.Name, Columns.Age, Columns.Text("SignerName", "Who is asked to sign."), Columns.Text("Requestor", "The user who asks."),
-            Columns.Text("RequestedDuration", "How long the certificate shall be good."),
-            Columns.Text("Condition", "How far the request is."),
+            Columns.Name, Columns.Age, Columns.Text("SignerName", "The requested signer."),
+            Columns.Text("Requestor", "The user who created the request."),
+            Columns.Text("RequestedDuration", "Requested validity of the certificate."),
+            Columns.Text("Condition", "Whether the request is pending, approved, denied or issued."),
         ],
         Row = static (o, now) =>
         [

@@ -26,7 +26,7 @@ internal static class StorageCapacityResources
         Columns =
         [
             Columns.Name, Columns.Text("StorageClassName", "The class of the volumes."),
-            Columns.Text("Capacity", "How much can still be made into volumes."), Columns.Age,
+            Columns.Text("Capacity", "The capacity available for new volumes."), Columns.Age,
         ],
         Row = static (o, now) => [Columns.NameOf(o), o.Text("storageClassName"), o.Text("capacity"), HumanDuration.Age(o, now)],
     };
@@ -60,7 +60,7 @@ internal static class StorageCapacityResources
             return errors;
         },
         ValidateUpdate = static (updated, old) => Fixed(updated, old, "driverName", "parameters"),
-        Columns = [Columns.Name, Columns.Text("DriverName", "The driver that knows the parameters."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("DriverName", "The CSI driver that the parameters apply to."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), o.Text("driverName"), HumanDuration.Age(o, now)],
     };
 

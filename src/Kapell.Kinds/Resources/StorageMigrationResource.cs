@@ -45,7 +45,13 @@ internal static class StorageMigrationResource
             return errors;
         },
         Subresources = [Strategies.Status("storagemigration.k8s.io/v1beta1 StorageVersionMigration", validate: StatusErrors)],
-        Columns = [Columns.Name, Columns.Text("Resource", "What is written again."), Columns.Text("State", "How far it is."), Columns.Age],
+        Columns =
+        [
+            Columns.Name,
+            Columns.Text("Resource", "The resource to migrate."),
+            Columns.Text("State", "State of the migration."),
+            Columns.Age,
+        ],
         Row = static (o, now) =>
         [
             Columns.NameOf(o), $"{o.Get("spec", "resource").Text("resource")}.{o.Get("spec", "resource").Text("group")}".TrimEnd('.'),

@@ -51,10 +51,10 @@ internal static class StorageResources
         Columns =
         [
             Columns.Name,
-            Columns.Text("Status", "Where the claim stands."),
+            Columns.Text("Status", "Phase of the claim."),
             Columns.Text("Volume", "The volume that backs the claim."),
-            Columns.Text("Capacity", "Size of that volume."),
-            Columns.Text("Access Modes", "How that volume may be mounted."),
+            Columns.Text("Capacity", "Size of the bound volume."),
+            Columns.Text("Access Modes", "Access modes of the bound volume."),
             Columns.Text("StorageClass", "Class of storage the claim asks for."),
             Columns.Text("VolumeAttributesClass", "Class of attributes the claim asks for."),
             Columns.Age,
@@ -95,12 +95,12 @@ internal static class StorageResources
             Columns.Name,
             Columns.Text("Capacity", "Size of the volume."),
             Columns.Text("Access Modes", "How the volume may be mounted."),
-            Columns.Text("Reclaim Policy", "What becomes of the volume when its claim goes."),
-            Columns.Text("Status", "Where the volume stands."),
-            Columns.Text("Claim", "The claim it is bound to."),
+            Columns.Text("Reclaim Policy", "What happens to the volume when its claim is deleted."),
+            Columns.Text("Status", "Phase of the volume."),
+            Columns.Text("Claim", "The claim that the volume is bound to."),
             Columns.Text("StorageClass", "Class of storage the volume belongs to."),
             Columns.Text("VolumeAttributesClass", "Class of attributes the volume has."),
-            Columns.Text("Reason", "Why the volume stands there."),
+            Columns.Text("Reason", "The reason for the volume's phase."),
             Columns.Age,
             Columns.Text("VolumeMode", "File system or raw block device.", 1),
         ],
@@ -129,8 +129,8 @@ internal static class StorageResources
         Columns =
         [
             Columns.Name,
-            Columns.Text("Provisioner", "What makes the volumes of this class."),
-            Columns.Text("ReclaimPolicy", "What becomes of a volume when its claim goes."),
+            Columns.Text("Provisioner", "The provisioner of this class's volumes."),
+            Columns.Text("ReclaimPolicy", "What happens to a volume when its claim is deleted."),
             Columns.Text("VolumeBindingMode", "When claims of this class are bound."),
             Columns.Text("AllowVolumeExpansion", "Whether claims of this class may grow."),
             Columns.Age,
@@ -162,11 +162,11 @@ internal static class StorageResources
         [
             Columns.Name,
             new("AttachRequired", "boolean", "Whether volumes are attached before they are mounted."),
-            new("PodInfoOnMount", "boolean", "Whether the driver hears about the pod when mounting."),
+            new("PodInfoOnMount", "boolean", "Whether the driver receives pod information on mount."),
             new("StorageCapacity", "boolean", "Whether the scheduler looks at the driver's capacity."),
             Columns.Text("TokenRequests", "Tokens the driver gets when mounting."),
-            new("RequiresRepublish", "boolean", "Whether mounts are renewed now and then."),
-            Columns.Text("Modes", "Volumes the driver has: persistent, ephemeral."),
+            new("RequiresRepublish", "boolean", "Whether volumes are republished periodically."),
+            Columns.Text("Modes", "Volume lifecycle modes that the driver supports."),
             Columns.Age,
         ],
         Row = static (o, now) =>
@@ -224,10 +224,10 @@ internal static class StorageResources
         Columns =
         [
             Columns.Name,
-            Columns.Text("Attacher", "The driver that attaches."),
+            Columns.Text("Attacher", "The CSI driver that attaches the volume."),
             Columns.Text("PV", "The volume to attach."),
-            Columns.Text("Node", "The node to attach it to."),
-            new("Attached", "boolean", "Whether it is attached."),
+            Columns.Text("Node", "The node to attach the volume to."),
+            new("Attached", "boolean", "Whether the volume is attached."),
             Columns.Age,
         ],
         Row = static (o, now) =>
