@@ -8,7 +8,7 @@ namespace Kapell.Base;
 /// back to another attribute, such as the organizational unit, which must not become a user name.
 /// </summary>
 /// <remarks>Go: crypto/x509/pkix Name.FillFromRDNSequence</remarks>
-/// <param name="CommonName">The last CN attribute; empty if there is none or the subject is malformed.</param>
+/// <param name="CommonName">The last CN attribute; empty if it is absent or the subject is malformed.</param>
 /// <param name="Organizations">All O attributes, in order; empty if the subject is malformed.</param>
 public sealed record CertificateSubject(string CommonName, IReadOnlyList<string> Organizations)
 {

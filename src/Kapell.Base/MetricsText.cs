@@ -31,19 +31,19 @@ public sealed class MetricsText(IBufferWriter<byte> output)
     public void Counter(string name, string help, decimal value) => Add(name, "counter", help, value);
 
     /// <summary>
-    /// Writes a gauge with one sample per label set, such as <c>To="8e9e05c52164694d"</c>; nothing if there are no samples.
+    /// Writes a gauge with one sample per label set, such as <c>To="8e9e05c52164694d"</c>; nothing without samples.
     /// </summary>
     public void Gauges<T>(string name, string help, IEnumerable<(string Labels, T Value)> samples)
         where T : IUtf8SpanFormattable => Add(name, "gauge", help, samples);
 
-    /// <summary>Writes a counter with one sample per label set; nothing if there are no samples.</summary>
+    /// <summary>Writes a counter with one sample per label set; nothing without samples.</summary>
     public void Counters(string name, string help, IEnumerable<(string Labels, long Value)> samples) => Add(name, "counter", help, samples);
 
     /// <summary>Writes a metric of the given type (<c>gauge</c> or <c>counter</c>) with one sample and no labels.</summary>
     public void Add<T>(string name, string kind, string help, T value)
         where T : IUtf8SpanFormattable => Add(name, kind, help, [("", value)]);
 
-    /// <summary>Writes a metric with one sample per label set; nothing if there are no samples.</summary>
+    /// <summary>Writes a metric with one sample per label set; nothing without samples.</summary>
     /// <param name="name">The metric's name.</param>
     /// <param name="kind">The metric's type: <c>gauge</c> or <c>counter</c>.</param>
     /// <param name="help">The text of the HELP line.</param>
@@ -67,7 +67,7 @@ public sealed class MetricsText(IBufferWriter<byte> output)
     /// <summary>Writes a histogram without labels: its buckets, sum and count.</summary>
     public void Histogram(string name, string help, Histogram histogram) => Histograms(name, help, [("", histogram)]);
 
-    /// <summary>Writes one histogram per label set; nothing if there are none.</summary>
+    /// <summary>Writes one histogram per label set; nothing for an empty sequence.</summary>
     public void Histograms(string name, string help, IEnumerable<(string Labels, Histogram Times)> histograms)
     {
         bool any = false;

@@ -6,10 +6,10 @@ namespace Kapell.Component;
 internal static partial class Log
 {
     [LoggerMessage(1, LogLevel.Warning,
-        "health and metrics are not served on {Address}: {Why}. Everything else goes on; choose another with --secure-port")]
+        "health and metrics are not served on {Address}: {Why}. The component continues; choose another port with --secure-port")]
     public static partial void PortTaken(ILogger log, string address, string why);
 
-    [LoggerMessage(2, LogLevel.Warning, "a client's certificate names nobody: {Fault}")]
+    [LoggerMessage(2, LogLevel.Warning, "a client certificate failed verification: {Fault}")]
     public static partial void CertificateRefused(ILogger log, string fault);
 
     [LoggerMessage(3, LogLevel.Warning, "{Path} could not be answered: {Why}")]
@@ -19,7 +19,7 @@ internal static partial class Log
     public static partial void FlagWithoutEffect(ILogger log, string notice);
 
     [LoggerMessage(21, LogLevel.Warning,
-        "the ConfigMap kube-system/extension-apiserver-authentication cannot be read: {Why}. Until it can, the port does not know the "
+        "the ConfigMap kube-system/extension-apiserver-authentication cannot be read: {Why}. Until it can, the port cannot verify the "
             + "cluster's client certificates; give --client-ca-file, or --authentication-skip-lookup")]
     public static partial void LookupFailed(ILogger log, string why);
 }

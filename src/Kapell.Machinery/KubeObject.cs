@@ -140,7 +140,7 @@ public sealed class KubeObject
 /// <summary>Lenient accessors for JSON elements: an absent value or one of the wrong type reads as empty.</summary>
 public static class JsonElementReading
 {
-    /// <summary>Returns a property, or an undefined element if there is none.</summary>
+    /// <summary>Returns a property, or an undefined element if absent.</summary>
     public static JsonElement Get(this JsonElement e, string name) =>
         e.ValueKind == JsonValueKind.Object && e.TryGetProperty(name, out JsonElement v) ? v : default;
 

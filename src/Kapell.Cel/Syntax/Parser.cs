@@ -23,7 +23,7 @@ internal sealed class Parser
     {
         if (text.Length > TextMax)
         {
-            throw new CelException($"the expression has {text.Length} characters; {TextMax} are the most");
+            throw new CelException($"the expression has {text.Length} characters; the limit is {TextMax}");
         }
 
         Parser parser = new(text);

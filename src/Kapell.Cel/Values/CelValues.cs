@@ -52,7 +52,7 @@ internal static class CelValues
         return char.IsSurrogate(a[i]) == char.IsSurrogate(b[i]) ? a[i].CompareTo(b[i]) : char.IsSurrogate(a[i]) ? 1 : -1;
     }
 
-    // Returns 2 if either number is NaN, so that NaN is never equal to anything.
+    // Returns 2 if either number is NaN; callers treat that result as neither less, equal nor greater.
     private static int CompareNumbers(object a, object b)
     {
         if (a is double || b is double)

@@ -59,7 +59,7 @@ internal sealed class ClientAuthorities
         });
     }
 
-    /// <summary>Returns the user from the client certificate, or from a trusted front proxy's headers; null if there is none.</summary>
+    /// <summary>Returns the user from the client certificate, or from a trusted front proxy's headers; null if absent.</summary>
     public static ClientIdentity? IdentityOf(HttpContext context) =>
         context.Features.Get<Verdict>() is not { } verdict || verdict.Dates.DateFaultOf(verdict.Certificate) is not null ? null
         : verdict.Proxy?.IdentityOf(verdict.Certificate, context.Request.Headers)

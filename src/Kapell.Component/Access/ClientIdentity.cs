@@ -16,7 +16,7 @@ public sealed record ClientIdentity(string User, IReadOnlyList<string> Groups)
     /// <summary>The user's unique ID; empty if unknown.</summary>
     public string Uid { get; init; } = "";
 
-    /// <summary>The user's <c>extra</c> attributes; an undefined element if there are none.</summary>
+    /// <summary>The user's <c>extra</c> attributes; an undefined element if absent.</summary>
     public JsonElement Extra { get; init; }
 
     /// <summary>

@@ -10,23 +10,23 @@ internal static class DelegationFlags
     {
         DelegationOptions usual = new();
         FlagValue<string> authentication = flags.String("authentication-kubeconfig", "",
-            "Kubeconfig for checking tokens and looking up the cluster's authorities; empty: the component's own checks tokens.");
+            "Kubeconfig for TokenReviews and the client CA lookup. If empty, the component's own is used, for TokenReviews only.");
         FlagValue<bool> skips = flags.Bool("authentication-skip-lookup", false,
-            "Do not read missing authorities from the ConfigMap kube-system/extension-apiserver-authentication.");
+            "Do not read missing CAs from the ConfigMap kube-system/extension-apiserver-authentication.");
         flags.NoEffect("authentication-tolerate-lookup-failure", true,
-            "a failed lookup is logged and repeated, and until it succeeds the certificates in question name nobody");
+            "a failed lookup is logged and retried; until it succeeds, the affected client certificates are not accepted");
         FlagValue<TimeSpan> tokens = flags.Duration("authentication-token-webhook-cache-ttl", usual.KeepTokens,
-            "How long the answer about a token is cached.");
+            "How long a TokenReview result is cached.");
         FlagValue<string> authorization = flags.String("authorization-kubeconfig", "",
-            "Kubeconfig with which a client's rights are checked; empty for the component's own.");
+            "Kubeconfig for SubjectAccessReviews; empty for the component's own.");
         FlagValue<TimeSpan> allowed = flags.Duration("authorization-webhook-cache-authorized-ttl", usual.KeepAllowed,
-            "How long a permission is cached.");
+            "How long an allowed decision is cached.");
         FlagValue<TimeSpan> denied = flags.Duration("authorization-webhook-cache-unauthorized-ttl", usual.KeepDenied,
-            "How long a refusal is cached.");
+            "How long a denied decision is cached.");
         FlagValue<string> proxyCa = flags.String("requestheader-client-ca-file", "",
-            "Authority of front proxies: a client with its certificate names the user in headers.");
+            "CA file for front proxies, which pass the user's identity in request headers.");
         FlagValue<IReadOnlyList<string>> names = flags.List("requestheader-allowed-names", [],
-            "Common names of front proxies; empty is any.");
+            "Allowed common names of front proxies; empty allows any.");
         FlagValue<IReadOnlyList<string>> users = flags.List("requestheader-username-headers", usual.FrontProxy.UserHeaders,
             "Headers with the user name.");
         FlagValue<IReadOnlyList<string>> uids = flags.List("requestheader-uid-headers", [], "Headers with the user's UID.");

@@ -23,7 +23,7 @@ public sealed class TokenAuthenticator(KubeClient? client, bool anonymous, TimeP
     /// <summary>Authenticates a request, trying the certificate before the token.</summary>
     /// <param name="certificate">The client certificate if it has passed verification; otherwise null.</param>
     /// <param name="authorization">The value of the Authorization header; may be empty.</param>
-    /// <returns>Null if the token is invalid, or if there are no credentials and anonymous access is off.</returns>
+    /// <returns>Null if the token is invalid, or if the request has no credentials and anonymous access is off.</returns>
     public async Task<ClientIdentity?> FindAsync(X509Certificate2? certificate, string authorization, CancellationToken cancellation)
     {
         if (certificate is not null && ClientIdentity.Of(certificate) is { } known)

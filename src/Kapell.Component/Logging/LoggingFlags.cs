@@ -18,8 +18,8 @@ public sealed class LoggingFlags
     public LoggingFlags(FlagSet flags)
     {
         flags.Group("Log");
-        _verbosity = flags.Int("v", 0, $"Verbosity: from {DebugVerbosity} on, debug lines are written too.");
-        _format = flags.Choice("logging-format", "text", ["text", "json"], "text, or json for one object a line.");
+        _verbosity = flags.Int("v", 0, $"Log verbosity; {DebugVerbosity} or higher adds debug lines.");
+        _format = flags.Choice("logging-format", "text", ["text", "json"], "Log format: text, or json with one object per line.");
         _splitsJson = flags.Bool("log-json-split-stream", false, "With json: only warnings and errors go to standard error.");
         _splitsText = flags.Bool("log-text-split-stream", false, "With text: only warnings and errors go to standard error.");
         flags.NoEffect("vmodule", "", "its patterns name upstream's source files; use --v");

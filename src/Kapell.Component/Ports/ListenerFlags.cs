@@ -14,12 +14,12 @@ public sealed class ListenerFlags
     /// <summary>Registers the flags for TLS, HTTP/2 and the socket.</summary>
     public ListenerFlags(FlagSet flags)
     {
-        _minVersion = flags.String("tls-min-version", "", "VersionTLS12 or VersionTLS13; 1.2 is the least.");
-        _suites = flags.List("tls-cipher-suites", [], "Ciphers for TLS 1.2; without it the strong ones.");
+        _minVersion = flags.String("tls-min-version", "", "Minimum TLS version: VersionTLS12 (default) or VersionTLS13.");
+        _suites = flags.List("tls-cipher-suites", [], "Cipher suites for TLS 1.2; by default only strong ones.");
         _named = flags.Repeated("tls-sni-cert-key",
             "CERT,KEY or CERT,KEY:NAME,*.DOMAIN: a certificate for clients that ask for one of these names, or of the certificate's own. "
                 + "May be repeated; listed names go first, then the order of the flags.");
-        _noHttp2 = flags.Bool("disable-http2-serving", false, "Speak only HTTP/1.1.");
+        _noHttp2 = flags.Bool("disable-http2-serving", false, "Serve only HTTP/1.1.");
         _streams = flags.Int("http2-max-streams-per-connection", 0,
             $"Concurrent requests on one HTTP/2 connection; 0 means {ListenerOptions.UsualStreamsMax}.");
         _sharesPort = flags.Bool("permit-port-sharing", false, "Let other processes listen on the same address and port (SO_REUSEPORT).");

@@ -23,17 +23,17 @@ public sealed class SecurePortFlags
         flags.Group("Health and metrics");
         _address = flags.String("bind-address", "0.0.0.0", "The address to serve /healthz, /livez, /readyz and /metrics on.");
         _port = flags.Int("secure-port", port,
-            "The port for them, with HTTPS; 0 for none. When it is taken and this flag is not given, the component goes on without it.");
+            "HTTPS port for health and metrics; 0 for none. If the default port is in use, the component continues without it.");
         _cert = flags.String("tls-cert-file", "", "The port's certificate; without it a self-signed one is made.");
         _key = flags.String("tls-private-key-file", "", "The certificate's private key.");
         _certDir = flags.String("cert-dir", "",
             "Without --tls-cert-file: a folder with PROGRAM.crt and PROGRAM.key, which are made if missing. Empty: they stay in memory.");
         _listener = new ListenerFlags(flags);
-        flags.Group("Who may read metrics");
+        flags.Group("Authentication and authorization");
         _clientCa = flags.String("client-ca-file", "",
-            "Clients may show a certificate signed by one of these authorities instead of a token.");
+            "CA file for client certificates, which clients may present instead of a token.");
         _open = flags.List("authorization-always-allow-paths", ["/healthz", "/readyz", "/livez"],
-            "Paths that anybody may read; * at the end stands for any rest.");
+            "Paths that need no authorization; a trailing * matches any suffix.");
         _delegation = DelegationFlags.Add(flags);
     }
 

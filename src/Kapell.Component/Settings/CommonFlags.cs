@@ -29,7 +29,7 @@ public sealed class CommonFlags
         _logging = new LoggingFlags(flags);
         flags.Group("Version, features and metrics");
         _version = flags.OptionalText("version",
-            "Alone or =raw: print the version and end. =v1.X.Y: report this version, for installers that refuse newer ones; so does "
+            "Alone or =raw: print the version and exit. =v1.X.Y: report this version, for installers that refuse newer ones; so does "
                 + $"the variable {ReportedVersion.Variable}.");
         flags.NoEffect("feature-gates", Array.Empty<string>(), "this program has no gates, so its features cannot be switched on or off");
         flags.NoEffect("show-hidden-metrics-for-version", "", "no metric is hidden");
@@ -37,7 +37,7 @@ public sealed class CommonFlags
         {
             _emulated = flags.List("emulated-version", [],
                 "1.X or kube=1.X: the emulated version in /version and /statusz. Only the report changes; APIs follow --runtime-config.");
-            flags.NoEffect("min-compatibility-version", Array.Empty<string>(), "objects are stored in one form whatever it says");
+            flags.NoEffect("min-compatibility-version", Array.Empty<string>(), "the storage versions do not depend on it");
             flags.NoEffect("disabled-metrics", Array.Empty<string>(), AllMetrics);
             flags.NoEffect("allow-metric-labels", Array.Empty<string>(), AllMetrics);
             flags.NoEffect("allow-metric-labels-manifest", "", AllMetrics);

@@ -12,10 +12,11 @@ public sealed class ConnectionFlags
     /// <param name="burst">The default of <c>--kube-api-burst</c>: upstream's value for this component.</param>
     public ConnectionFlags(FlagSet flags, int burst)
     {
-        Kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server. In a pod its service account will do.");
+        Kubeconfig = flags.String("kubeconfig", "",
+            "Path of the kubeconfig for the API server. In a pod, the service account is the default.");
         _master = flags.String("master", "", "URL of the API server, instead of the one in the kubeconfig.");
-        Qps = flags.Double("kube-api-qps", 0, "Requests a second to the API server, on average; 0 is no limit.");
-        Burst = flags.Int("kube-api-burst", burst, "Requests that may go at once above that rate.");
+        Qps = flags.Double("kube-api-qps", 0, "Average requests per second to the API server; 0 for no limit.");
+        Burst = flags.Int("kube-api-burst", burst, "Burst size allowed above --kube-api-qps.");
         flags.NoEffect("kube-api-content-type", "application/vnd.kubernetes.protobuf", "the client chooses its encoding itself");
     }
 
@@ -40,7 +41,7 @@ public sealed class ConnectionFlags
         string master = _master.Value.Contains("://", StringComparison.Ordinal) ? _master.Value : "https://" + _master.Value;
         Uri? server = _master.Value.Length == 0 ? null
             : Uri.TryCreate(master, UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https" ? url
-            : throw new FlagException($"--master: \"{_master.Value}\" is no URL; write it as https://HOST:PORT");
+            : throw new FlagException($"--master: \"{_master.Value}\" is not a URL; write it as https://HOST:PORT");
         RestConfig config = kubeconfig.Length > 0 ? Client.Kubeconfig.LoadRestConfig(kubeconfig)
             : server is null ? InCluster.Load() : new RestConfig { Server = server };
         return config with { Server = server ?? config.Server, Qps = Math.Max(0, Qps.Value), Burst = Burst.Value };

@@ -28,7 +28,7 @@ public sealed partial record ReportedVersion(string GitVersion, int Minor, int E
     {
         Match match = Form().Match(text);
         int minor = match.Success ? int.Parse(match.Groups[1].ValueSpan, CultureInfo.InvariantCulture)
-            : throw new FlagException($"{source}: \"{text}\" is no version of Kubernetes; write it as v1.34.3");
+            : throw new FlagException($"{source}: \"{text}\" is not a Kubernetes version; write it as v1.34.3");
         return new ReportedVersion(text, minor, minor);
     }
 

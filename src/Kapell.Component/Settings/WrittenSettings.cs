@@ -9,7 +9,7 @@ public sealed class WrittenSettings(FlagSet flags)
 {
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
     private readonly FlagValue<string> _file = flags.String("write-config-to", "",
-        "Write the settings in effect to this file, as JSON that --config reads, and end.");
+        "Write the settings in effect to this file, as JSON that --config reads, and exit.");
 
     /// <summary>True if <c>--write-config-to</c> names a file.</summary>
     public bool IsWanted => _file.Value.Length > 0;

@@ -78,7 +78,7 @@ internal sealed class ManagerEntries
         return entries;
     }
 
-    /// <summary>Writes managedFields into the object in upstream's order, or removes the field if there are no entries.</summary>
+    /// <summary>Writes managedFields into the object in upstream's order, or removes the field when no entry is left.</summary>
     public void WriteTo(JsonObject obj)
     {
         JsonArray list = [];

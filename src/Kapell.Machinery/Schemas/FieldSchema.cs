@@ -33,7 +33,7 @@ public sealed record FieldSchema
     /// </summary>
     public IReadOnlyList<string> PatchStrategy { get; init; } = [];
 
-    /// <summary>The field that identifies list items in a strategic merge patch; empty if there is none.</summary>
+    /// <summary>The field that identifies list items in a strategic merge patch; empty if absent.</summary>
     public string PatchMergeKey { get; init; } = "";
 
     /// <summary>The list type for server-side apply; atomic unless the schema declares another.</summary>
@@ -51,7 +51,7 @@ public sealed record FieldSchema
     /// <summary>True for a non-pointer struct in Go, which upstream never sees as absent (<c>spec</c>, <c>metadata</c>).</summary>
     public bool AlwaysThere { get; init; }
 
-    /// <summary>The default value as JSON text, such as <c>"TCP"</c>; empty if there is none.</summary>
+    /// <summary>The default value as JSON text, such as <c>"TCP"</c>; empty if absent.</summary>
     public string DefaultJson { get; init; } = "";
 
     /// <summary>The field's position in the protobuf message; null if it has no protobuf encoding.</summary>

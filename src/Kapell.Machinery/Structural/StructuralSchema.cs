@@ -48,16 +48,16 @@ public sealed class StructuralSchema
     /// <summary>True if the value may be null.</summary>
     public bool Nullable { get; }
 
-    /// <summary>The default value; null if there is none.</summary>
+    /// <summary>The default value; null if absent.</summary>
     public JsonNode? Default { get; }
 
     /// <summary>The schemas of an object's declared properties, by name.</summary>
     public IReadOnlyDictionary<string, StructuralSchema> Properties { get; }
 
-    /// <summary>The schema of an array's items; null if there is none.</summary>
+    /// <summary>The schema of an array's items; null if absent.</summary>
     public StructuralSchema? Items { get; }
 
-    /// <summary>The schema of a map's values; null if there is none.</summary>
+    /// <summary>The schema of a map's values; null if absent.</summary>
     public StructuralSchema? AdditionalProperties { get; }
 
     /// <summary>True if <c>additionalProperties</c> is the boolean true.</summary>
@@ -93,10 +93,10 @@ public sealed class StructuralSchema
     /// <summary>The subschemas of which the value must satisfy exactly one.</summary>
     public IReadOnlyList<StructuralSchema> OneOf { get; }
 
-    /// <summary>The subschema that the value must not satisfy; null if there is none.</summary>
+    /// <summary>The subschema that the value must not satisfy; null if absent.</summary>
     public StructuralSchema? Not { get; }
 
-    /// <summary>The compiled <c>pattern</c> of a string; null if there is none.</summary>
+    /// <summary>The compiled <c>pattern</c> of a string; null if absent.</summary>
     /// <exception cref="ArgumentException">The pattern is invalid; CRD validation reports this.</exception>
     public Regex? Pattern => _pattern.Value;
 
