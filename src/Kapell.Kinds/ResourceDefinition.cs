@@ -92,7 +92,7 @@ public sealed record ResourceDefinition
     /// </summary>
     public required string StorageKey { get; init; }
 
-    /// <summary>The other API groups that serve the same stored objects, for rules with <c>matchPolicy: Equivalent</c>.</summary>
+    /// <summary>Additional API groups that serve the same stored objects, for rules with <c>matchPolicy: Equivalent</c>.</summary>
     public IReadOnlyList<string> EquivalentGroups { get; init; } = [];
 
     /// <summary>The format that metadata.name must have.</summary>
