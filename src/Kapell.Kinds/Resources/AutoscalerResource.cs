@@ -6,7 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>autoscaling/v2 HorizontalPodAutoscaler (pkg/apis/autoscaling).</summary>
+/// <summary>autoscaling/v2 HorizontalPodAutoscaler.</summary>
+/// <remarks>Kubernetes: pkg/apis/autoscaling</remarks>
 internal static class AutoscalerResource
 {
     private const int MetricsShown = 2;
@@ -32,11 +33,11 @@ internal static class AutoscalerResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Reference", "What is scaled."),
-            Columns.Text("Targets", "Each metric: what it is and what it should be."),
-            Columns.Text("MinPods", "The fewest replicas."),
-            Columns.Text("MaxPods", "The most replicas."),
-            Columns.Text("Replicas", "How many replicas there are."),
+            Columns.Text("Reference", "The workload that is scaled."),
+            Columns.Text("Targets", "Current and target value of each metric."),
+            Columns.Text("MinPods", "Minimum number of replicas."),
+            Columns.Text("MaxPods", "Maximum number of replicas."),
+            Columns.Text("Replicas", "Current number of replicas."),
             Columns.Age,
         ],
         Row = static (o, now) =>
@@ -88,7 +89,7 @@ internal static class AutoscalerResource
             rules.Default("stabilizationWindowSeconds", seconds);
         }
 
-        // An empty list is a mistake, which validation refuses.
+        // Only an absent list is defaulted; validation refuses an empty one.
         if (!rules.Has("policies"))
         {
             rules["policies"] = new JsonArray([.. policies.Select(p =>

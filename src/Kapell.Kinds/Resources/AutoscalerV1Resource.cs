@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// autoscaling/v1 HorizontalPodAutoscaler: the stored v2 objects for clients that know only a target for the CPU. What v1 has no fields for
-/// lies in annotations, so that an update through v1 loses nothing (pkg/apis/autoscaling/v1/conversion.go).
+/// autoscaling/v1 HorizontalPodAutoscaler: a view of the stored v2 object with only a CPU target. Fields that v1 lacks are kept in
+/// annotations, so that an update through v1 loses nothing.
 /// </summary>
+/// <remarks>Kubernetes: pkg/apis/autoscaling/v1/conversion.go</remarks>
 internal static class AutoscalerV1Resource
 {
     private const string Prefix = "autoscaling.alpha.kubernetes.io/";
@@ -36,9 +37,10 @@ internal static class AutoscalerV1Resource
         Subresources = [Strategies.Status("autoscaling/v1 HorizontalPodAutoscaler")],
         Columns =
         [
-            Columns.Name, Columns.Text("Reference", "What is scaled."), Columns.Text("Targets", "The CPU's use and what it should be."),
-            Columns.Text("MinPods", "The fewest replicas."),
-            Columns.Text("MaxPods", "The most replicas."), Columns.Text("Replicas", "How many replicas there are."), Columns.Age,
+            Columns.Name, Columns.Text("Reference", "The workload that is scaled."),
+            Columns.Text("Targets", "Current and target CPU utilization."),
+            Columns.Text("MinPods", "Minimum number of replicas."),
+            Columns.Text("MaxPods", "Maximum number of replicas."), Columns.Text("Replicas", "Current number of replicas."), Columns.Age,
         ],
         Row = static (o, now) =>
         {
@@ -166,7 +168,7 @@ internal static class AutoscalerV1Resource
         }
         catch (System.Text.Json.JsonException)
         {
-            return null; // Somebody wrote the annotation by hand: it says nothing.
+            return null; // An annotation with invalid JSON is ignored.
         }
     }
 }

@@ -46,7 +46,7 @@ internal static class DaemonSetResource
         [
             Columns.Name,
             Columns.Number("Desired", "Number of nodes that should run the daemon pod."),
-            Columns.Number("Current", "Number of nodes that run it and should."),
+            Columns.Number("Current", "Number of nodes that run the daemon pod and are supposed to."),
             Columns.Number("Ready", "Number of nodes with a ready daemon pod."),
             Columns.Number("Up-to-date", "Number of nodes with a pod of the newest template."),
             Columns.Number("Available", "Number of nodes with an available daemon pod."),
@@ -62,7 +62,9 @@ internal static class DaemonSetResource
         CountTemplates(updated, old, isSame: true);
     }
 
-    /// <summary>Only the server counts the changes of the template. Older servers did not: their objects begin with 1.</summary>
+    /// <summary>
+    /// Maintains the template generation annotation, ignoring the client's value. An object stored without the annotation starts at 1.
+    /// </summary>
     private static void CountTemplates(JsonObject updated, JsonObject old, bool isSame)
     {
         long before = long.TryParse(old.Object("metadata", "annotations").Text(TemplateGeneration), out long count) ? count : 1;

@@ -22,13 +22,13 @@ internal static class LeaseResource
         UnconditionalUpdate = false,
         Default = static o =>
         {
-            // Upstream clears them while CoordinatedLeaderElection is off.
+            // Upstream clears these fields while the CoordinatedLeaderElection feature gate is off.
             JsonObject spec = o.ObjectOrNew("spec");
             spec.Remove("strategy");
             spec.Remove("preferredHolder");
         },
         Validate = LeaseValidation.Lease,
-        Columns = [Columns.Name, Columns.Text("Holder", "Who holds the lease."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("Holder", "Identity of the lease's holder."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), o.Get("spec").Text("holderIdentity"), HumanDuration.Age(o, now)],
     };
 }

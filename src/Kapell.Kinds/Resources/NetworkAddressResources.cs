@@ -7,10 +7,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>networking.k8s.io/v1 IPAddress and ServiceCIDR (pkg/apis/networking).</summary>
+/// <summary>networking.k8s.io/v1 IPAddress and ServiceCIDR.</summary>
+/// <remarks>Kubernetes: pkg/apis/networking</remarks>
 internal static class NetworkAddressResources
 {
-    /// <summary>The range of the flag, as an object.</summary>
+    /// <summary>The name of the ServiceCIDR that holds the range of <c>--service-cluster-ip-range</c>.</summary>
     public const string DefaultCidr = "kubernetes";
 
     private const string Group = "networking.k8s.io";
@@ -59,14 +60,14 @@ internal static class NetworkAddressResources
         Validate = ValidateCidrs,
         ValidateUpdate = static (updated, old) =>
         {
-            // A second family may be added, nothing else changes.
+            // The only allowed change is adding a CIDR of the second IP family.
             string[] before = [.. old.Object("spec").Texts("cidrs")], after = [.. updated.Object("spec").Texts("cidrs")];
             return after.SequenceEqual(before) || (before.Length == 1 && after.Length == 2 && after[0] == before[0])
                 ? []
                 : [FieldError.Invalid(Spec.Child("cidrs"), updated.Object("spec")?["cidrs"], Validating.FieldIsImmutable)];
         },
         Subresources = [Strategies.Status("networking.k8s.io/v1 ServiceCIDR")],
-        Columns = [Columns.Name, Columns.Text("CIDRs", "Where services get their addresses from."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("CIDRs", "The ranges from which cluster IPs are allocated."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), string.Join(',', o.Get("spec").Items("cidrs").Select(static c => c.GetString())),
             HumanDuration.Age(o, now)],
     };

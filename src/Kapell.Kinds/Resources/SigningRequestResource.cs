@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>certificates.k8s.io/v1 CertificateSigningRequest (pkg/registry/certificates/certificates/strategy.go).</summary>
+/// <summary>certificates.k8s.io/v1 CertificateSigningRequest.</summary>
+/// <remarks>Kubernetes: pkg/registry/certificates/certificates/strategy.go</remarks>
 internal static class SigningRequestResource
 {
     private const string Kind = "certificates.k8s.io/v1 CertificateSigningRequest";
@@ -42,9 +43,10 @@ internal static class SigningRequestResource
             .Text("signerName") },
         Columns =
         [
-            Columns.Name, Columns.Age, Columns.Text("SignerName", "Who is asked to sign."), Columns.Text("Requestor", "The user who asks."),
-            Columns.Text("RequestedDuration", "How long the certificate shall be good."),
-            Columns.Text("Condition", "How far the request is."),
+            Columns.Name, Columns.Age, Columns.Text("SignerName", "The requested signer."),
+            Columns.Text("Requestor", "The user who created the request."),
+            Columns.Text("RequestedDuration", "Requested validity of the certificate."),
+            Columns.Text("Condition", "Whether the request is pending, approved, denied or issued."),
         ],
         Row = static (o, now) =>
         [
@@ -54,7 +56,7 @@ internal static class SigningRequestResource
         ],
     };
 
-    /// <summary>Who asks is what the server knows, never what the request says.</summary>
+    /// <summary>Overwrites the requester's identity in the spec with the authenticated user, so that it cannot be forged.</summary>
     private static void WriteUser(JsonObject spec, UserInfo user)
     {
         foreach (string field in (string[])["username", "uid", "groups", "extra"])
@@ -81,7 +83,7 @@ internal static class SigningRequestResource
 
     private static JsonArray Texts(IEnumerable<string> texts) => new([.. texts.Select(t => (JsonNode)t)]);
 
-    /// <summary>The approval decides about the conditions only.</summary>
+    /// <summary>The approval subresource changes only status.conditions.</summary>
     private static void Approve(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         JsonArray? conditions = updated.Object("status").Array("conditions")?.DeepClone().AsArray();
@@ -100,7 +102,7 @@ internal static class SigningRequestResource
         Date(updated, old, facts.Now);
     }
 
-    /// <summary>The status takes the certificate. Conditions that approve or deny stay as they were.</summary>
+    /// <summary>The status subresource may set the certificate, but cannot change the Approved and Denied conditions.</summary>
     private static void Sign(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         updated.TakeFrom("spec", old);

@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// storagemigration.k8s.io/v1beta1: asks that every object of a resource is written again, in the version and with the key that count now
-/// (pkg/apis/storagemigration). Served only on request.
+/// storagemigration.k8s.io/v1beta1 StorageVersionMigration: a request to rewrite all objects of a resource with the current storage version
+/// and encryption key. Off by default.
 /// </summary>
+/// <remarks>Kubernetes: pkg/apis/storagemigration</remarks>
 internal static class StorageMigrationResource
 {
     private const string Running = "Running", Succeeded = "Succeeded", Failed = "Failed";
@@ -44,7 +45,13 @@ internal static class StorageMigrationResource
             return errors;
         },
         Subresources = [Strategies.Status("storagemigration.k8s.io/v1beta1 StorageVersionMigration", validate: StatusErrors)],
-        Columns = [Columns.Name, Columns.Text("Resource", "What is written again."), Columns.Text("State", "How far it is."), Columns.Age],
+        Columns =
+        [
+            Columns.Name,
+            Columns.Text("Resource", "The resource to migrate."),
+            Columns.Text("State", "State of the migration."),
+            Columns.Age,
+        ],
         Row = static (o, now) =>
         [
             Columns.NameOf(o), $"{o.Get("spec", "resource").Text("resource")}.{o.Get("spec", "resource").Text("group")}".TrimEnd('.'),
