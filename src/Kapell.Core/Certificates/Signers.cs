@@ -1,11 +1,19 @@
 namespace Kapell.Core.Certificates;
 
-/// <summary>The signers that a cluster brings with it, and what each asks of a request (pkg/apis/certificates/helpers.go).</summary>
+/// <summary>The built-in certificate signers, and the rules that each applies to a signing request.</summary>
+/// <remarks>Kubernetes: pkg/apis/certificates/helpers.go</remarks>
 public static class Signers
 {
+    /// <summary>The signer of client certificates for the API server.</summary>
     public const string ApiClient = "kubernetes.io/kube-apiserver-client";
+
+    /// <summary>The signer of the client certificates of kubelets.</summary>
     public const string KubeletClient = "kubernetes.io/kube-apiserver-client-kubelet";
+
+    /// <summary>The signer of the serving certificates of kubelets.</summary>
     public const string KubeletServing = "kubernetes.io/kubelet-serving";
+
+    /// <summary>The legacy signer, which has no rules for subjects or usages.</summary>
     public const string LegacyUnknown = "kubernetes.io/legacy-unknown";
 
     private const string Nodes = "system:nodes";
@@ -13,7 +21,7 @@ public static class Signers
     private static readonly string[] ClientUsages = ["client auth", "digital signature", "key encipherment"];
     private static readonly string[] ServingUsages = ["digital signature", "key encipherment", "server auth"];
 
-    /// <summary>Why the signer would not sign this; null when it would, or when it is none of these.</summary>
+    /// <summary>Returns why the signer refuses the request; null if the request is valid or the signer has no rules.</summary>
     public static string? FaultOf(string signer, SigningRequest request, IReadOnlyList<string> usages) => signer switch
     {
         KubeletClient => KubeletClientFault(request, usages),
@@ -22,6 +30,7 @@ public static class Signers
         _ => null,
     };
 
+    /// <summary>Returns why the request is not valid for a kubelet client certificate, or null if it is.</summary>
     public static string? KubeletClientFault(SigningRequest request, IReadOnlyList<string> usages) =>
         request.Subject.Organizations is not [Nodes] ? "subject organization is not system:nodes"
         : request.DnsNames.Count > 0 ? "DNS subjectAltNames are not allowed"
@@ -45,7 +54,7 @@ public static class Signers
         !usages.Contains("client auth") || usages.Any(static u => u is not ("client auth" or "digital signature" or "key encipherment"))
             ? "usages must contain \"client auth\" and nothing but \"digital signature\" and \"key encipherment\" beside it" : null;
 
-    // A key that is no RSA key cannot encipher another, so newer kubelets leave that usage out.
+    // Only RSA keys support key encipherment, so newer kubelets leave that usage out.
     private static bool AreKubelets(IReadOnlyList<string> usages, string[] wanted) =>
         usages.Distinct().Order(StringComparer.Ordinal).SequenceEqual(wanted)
         || usages.Distinct().Order(StringComparer.Ordinal).SequenceEqual(wanted.Where(static u => u != "key encipherment"));

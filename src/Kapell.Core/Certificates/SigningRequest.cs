@@ -7,8 +7,8 @@ using Kapell.Base;
 namespace Kapell.Core.Certificates;
 
 /// <summary>
-/// A PKCS#10 request, as spec.request of a CertificateSigningRequest holds it, with the names it asks for. Keys are RSA or ECDSA: the
-/// platform can check no others.
+/// A parsed PKCS#10 request from spec.request of a CertificateSigningRequest. Only RSA and ECDSA keys are supported, because .NET cannot
+/// verify other signatures.
 /// </summary>
 public sealed class SigningRequest
 {
@@ -26,23 +26,29 @@ public sealed class SigningRequest
         }
     }
 
+    /// <summary>The underlying .NET request, with the public key and the requested extensions.</summary>
     public CertificateRequest Request { get; }
 
+    /// <summary>The requested subject.</summary>
     public CertificateSubject Subject { get; }
 
-    /// <summary>As the request encodes them; null when it has none.</summary>
+    /// <summary>The raw subjectAltName extension; null if the request has none.</summary>
     public X509Extension? AlternativeNames { get; }
 
+    /// <summary>The DNS names in the subjectAltName extension.</summary>
     public List<string> DnsNames { get; } = [];
 
+    /// <summary>The IP addresses in the subjectAltName extension.</summary>
     public List<IPAddress> Addresses { get; } = [];
 
+    /// <summary>The email addresses in the subjectAltName extension.</summary>
     public List<string> Emails { get; } = [];
 
+    /// <summary>The URIs in the subjectAltName extension.</summary>
     public List<string> Uris { get; } = [];
 
-    /// <summary>Reads the request and checks that who made it has its key.</summary>
-    /// <param name="pem">The text, which the API object holds as base64.</param>
+    /// <summary>Parses a request and verifies its self-signature, which proves possession of the private key.</summary>
+    /// <param name="pem">The PEM text, already decoded from the base64 of the API object.</param>
     public static bool TryRead(string pem, out SigningRequest? request, out string fault)
     {
         request = null;

@@ -1,11 +1,11 @@
 namespace Kapell.Core.Devices;
 
-/// <summary>What scheduler and controller write on ResourceClaims for each other.</summary>
+/// <summary>The finalizer and annotation that the scheduler and the resource claim controller set on ResourceClaims.</summary>
 public static class ClaimMarks
 {
-    /// <summary>Holds a claim with devices until nobody uses them.</summary>
+    /// <summary>The finalizer that keeps an allocated claim from being deleted while it is in use.</summary>
     public const string Finalizer = "resource.kubernetes.io/delete-protection";
 
-    /// <summary>On a claim made from a template: which of the pod's resourceClaims it is.</summary>
+    /// <summary>Annotation of a claim generated from a template: the name of its entry in the pod's resourceClaims.</summary>
     public const string PodClaimName = "resource.kubernetes.io/pod-claim-name";
 }

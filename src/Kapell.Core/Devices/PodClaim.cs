@@ -2,12 +2,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.Devices;
 
-/// <summary>One of a pod's resourceClaims (dynamic-resource-allocation: resourceclaim/claim.go).</summary>
-/// <param name="Name">Its name within the pod.</param>
+/// <summary>One entry of a pod's spec.resourceClaims.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/dynamic-resource-allocation/resourceclaim</remarks>
+/// <param name="Name">The entry's name within the pod.</param>
 /// <param name="Template">The ResourceClaimTemplate that the pod's own claim is made from; empty when the pod names a claim.</param>
-/// <param name="Claim">The ResourceClaim; null until it is made, empty when none is needed.</param>
+/// <param name="Claim">The name of the ResourceClaim; null until it is generated, empty if none is needed.</param>
 public readonly record struct PodClaim(string Name, string Template, string? Claim)
 {
+    /// <summary>Returns the pod's resource claims. The names of generated claims come from status.resourceClaimStatuses.</summary>
     public static IReadOnlyList<PodClaim> Of(KubeObject pod) => [.. pod.Spec.Items("resourceClaims").Select(c =>
     {
         string name = c.Text("name"), named = c.Text("resourceClaimName");

@@ -18,12 +18,14 @@ public sealed class NodeSelectorTerm
         _fields = fields;
     }
 
-    /// <summary>The only nodes that it can match, by their names; null when it names none.</summary>
+    /// <summary>The node names that the term's matchFields allow; null if the term does not select by name.</summary>
     public IReadOnlyList<string>? Names => _fields.FirstOrDefault(static f => f.Key == "metadata.name" && f.Operator == "In")?.Values;
 
+    /// <summary>Reads a term from its JSON form.</summary>
     public static NodeSelectorTerm From(JsonElement term) =>
         new([.. term.Items("matchExpressions").Select(Requirement.From)], [.. term.Items("matchFields").Select(Requirement.From)]);
 
+    /// <summary>True if the term is not empty and the node meets all its requirements.</summary>
     public bool Matches(KubeObject node) =>
         (_labels.Count > 0 || _fields.Count > 0)
         && _labels.All(r => r.Holds(node.Labels.GetValueOrDefault(r.Key)))
@@ -46,7 +48,7 @@ public sealed class NodeSelectorTerm
             _ => false,
         };
 
-        /// <summary>0 also when either side is no integer: then neither Gt nor Lt holds.</summary>
+        /// <summary>Compares a label value with the requirement's. Returns 0 if either is not an integer, so Gt and Lt both fail.</summary>
         private int Compare(string? value) =>
             Values.Count == 1
             && long.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long have)

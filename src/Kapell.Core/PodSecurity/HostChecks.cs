@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>What reaches out of the pod into its node.</summary>
+/// <summary>Pod Security checks for access to the host: namespaces, paths, ports, probes, sysctls and Windows host processes.</summary>
 internal static class HostChecks
 {
     private static readonly string[] Probed = ["livenessProbe", "readinessProbe", "startupProbe"];
@@ -45,7 +45,7 @@ internal static class HostChecks
                 + $"{string.Join(", ", ports)}");
     }
 
-    /// <summary>A probe or hook that the node sends elsewhere than into the pod.</summary>
+    /// <summary>Forbids probes and lifecycle hooks with a <c>host</c> field, which makes the kubelet connect to other addresses.</summary>
     public static Violation? Probes(PodShape pod)
     {
         static IEnumerable<string> Of(JsonElement container) =>

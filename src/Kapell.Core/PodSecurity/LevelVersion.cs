@@ -2,13 +2,14 @@ using System.Globalization;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>A level as one version of Kubernetes meant it.</summary>
-/// <param name="Minor">The 35 of v1.35; <see cref="Latest"/> for the newest.</param>
+/// <summary>A Pod Security level, pinned to the policy of one Kubernetes version.</summary>
+/// <param name="Minor">The minor version, such as 35 for v1.35; <see cref="Latest"/> for the newest.</param>
 public readonly record struct LevelVersion(SecurityLevel Level, int Minor)
 {
+    /// <summary>The minor version that represents <c>latest</c>.</summary>
     public const int Latest = int.MaxValue;
 
-    /// <summary><c>latest</c> or <c>v1.N</c>.</summary>
+    /// <summary>Parses a policy version, <c>latest</c> or <c>v1.N</c>, into its minor number.</summary>
     public static bool TryParseVersion(string text, out int minor)
     {
         minor = Latest;
@@ -22,6 +23,9 @@ public readonly record struct LevelVersion(SecurityLevel Level, int Minor)
         return plain && int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out minor);
     }
 
+    /// <summary>
+    /// Parses <c>privileged</c>, <c>baseline</c> or <c>restricted</c>. Other text returns false and the restricted level.
+    /// </summary>
     public static bool TryParseLevel(string text, out SecurityLevel level)
     {
         (bool known, level) = text switch
@@ -34,6 +38,7 @@ public readonly record struct LevelVersion(SecurityLevel Level, int Minor)
         return known;
     }
 
+    /// <summary>Formats the value as <c>level:version</c>, such as <c>baseline:latest</c>.</summary>
     public override string ToString() =>
         Level.ToString().ToLowerInvariant() + ":" + (Minor == Latest ? "latest" : "v1." + Minor.ToString(CultureInfo.InvariantCulture));
 }

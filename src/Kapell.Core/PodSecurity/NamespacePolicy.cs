@@ -2,24 +2,27 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>
-/// What the labels of a namespace demand of its pods: refuse, note in the audit log, warn (upstream:
-/// pod-security-admission/api/helpers.go).
-/// </summary>
+/// <summary>The Pod Security levels of a namespace for the modes enforce, audit and warn, as its labels set them.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/pod-security-admission/api/helpers.go</remarks>
 public readonly record struct NamespacePolicy(LevelVersion Enforce, LevelVersion Audit, LevelVersion Warn)
 {
     private const string Prefix = "pod-security.kubernetes.io/";
+
+    /// <summary>True if all three modes are privileged, so no pod needs to be checked.</summary>
     public bool IsPrivileged =>
         Enforce.Level == SecurityLevel.Privileged && Audit.Level == SecurityLevel.Privileged && Warn.Level == SecurityLevel.Privileged;
 
-    /// <summary>Reads the labels. A wrong value is an error; until it is corrected the strictest level is enforced.</summary>
-    /// <param name="defaults">What holds where there is no label.</param>
+    /// <summary>
+    /// Reads the policy from a namespace's labels. An invalid value is added to <c>errors</c>; an invalid enforce level is treated as
+    /// restricted.
+    /// </summary>
+    /// <param name="defaults">The policy for modes without a label.</param>
     public static NamespacePolicy Of(IReadOnlyDictionary<string, string> labels, NamespacePolicy defaults, List<FieldError> errors)
     {
         LevelVersion enforce = Mode(labels, "enforce", defaults.Enforce, SecurityLevel.Restricted, errors, out bool enforced);
         LevelVersion audit = Mode(labels, "audit", defaults.Audit, SecurityLevel.Privileged, errors, out _);
         LevelVersion warn = Mode(labels, "warn", defaults.Warn, SecurityLevel.Privileged, errors, out _);
-        // Who enforces a level wants to hear of workloads whose pods will be refused.
+        // The warn level defaults to the enforce level, so that users are warned about workloads whose pods would be rejected.
         if (!labels.ContainsKey(Prefix + "warn") && enforced && enforce.Level > warn.Level)
         {
             warn = new LevelVersion(enforce.Level, labels.ContainsKey(Prefix + "warn-version") ? warn.Minor : enforce.Minor);

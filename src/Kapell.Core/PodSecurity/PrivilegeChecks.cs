@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>Rights that a container asks for.</summary>
+/// <summary>Pod Security checks for container privileges: privileged mode, privilege escalation, procMount and capabilities.</summary>
 internal static class PrivilegeChecks
 {
     private static readonly string[] OrdinaryCapabilities =
@@ -37,7 +37,7 @@ internal static class PrivilegeChecks
     public static Violation? AddedCapabilities(PodShape pod) =>
         Added(pod, OrdinaryCapabilities) is { } added ? new Violation("non-default capabilities", added) : null;
 
-    /// <summary>Of the restricted level: all dropped, and at most one taken back.</summary>
+    /// <summary>The restricted level's check: containers must drop ALL capabilities and may add only NET_BIND_SERVICE.</summary>
     public static Violation? KeptCapabilities(PodShape pod)
     {
         List<string> keeping = pod.Named(c => !Capabilities(c, "drop").Contains("ALL"));

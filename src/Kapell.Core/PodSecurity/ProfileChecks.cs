@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>Profiles of the kernel's security modules that a pod may choose.</summary>
+/// <summary>Pod Security checks for AppArmor, SELinux and seccomp.</summary>
 internal static class ProfileChecks
 {
     private const string AppArmorAnnotation = "container.apparmor.security.beta.kubernetes.io/";
@@ -53,7 +53,7 @@ internal static class ProfileChecks
             $"{setters} set forbidden securityContext.seLinuxOptions: {string.Join("; ", faults.Where(f => f.Length > 0))}");
     }
 
-    /// <summary>Before there were fields for it.</summary>
+    /// <summary>Checks the seccomp annotations, which policy versions before 1.19 use instead of the seccompProfile field.</summary>
     public static Violation? SeccompAnnotations(PodShape pod)
     {
         IReadOnlyDictionary<string, string> annotations = pod.Metadata.TextMap("annotations");
@@ -87,7 +87,7 @@ internal static class ProfileChecks
             $"pod or {Wording.Containers(without)} must set securityContext.seccompProfile.type to \"RuntimeDefault\" or \"Localhost\"");
     }
 
-    /// <summary>Who sets a profile other than the runtime's own or one of the node, and which.</summary>
+    /// <summary>Finds profile types other than RuntimeDefault and Localhost, and the pod or containers that set them.</summary>
     private static (string Setters, string[] Values) Unconfined(PodShape pod, string field)
     {
         bool Bad(JsonElement context) => context.Has(field) && context.Get(field).Text("type") is not ("RuntimeDefault" or "Localhost");

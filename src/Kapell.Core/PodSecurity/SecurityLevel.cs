@@ -1,11 +1,15 @@
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>
-/// What a namespace lets its pods do, from everything to little (https://kubernetes.io/docs/concepts/security/pod-security-standards).
-/// </summary>
+/// <summary>The Pod Security levels, from least to most restrictive.</summary>
+/// <remarks>See https://kubernetes.io/docs/concepts/security/pod-security-standards.</remarks>
 public enum SecurityLevel
 {
+    /// <summary>No restrictions.</summary>
     Privileged,
+
+    /// <summary>Forbids known privilege escalations.</summary>
     Baseline,
+
+    /// <summary>Baseline plus hardening, such as running as non-root and dropping all capabilities.</summary>
     Restricted,
 }

@@ -1,14 +1,13 @@
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>
-/// The Pod Security Standards: what each level forbids, for every version since 1.0 (upstream: pod-security-admission/policy).
-/// </summary>
+/// <summary>The Pod Security Standards: what each level forbids, for every version since 1.0.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/pod-security-admission/policy</remarks>
 public static class SecurityStandards
 {
-    /// <summary>The newest version whose rules are known here; later ones mean this one.</summary>
+    /// <summary>The newest policy version that is implemented. Later versions are evaluated as this one.</summary>
     private const int NewestMinor = 35;
 
-    // In the order of upstream's messages: baseline first, each level by name.
+    // The checks are in the order of upstream's messages: baseline first, and by name within each level.
     private static readonly SecurityCheck[] All =
     [
         new("appArmorProfile", SecurityLevel.Baseline, [(0, ProfileChecks.AppArmor)]),
@@ -37,7 +36,7 @@ public static class SecurityStandards
             [(19, ProfileChecks.SeccompRequired), (25, UnlessWindows(ProfileChecks.SeccompRequired))], "seccompProfile_baseline"),
     ];
 
-    /// <summary>What the pod does that the level forbids; empty when it may run.</summary>
+    /// <summary>Returns the pod's violations of the level; empty if the pod complies.</summary>
     public static IReadOnlyList<Violation> Violations(LevelVersion level, PodShape pod)
     {
         int minor = Math.Min(level.Minor, NewestMinor);

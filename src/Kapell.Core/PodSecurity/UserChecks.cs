@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>Whom the containers run as.</summary>
+/// <summary>Pod Security checks for runAsNonRoot and runAsUser.</summary>
 internal static class UserChecks
 {
     private const string NotNonRoot = "runAsNonRoot != true";

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.PodSecurity;
 
-/// <summary>Types of volumes at the restricted level.</summary>
+/// <summary>The Pod Security check for volume types at the restricted level.</summary>
 internal static class VolumeChecks
 {
     private static readonly string[] Allowed =

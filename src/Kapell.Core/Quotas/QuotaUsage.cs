@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.Quotas;
 
-/// <summary>What one object takes of a resource quota (pkg/quota/v1/evaluator/core).</summary>
+/// <summary>Computes how much of a ResourceQuota one object uses.</summary>
+/// <remarks>Kubernetes: pkg/quota/v1/evaluator/core</remarks>
 public static class QuotaUsage
 {
     private static readonly Quantity One = Quantity.FromValue(1, QuantityFormat.DecimalSI);
@@ -12,7 +13,8 @@ public static class QuotaUsage
         "secrets", "services"];
 
     /// <summary>
-    /// The kind of objects that a quota's line is about: <c>count/deployments.apps</c>, <c>requests.cpu</c>, <c>services.nodeports</c>.
+    /// Returns the API resource that a key of a quota's spec.hard applies to, for keys such as <c>count/deployments.apps</c>,
+    /// <c>requests.cpu</c> or <c>services.nodeports</c>.
     /// </summary>
     public static GroupResource ResourceOf(string line)
     {
@@ -28,6 +30,7 @@ public static class QuotaUsage
             : Counted.Contains(first) ? new GroupResource("", first) : new GroupResource("", "pods");
     }
 
+    /// <summary>Returns the object's usage by quota key, such as <c>count/pods</c> or <c>requests.cpu</c>.</summary>
     public static IReadOnlyDictionary<string, Quantity> Of(GroupResource resource, KubeObject o, DateTimeOffset now)
     {
         Dictionary<string, Quantity> usage = new(StringComparer.Ordinal)
@@ -58,7 +61,7 @@ public static class QuotaUsage
         return usage;
     }
 
-    /// <summary>True when the quota's scopes are about this object. A quota without scopes is about all.</summary>
+    /// <summary>True if the object matches all scopes of the quota. A quota without scopes matches every object.</summary>
     public static bool InScope(KubeObject quota, GroupResource resource, KubeObject o)
     {
         IEnumerable<(string Scope, string Operator, string[] Values)> scopes =
@@ -97,7 +100,7 @@ public static class QuotaUsage
             .Concat(affinity.Get(kind).Items("preferredDuringSchedulingIgnoredDuringExecution").Select(p => p.Get("podAffinityTerm")))
             .Any(term => term.Items("namespaces").Any() || term.Has("namespaceSelector")));
 
-    // A pod that has finished, or should have been gone by now, takes nothing any more; only its object counts.
+    // A pod that is terminal or past its deletion grace period uses no quota except for count/pods.
     private static void Pod(Dictionary<string, Quantity> usage, KubeObject pod, DateTimeOffset now)
     {
         bool overdue = KubeTime.TryParse(pod.Metadata.Text("deletionTimestamp"), out DateTimeOffset end) && end < now;

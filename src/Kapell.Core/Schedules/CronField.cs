@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Kapell.Core.Schedules;
 
-/// <summary>Which values a field of a schedule names.</summary>
+/// <summary>The set of values that one field of a cron schedule matches.</summary>
 internal readonly struct CronField
 {
     public static readonly Bounds Minutes = new(0, 59, []);
@@ -18,12 +18,12 @@ internal readonly struct CronField
         IsStar = star;
     }
 
-    /// <summary>A star that leaves nothing out: the field does not restrict.</summary>
+    /// <summary>True if the field is a wildcard (<c>*</c> or <c>?</c>) without a step above 1.</summary>
     public bool IsStar { get; }
 
     public bool Has(int value) => (_bits & (1UL << value)) != 0;
 
-    /// <exception cref="FormatException">With upstream's words for what is wrong.</exception>
+    /// <exception cref="FormatException">The field is invalid. The message matches upstream's.</exception>
     public static CronField Parse(string field, Bounds bounds)
     {
         ulong bits = 0;
@@ -59,7 +59,7 @@ internal readonly struct CronField
             2 => Number(stepped[1]),
             _ => throw new FormatException("too many slashes: " + text),
         };
-        last = stepped.Length == 2 && ends.Length == 1 ? bounds.Max : last; // N/STEP goes on to the end
+        last = stepped.Length == 2 && ends.Length == 1 ? bounds.Max : last; // N/STEP means N-MAX/STEP
         return first < bounds.Min ? throw new FormatException($"beginning of range ({first}) below minimum ({bounds.Min}): {text}")
             : last > bounds.Max ? throw new FormatException($"end of range ({last}) above maximum ({bounds.Max}): {text}")
             : first > last ? throw new FormatException($"beginning of range ({first}) beyond end of range ({last}): {text}")

@@ -3,13 +3,14 @@ using Kapell.Base;
 namespace Kapell.Core.Schedules;
 
 /// <summary>
-/// When a CronJob runs: five fields, a descriptor (<c>@daily</c>) or <c>@every DURATION</c>. Reads and counts as robfig/cron does, which
-/// upstream uses (parser.go ParseStandard, spec.go Next). When both day fields are restricted, either of them may match.
+/// A CronJob schedule: five fields, a descriptor (<c>@daily</c>) or <c>@every DURATION</c>. If both day fields are restricted, a match of
+/// either is enough.
 /// </summary>
+/// <remarks>Behaves like robfig/cron, which Kubernetes uses: parser.go ParseStandard, spec.go Next.</remarks>
 public sealed class CronSchedule
 {
     private const int YearsMax = 5;
-    private const int FirstYear = 2, LastYear = 9990; // before and after them, clocks of some zone show no date any more
+    private const int FirstYear = 2, LastYear = 9990; // outside this range, date arithmetic could overflow DateTime
     private readonly CronField _minute, _hour, _day, _month, _weekday;
     private readonly TimeSpan _every;
     private readonly Zone? _zone;
@@ -26,7 +27,8 @@ public sealed class CronSchedule
 
     private CronSchedule(TimeSpan every) => _every = every;
 
-    /// <exception cref="FormatException">With upstream's words for what is wrong.</exception>
+    /// <summary>Parses a schedule.</summary>
+    /// <exception cref="FormatException">The schedule is invalid. The message matches upstream's.</exception>
     public static CronSchedule Parse(string text)
     {
         if (text.Length == 0)
@@ -37,7 +39,7 @@ public sealed class CronSchedule
         Zone? zone = null;
         if (text.StartsWith("TZ=", StringComparison.Ordinal) || text.StartsWith("CRON_TZ=", StringComparison.Ordinal))
         {
-            // The API refuses this today. Objects of older clusters may have it.
+            // Validation rejects a time zone prefix today, but CronJobs from older clusters may still have one.
             int end = text.IndexOf(' ', StringComparison.Ordinal);
             string name = text[(text.IndexOf('=', StringComparison.Ordinal) + 1)..(end < 0 ? text.Length : end)];
             zone = Zone.Find(name) ?? throw new FormatException($"provided bad location {name}: unknown time zone {name}");
@@ -56,9 +58,8 @@ public sealed class CronSchedule
             : throw new FormatException($"expected exactly 5 fields, found {fields.Length}: [{string.Join(' ', fields)}]");
     }
 
-    /// <summary>
-    /// What is wrong with a schedule that somebody writes, in upstream's words, or null (batch/validation: validateScheduleFormat).
-    /// </summary>
+    /// <summary>Validates a new schedule. Returns upstream's error message, or null if the schedule is valid.</summary>
+    /// <remarks>Kubernetes: pkg/apis/batch/validation validateScheduleFormat</remarks>
     public static string? FaultOf(string text)
     {
         try
@@ -73,7 +74,9 @@ public sealed class CronSchedule
         }
     }
 
-    /// <summary>The first time after <paramref name="after"/>, or null when there is none within five years.</summary>
+    /// <summary>
+    /// Returns the first scheduled time after <paramref name="after"/>, or null if nothing is scheduled within five years.
+    /// </summary>
     public DateTimeOffset? Next(DateTimeOffset after, Zone zone)
     {
         DateTimeOffset start = after.ToUniversalTime();
@@ -93,7 +96,7 @@ public sealed class CronSchedule
         zone = _zone ?? zone;
         DateTimeOffset time = start.AddSeconds(1);
         int yearMax = Wall(time).Year + YearsMax;
-        bool moved = false; // the parts below the one that is moved begin anew, once
+        bool moved = false; // the first advance of a field resets all smaller fields
         while (Wall(time).Year <= yearMax)
         {
             if (TryMonth(ref time) && TryDay(ref time) && TryHour(ref time) && TryMinute(ref time) && TrySecond(ref time))
@@ -106,7 +109,7 @@ public sealed class CronSchedule
 
         DateTime Wall(DateTimeOffset t) => t.UtcDateTime + zone.OffsetAt(t);
 
-        // Each answers false when its part began anew: then those above it are looked at again.
+        // Each Try function returns false if its field wrapped around; the larger fields must then be checked again.
         bool TryMonth(ref DateTimeOffset t)
         {
             while (!_month.Has(Wall(t).Month))
@@ -131,7 +134,7 @@ public sealed class CronSchedule
                 t = moved ? t : zone.At(Wall(t).Date);
                 moved = true;
                 t = zone.At(Wall(t).AddDays(1));
-                // Where a day does not begin at midnight, or midnight comes twice.
+                // A daylight saving change can skip or repeat midnight: move back to the start of the day.
                 int hour = Wall(t).Hour;
                 t = t.AddHours(hour > 12 ? 24 - hour : -hour);
                 if (Wall(t).Day == 1)

@@ -3,10 +3,7 @@ using NodaTime.TimeZones;
 
 namespace Kapell.Core.Schedules;
 
-/// <summary>
-/// A time zone by its name in the IANA database, which the program brings with it: the machine needs no files of its own, and every
-/// component knows the same zones.
-/// </summary>
+/// <summary>An IANA time zone. The database is embedded, so the host needs no tzdata and all components know the same zones.</summary>
 public sealed class Zone
 {
     private const int PartCharsMax = 14;
@@ -14,12 +11,13 @@ public sealed class Zone
 
     private Zone(Func<DateTimeOffset, TimeSpan> offset) => _offset = offset;
 
+    /// <summary>The UTC time zone.</summary>
     public static Zone Utc { get; } = new(static _ => TimeSpan.Zero);
 
-    /// <summary>A zone of the platform's, for the machine's own.</summary>
+    /// <summary>Wraps a .NET time zone. Used for the host's local zone.</summary>
     public static Zone Of(TimeZoneInfo zone) => new(zone.GetUtcOffset);
 
-    /// <summary>Null when there is no zone of this name. Letters count as they are written.</summary>
+    /// <summary>Finds a zone by its case-sensitive IANA name. Returns null for an unknown name.</summary>
     public static Zone? Find(string name)
     {
         if (name == "UTC")
@@ -27,7 +25,7 @@ public sealed class Zone
             return Utc;
         }
 
-        // The library also reads offsets as names; the database has none.
+        // NodaTime's providers also accept UTC offsets as names; only names from the IANA database are valid here.
         if (!TzdbDateTimeZoneSource.Default.CanonicalIdMap.ContainsKey(name))
         {
             return null;
@@ -37,9 +35,8 @@ public sealed class Zone
         return new Zone(time => zone.GetUtcOffset(Instant.FromDateTimeOffset(time)).ToTimeSpan());
     }
 
-    /// <summary>
-    /// What is wrong with a name in a CronJob's <c>timeZone</c>, in upstream's words, or null (batch/validation: validateTimeZone).
-    /// </summary>
+    /// <summary>Validates a CronJob's <c>timeZone</c>. Returns upstream's error message, or null if the name is valid.</summary>
+    /// <remarks>Kubernetes: pkg/apis/batch/validation validateTimeZone</remarks>
     public static string? FaultOf(string name) =>
         name.Length == 0 ? "timeZone must be nil or non-empty string"
         : !name.Split('/').All(IsPart) ? "unknown time zone " + name
@@ -48,12 +45,12 @@ public sealed class Zone
         : Find(name) is null ? "unknown time zone " + name
         : null;
 
-    /// <summary>What the clocks of the zone show, ahead of UTC.</summary>
+    /// <summary>Returns the zone's UTC offset at the given time.</summary>
     public TimeSpan OffsetAt(DateTimeOffset time) => _offset(time);
 
     /// <summary>
-    /// The moment at which clocks show this. Where they are put forward and never show it, or back and show it twice, one of the two
-    /// offsets counts, and always the same one as in Go (time.Date).
+    /// Converts a wall-clock time to an instant. For a time that daylight saving skips or repeats, it picks the same offset as Go's
+    /// time.Date.
     /// </summary>
     public DateTimeOffset At(DateTime wall)
     {

@@ -3,21 +3,25 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.Services;
 
-/// <summary>One endpoint of an EndpointSlice, with the meaning of its conditions applied: an absent condition has a default.</summary>
+/// <summary>One endpoint of an EndpointSlice, with the defaults for absent conditions applied.</summary>
 public sealed record ServiceEndpoint
 {
+    /// <summary>The endpoint's addresses, of the slice's address type.</summary>
     public required IReadOnlyList<string> Addresses { get; init; }
 
-    /// <summary>Takes new connections.</summary>
+    /// <summary>True if the endpoint accepts new connections.</summary>
     public required bool Ready { get; init; }
 
-    /// <summary>Would be ready if it were not being deleted.</summary>
+    /// <summary>True if the endpoint can serve traffic, even while it is terminating.</summary>
     public required bool Serving { get; init; }
 
+    /// <summary>True if the endpoint's pod is being deleted.</summary>
     public required bool Terminating { get; init; }
 
+    /// <summary>The node that hosts the endpoint; empty if unknown.</summary>
     public string NodeName { get; init; } = "";
 
+    /// <summary>The endpoint's hostname for DNS records; empty if it has none.</summary>
     public string Hostname { get; init; } = "";
 
     /// <summary>The zones that should use this endpoint; empty when the slice gives no such hint.</summary>
@@ -26,9 +30,11 @@ public sealed record ServiceEndpoint
     /// <summary>The nodes that should use this endpoint; empty when the slice gives no such hint.</summary>
     public IReadOnlyList<string> ForNodes { get; init; } = [];
 
+    /// <summary>The reference to the object behind the endpoint, usually a pod; undefined if absent.</summary>
     public JsonElement TargetRef { get; init; }
 
-    /// <summary>The endpoints of one slice. Upstream: discovery/v1 EndpointConditions says what absent conditions mean.</summary>
+    /// <summary>Returns the endpoints of an EndpointSlice.</summary>
+    /// <remarks>Kubernetes: staging/src/k8s.io/api/discovery/v1 EndpointConditions</remarks>
     public static IEnumerable<ServiceEndpoint> Of(KubeObject slice) => slice.Root.Items("endpoints").Select(Read);
 
     private static ServiceEndpoint Read(JsonElement endpoint)

@@ -6,19 +6,22 @@ using Kapell.Machinery;
 namespace Kapell.Core.Tokens;
 
 /// <summary>
-/// The public description of a cluster, a ConfigMap that everybody may read. Each join token signs it, so who has one knows whether it is
-/// genuine before knowing any certificate (cluster-bootstrap/token).
+/// The public ConfigMap <c>cluster-info</c>. It is signed with each bootstrap token, so a joining node can verify it before it trusts any
+/// certificate.
 /// </summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/cluster-bootstrap/token</remarks>
 public static class ClusterInfo
 {
-    /// <summary>The text that is signed: a kubeconfig without a user.</summary>
+    /// <summary>The data key of the signed content, a kubeconfig without a user.</summary>
     public const string Content = "kubeconfig";
 
+    /// <summary>The prefix of a signature's data key; the token ID follows it.</summary>
     public const string SignaturePrefix = "jws-kubeconfig-";
 
+    /// <summary>The namespace and name of the ConfigMap.</summary>
     public static readonly ObjectKey Key = new("kube-public", "cluster-info");
 
-    /// <summary>A JWS without its content, which stands beside it. Joining nodes compare the text, so the header's order counts.</summary>
+    /// <summary>Creates a detached JWS of the content. Joining nodes compare it as text, so the order of header fields matters.</summary>
     public static string Sign(string content, BootstrapToken token)
     {
         string header = Base64Url.EncodeToString(Encoding.UTF8.GetBytes($$"""{"alg":"HS256","kid":"{{token.Id}}"}"""));
@@ -26,7 +29,8 @@ public static class ClusterInfo
         return $"{header}..{Base64Url.EncodeToString(HMACSHA256.HashData(Encoding.UTF8.GetBytes(token.Secret), signed))}";
     }
 
-    /// <returns>Null when the description has no signature of this token at all.</returns>
+    /// <summary>Verifies the token's signature of the ConfigMap.</summary>
+    /// <returns>True if the signature is valid; null if the ConfigMap has no signature for this token.</returns>
     public static bool? IsSigned(KubeObject info, BootstrapToken token)
     {
         string signature = info.Root.Get("data").Text(SignaturePrefix + token.Id);

@@ -4,22 +4,24 @@ using Kapell.Machinery;
 
 namespace Kapell.Core.Volumes;
 
-/// <summary>Which volume suits which claim (component-helpers: storage/volume). Scheduler and binder ask the same questions.</summary>
+/// <summary>Matches PersistentVolumes to claims. Shared by the scheduler and the volume binder.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/component-helpers/storage/volume</remarks>
 public static class VolumeMatch
 {
     private const string Attributes = "volumeAttributesClassName";
 
-    /// <summary>The class of a claim or a volume; null for a claim that names none, which is not the same as an empty name.</summary>
+    /// <summary>Returns the storage class of a claim or volume; null if it is unset, which differs from an empty name.</summary>
     public static string? ClassOf(KubeObject o) => o.Annotations.TryGetValue(VolumeAnnotations.OldClass, out string? old) ? old
         : o.Spec.Has("storageClassName") ? o.Spec.Text("storageClassName") : null;
 
-    /// <summary>The claim and its volume know each other.</summary>
+    /// <summary>True if the claim names a volume and the binder has marked the binding as completed.</summary>
     public static bool IsBound(KubeObject claim) =>
         claim.Spec.Text("volumeName").Length > 0 && claim.Annotations.ContainsKey(VolumeAnnotations.BindCompleted);
 
-    /// <summary>True when the claim's volume is chosen only after a node is (WaitForFirstConsumer).</summary>
+    /// <summary>True if the storage class delays binding until a node is selected (WaitForFirstConsumer).</summary>
     public static bool WaitsForPod(KubeObject? storageClass) => storageClass?.Root.Text("volumeBindingMode") == "WaitForFirstConsumer";
 
+    /// <summary>True if the volume has no required node affinity or the node matches it.</summary>
     public static bool ReachedFrom(KubeObject volume, KubeObject node)
     {
         JsonElement required = volume.Spec.Get("nodeAffinity", "required");
@@ -27,7 +29,7 @@ public static class VolumeMatch
             || required.Items("nodeSelectorTerms").Any(t => NodeSelectorTerm.From(t).Matches(node));
     }
 
-    /// <summary>The volume is this claim's by its own word, or nobody's.</summary>
+    /// <summary>True if the volume's claimRef points to this claim. A claimRef without a UID matches by name.</summary>
     public static bool IsReservedFor(KubeObject volume, KubeObject claim)
     {
         JsonElement reference = volume.Spec.Get("claimRef");
@@ -36,8 +38,9 @@ public static class VolumeMatch
             && (reference.Text("uid").Length == 0 || reference.Text("uid") == claim.Uid);
     }
 
-    /// <param name="node">When not null, the volume must be reachable from there.</param>
-    /// <returns>A volume reserved for the claim, or else the smallest free one that is large enough; null when there is none.</returns>
+    /// <summary>Finds the best volume for a claim.</summary>
+    /// <param name="node">If not null, the volume's node affinity must match this node.</param>
+    /// <returns>A volume reserved for the claim, otherwise the smallest matching available volume, otherwise null.</returns>
     public static KubeObject? Best(KubeObject claim, IEnumerable<KubeObject> volumes, KubeObject? node)
     {
         Quantity wanted = SizeOf(claim.Spec.Get("resources", "requests"));
@@ -78,6 +81,7 @@ public static class VolumeMatch
         return best;
     }
 
+    /// <summary>Returns the <c>storage</c> quantity of a resource list; zero if it is absent or invalid.</summary>
     public static Quantity SizeOf(JsonElement amounts) =>
         Quantity.TryParse(amounts.Text("storage"), out Quantity size) ? size : Quantity.Zero;
 
