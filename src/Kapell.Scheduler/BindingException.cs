@@ -2,5 +2,5 @@ using Kapell.Base;
 
 namespace Kapell.Scheduler;
 
-/// <summary>What a pod needs on its node could not be prepared.</summary>
+/// <summary>A reserve plugin could not prepare a pod's volumes or devices before the binding.</summary>
 internal sealed class BindingException(string message) : Exception(message), IExpectedFailure;

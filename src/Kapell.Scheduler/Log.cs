@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Scheduler;
 
-/// <summary>Everything that the scheduler logs.</summary>
+/// <summary>The scheduler's log messages.</summary>
 internal static partial class Log
 {
     [LoggerMessage(1, LogLevel.Information, "pod {Pod} bound to node {Node}")]

@@ -10,9 +10,10 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Scheduler;
 
-/// <summary>Asks the scheduler's plugins about every node for one pod, as the cluster is now. Changes nothing.</summary>
+/// <summary>Explains where a pod could be scheduled, by running the default plugins against every node. Read-only.</summary>
 public static class PlacementReport
 {
+    /// <summary>Returns a verdict for every node: the feasible nodes by descending score, then the rejected ones.</summary>
     public static async Task<IReadOnlyList<NodeVerdict>> OfAsync(KubeClient client, KubeObject pod, TimeProvider time,
         CancellationToken cancellation)
     {

@@ -10,19 +10,20 @@ using Kapell.Scheduler.Plugins.DynamicResources;
 namespace Kapell.Scheduler;
 
 /// <summary>
-/// The cluster as the scheduler sees it, to try things on: nodes that do not exist yet, or the cluster without some that do. Everything
-/// tried is taken back. One owner; not safe for concurrent use.
+/// A scheduling simulation, in which nodes and pods can be added and removed and every change is undone afterwards. Used by the cluster
+/// autoscaler. Not thread-safe.
 /// </summary>
 public sealed class PlacementTrial
 {
     private readonly SchedulerCache _cache;
     private readonly SchedulingAlgorithm _algorithm;
     private readonly Stack<Action> _undo = new();
-    private readonly Dictionary<string, KubeObject> _pods = new(StringComparer.Ordinal); // as they were last read, by uid
+    private readonly Dictionary<string, KubeObject> _pods = new(StringComparer.Ordinal); // the pods of the last refresh, by UID
 
     internal PlacementTrial(SchedulerCache cache, IReadOnlyList<IFilterPlugin> filters) =>
         (_cache, _algorithm) = (cache, new SchedulingAlgorithm(filters, [], new Prng(1)));
 
+    /// <summary>Creates an empty simulation with the default profile's filters. The caller runs the informers afterwards.</summary>
     public static async Task<PlacementTrial> CreateAsync(KubeClient client, InformerFactory informers, TimeProvider time,
         CancellationToken cancellation)
     {
@@ -32,10 +33,10 @@ public sealed class PlacementTrial
         return new PlacementTrial(cache, PluginSet.Of(ProfileSettings.Default("default-scheduler"), sources).Filters);
     }
 
-    /// <summary>Null when there is no such node.</summary>
+    /// <summary>Returns the node with this name, or null.</summary>
     public NodeInfo? Node(string name) => _cache.Node(name) is { Node: not null } node ? node : null;
 
-    /// <summary>Takes over what has changed since the last time. Nothing may be on trial.</summary>
+    /// <summary>Updates the simulation to the cluster's current nodes and pods. No trial may be in progress.</summary>
     public void Refresh(IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods)
     {
         Check.That(_undo.Count == 0);
@@ -68,10 +69,10 @@ public sealed class PlacementTrial
         }
     }
 
-    /// <summary>What is tried from here on ends when the result is disposed of. Trials may lie in one another.</summary>
+    /// <summary>Starts a trial. Disposing of the result undoes all changes made since. Trials can be nested.</summary>
     public Trial Begin() => new(this, _undo.Count);
 
-    /// <summary>A node that does not exist yet, with the pods that each such node will have.</summary>
+    /// <summary>Adds a hypothetical node, and those of its DaemonSet pods that fit on it.</summary>
     public void AddNode(KubeObject node, IEnumerable<PodInfo> own)
     {
         _cache.SetNode(node);
@@ -85,7 +86,7 @@ public sealed class PlacementTrial
         }
     }
 
-    /// <summary>The node takes no more pods; those that are there stay until they are taken away.</summary>
+    /// <summary>Removes a node from scheduling. Its pods remain until they are removed separately.</summary>
     public void RemoveNode(string name)
     {
         KubeObject node = Node(name)!.Node!;
@@ -93,16 +94,17 @@ public sealed class PlacementTrial
         _undo.Push(() => _cache.SetNode(node));
     }
 
+    /// <summary>Removes a pod from its node until the current trial ends.</summary>
     public void RemovePod(PodInfo pod)
     {
         _cache.RemovePod(pod.Uid);
         _undo.Push(() => _cache.SetPod(pod));
     }
 
-    /// <summary>Puts the pod on a node where it fits.</summary>
-    /// <param name="pod">Without a node.</param>
+    /// <summary>Places the pod on the first node where it fits.</summary>
+    /// <param name="pod">A pod without a node.</param>
     /// <param name="among">The nodes that may be tried; null for all.</param>
-    /// <returns>The node; null when it fits on none.</returns>
+    /// <returns>The node's name; null if the pod fits on none.</returns>
     public string? Place(PodInfo pod, IReadOnlyCollection<string>? among = null)
     {
         string? found = _algorithm.FirstFit(pod, _cache.Nodes, among?.Select(_cache.Node).OfType<NodeInfo>());
@@ -114,7 +116,7 @@ public sealed class PlacementTrial
         return found;
     }
 
-    /// <summary>Why the pod does not fit on the node; null when it does.</summary>
+    /// <summary>Returns the reasons why the pod does not fit on the node; null if it fits.</summary>
     public IReadOnlyList<string>? Refusal(PodInfo pod, string node) => _algorithm.Ask(pod, _cache.Nodes, _cache.Node(node)!).Reasons;
 
     private void Put(PodInfo pod)
@@ -143,7 +145,7 @@ public sealed class PlacementTrial
         }
     }
 
-    /// <summary>Something that is tried.</summary>
+    /// <summary>The scope of a trial. Disposing of it undoes the trial's changes.</summary>
     public readonly struct Trial(PlacementTrial owner, int from) : IDisposable
     {
         public void Dispose() => owner.Back(from);

@@ -6,7 +6,7 @@ using Kapell.Scheduler.Plugins.DynamicResources;
 
 namespace Kapell.Scheduler;
 
-/// <summary>What plugins read from.</summary>
+/// <summary>The client, informers and shared state that plugins are built from.</summary>
 internal sealed class PluginSources(KubeClient client, InformerFactory informers, SchedulerCache cache, TimeProvider time)
 {
     private readonly HashSet<GroupVersionResource> _awaited = [];
@@ -19,19 +19,19 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
 
     public TimeProvider Time => time;
 
-    /// <summary>Whether the API server has resource.k8s.io/v1.</summary>
+    /// <summary>True if the API server serves resource.k8s.io/v1.</summary>
     public bool HasDevices { get; init; } = true;
 
-    /// <summary>Shared by all profiles.</summary>
+    /// <summary>The in-flight device allocations, shared by all profiles.</summary>
     public ClaimReservations Reservations { get; } = new();
 
-    /// <summary>Extended resources that only extenders count.</summary>
+    /// <summary>Extended resources that only extenders account for.</summary>
     public IReadOnlyCollection<string> OwnedByOthers { get; init; } = [];
 
-    /// <summary>Resources that a refused pod may wait for, beside nodes and pods.</summary>
+    /// <summary>The resources besides nodes and pods whose changes can make a pod schedulable.</summary>
     public IReadOnlyCollection<GroupVersionResource> Awaited => _awaited;
 
-    /// <summary>The resource's cache. When something in it changes, refused pods are tried again.</summary>
+    /// <summary>Returns the resource's informer, and registers its changes as a reason to retry unschedulable pods.</summary>
     public Informer Await(GroupVersionResource resource)
     {
         _awaited.Add(resource);

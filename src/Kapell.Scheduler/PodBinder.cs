@@ -6,7 +6,7 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler;
 
-/// <summary>Writes down that a pod has its node, after the plugins have written what they must.</summary>
+/// <summary>Binds a pod to its node, after the reserve plugins have prepared its volumes and devices.</summary>
 internal sealed class PodBinder(KubeClient client, ExtenderSet extenders)
 {
     public async Task BindAsync(PodProfile profile, PodInfo pod, string node, SemaphoreSlim places, CancellationToken stopping)
@@ -14,7 +14,7 @@ internal sealed class PodBinder(KubeClient client, ExtenderSet extenders)
         IReservePlugin[] waiting = [.. profile.Reserves.Where(r => r.HasWork(pod))];
         if (waiting.Length > 0)
         {
-            // This may take minutes, and others need the place meanwhile.
+            // Preparing can take minutes, so release the binding slot for other pods in the meantime.
             places.Release();
             try
             {
@@ -25,7 +25,7 @@ internal sealed class PodBinder(KubeClient client, ExtenderSet extenders)
             }
             catch (StatusException e)
             {
-                throw new BindingException(e.Message); // about what the pod uses, and not about the pod
+                throw new BindingException(e.Message); // wrapped, so that a claim's NotFound or Conflict is not read as the pod's
             }
             finally
             {

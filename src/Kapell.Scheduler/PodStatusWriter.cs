@@ -7,16 +7,16 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler;
 
-/// <summary>Tells pods why they wait and for which node, and ends those that make room for others.</summary>
+/// <summary>Writes the PodScheduled condition and the nominated node of pending pods, and deletes preemption victims.</summary>
 internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
 {
     private const int AttemptsMax = 4;
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
-    /// <summary>Writes the condition PodScheduled, unless it is there already.</summary>
-    /// <param name="pod">The pod that waits.</param>
-    /// <param name="why">Upstream's text.</param>
-    /// <param name="node">The node that it is promised; empty for none.</param>
+    /// <summary>Sets the condition PodScheduled to False, unless the status is already up to date.</summary>
+    /// <param name="pod">The unschedulable pod.</param>
+    /// <param name="why">The FailedScheduling message.</param>
+    /// <param name="node">The nominated node; empty for none.</param>
     public async Task RefuseAsync(KubeObject pod, string why, string node, CancellationToken stopping)
     {
         if (pod.Status.Text("nominatedNodeName") == node
@@ -35,7 +35,7 @@ internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
             ["conditions"] = new JsonArray(condition) }, stopping);
     }
 
-    /// <summary>Another pod, more important, takes the room that this one was promised.</summary>
+    /// <summary>Clears the nominated node of a pod that was displaced by one of higher priority.</summary>
     public Task WithdrawPromiseAsync(KubeObject pod, CancellationToken stopping) =>
         PatchAsync(pod, new JsonObject { ["nominatedNodeName"] = null }, stopping);
 
@@ -56,11 +56,12 @@ internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Gone already.
+            // The victim was already deleted or recreated.
         }
     }
 
-    // Without this a pod may wait for minutes and nobody, the autoscaler included, learns why (upstream: retry.DefaultBackoff).
+    // Retries transient failures: without the condition, neither users nor the autoscaler see for minutes why a pod is pending.
+    // Kubernetes: staging/src/k8s.io/client-go/util/retry DefaultBackoff
     private async Task PatchAsync(KubeObject pod, JsonObject status, CancellationToken stopping)
     {
         TimeSpan pause = RetryPause;

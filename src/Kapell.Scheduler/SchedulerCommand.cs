@@ -17,7 +17,8 @@ namespace Kapell.Scheduler;
 /// <summary><c>kapell scheduler</c>, with kube-scheduler's flags.</summary>
 public static class SchedulerCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 0 then, 1 when it could not start or lost its lease.</summary>
+    /// <summary>Runs the scheduler until <paramref name="stopping"/> is cancelled.</summary>
+    /// <returns>The exit code: 0 after a normal stop, 1 if the leader lease was lost, 2 for invalid flags or configuration.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {

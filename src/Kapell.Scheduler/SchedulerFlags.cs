@@ -8,7 +8,7 @@ using Kapell.Scheduler.Queue;
 
 namespace Kapell.Scheduler;
 
-/// <summary>kube-scheduler's flags, and how they go together with a settings file.</summary>
+/// <summary>Parses kube-scheduler's flags and merges them with the configuration file.</summary>
 internal sealed class SchedulerFlags
 {
     private readonly FlagSet _flags = new("kapell scheduler", "Places pods that have no node, from the API server's watch.");
@@ -20,7 +20,7 @@ internal sealed class SchedulerFlags
     {
         LeaderElectionOptions usual = new() { Name = "kube-scheduler", Identity = "" };
         _config = _flags.String("config", "",
-            "Path of a KubeSchedulerConfiguration. Flags for the election and the rate go before what it says.");
+            "Path of a KubeSchedulerConfiguration. Leader election and rate limit flags override it.");
         Written = new WrittenSettings(_flags);
         Connection = new ConnectionFlags(_flags, burst: 100);
         _name = _flags.String("scheduler-name", "default-scheduler", "Pods with this spec.schedulerName are placed.");
@@ -30,14 +30,14 @@ internal sealed class SchedulerFlags
         _flags.Group("Leader election");
         _elect = _flags.Bool("leader-elect", true, "Work only while holding the lease.");
         _identity = _flags.String("leader-elect-identity", "",
-            "Who we are in the lease; empty for host name and a random part. A fixed one takes its own lease again at once after a crash.");
+            "Holder identity in the Lease; empty for host name and a random suffix. A fixed one regains its lease at once after a crash.");
         _flags.Choice("leader-elect-resource-lock", "leases", ["leases"], "The kind of lock; only leases exist.");
         _leaseName = _flags.String("leader-elect-resource-name", usual.Name, "Name of the Lease.");
         _leaseNamespace = _flags.String("leader-elect-resource-namespace", usual.Namespace, "Namespace of the Lease.");
-        _duration = _flags.Duration("leader-elect-lease-duration", usual.LeaseDuration, "How long a silent leader is waited for.");
+        _duration = _flags.Duration("leader-elect-lease-duration", usual.LeaseDuration, "Time until an unrenewed lease expires.");
         _deadline = _flags.Duration("leader-elect-renew-deadline", usual.RenewDeadline,
-            "How long the leader tries to renew before it gives up.");
-        _retry = _flags.Duration("leader-elect-retry-period", usual.RetryPeriod, "Pause between tries.");
+            "How long the leader retries renewing the lease before it stops leading.");
+        _retry = _flags.Duration("leader-elect-retry-period", usual.RetryPeriod, "Pause between attempts on the lease.");
         Common = new CommonFlags(_flags, isControlPlane: true);
         _flags.Examples.Add("kapell scheduler --kubeconfig=/etc/kubernetes/scheduler.conf");
         _flags.Examples.Add("kapell scheduler --config=/etc/kubernetes/scheduler-config.yaml");
@@ -56,8 +56,8 @@ internal sealed class SchedulerFlags
     /// <summary>The settings in effect, as a KubeSchedulerConfiguration.</summary>
     public JsonObject Describe(SchedulerSettings settings) => SchedulerDocument.Of(settings, _config.Value);
 
-    /// <exception cref="FlagException">The command line is wrong.</exception>
-    /// <exception cref="SettingsException">The settings file is.</exception>
+    /// <exception cref="FlagException">The command line is invalid.</exception>
+    /// <exception cref="SettingsException">The configuration file is invalid.</exception>
     public SchedulerSettings Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);

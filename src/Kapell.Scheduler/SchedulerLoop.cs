@@ -12,16 +12,16 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Scheduler;
 
 /// <summary>
-/// One loop owns cache and queue and takes all changes from a bounded inbox; bindings are sent beside it, a bounded number at a time,
-/// and report back into the inbox. Everything it knows and does goes through the API server.
+/// The scheduler's main loop, which owns the cache and the queue and receives all changes through a bounded inbox. A bounded number of
+/// bindings run concurrently and report their results to the inbox. All reads and writes go through the API server.
 /// </summary>
 internal sealed class SchedulerLoop(
     PluginSources sources, IReadOnlyDictionary<string, PodProfile> profiles, Promises promises, SchedulingQueue queue,
     ExtenderSet extenders, ILogger log) : IDisposable
 {
-    private const int BindingsMax = 128; // a busy API server takes its time for each
+    private const int BindingsMax = 128; // concurrent bindings, to hide the latency of a busy API server
 
-    /// <summary>At the start each pod and node of the cluster is a change: upstream's largest clusters have 150,000 pods.</summary>
+    /// <summary>The inbox capacity. At startup every pod and node is posted, and Kubernetes supports up to 150,000 pods.</summary>
     private const int ChangesMax = 1_000_000;
     private static readonly TimeSpan IdleMax = TimeSpan.FromMinutes(1);
     private readonly SchedulerCache _cache = sources.Cache;
@@ -45,7 +45,7 @@ internal sealed class SchedulerLoop(
             OnDeleted = node => Post(() =>
             {
                 _cache.RemoveNode(node.Name);
-                queue.Notice(new ClusterChange(), Now); // spread pods count the places that there are
+                queue.Notice(new ClusterChange(), Now); // removing a topology domain can satisfy a spread constraint
             }),
         });
         informers.For(Resources.Pods).AddHandler(new InformerHandler
@@ -80,7 +80,7 @@ internal sealed class SchedulerLoop(
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // Asked to stop.
+            // Normal shutdown.
         }
         finally
         {
@@ -91,7 +91,9 @@ internal sealed class SchedulerLoop(
 
     public void Dispose() => _bindings.Dispose();
 
-    /// <summary>Called on an informer's loop: never waits long, the inbox is larger than a cluster.</summary>
+    /// <summary>
+    /// Queues a change for the loop. Informer handlers call it, so it never blocks; the inbox is sized for a whole cluster.
+    /// </summary>
     private void Post(Action change)
     {
         if (!_inbox.Writer.TryWrite(change))
@@ -119,7 +121,7 @@ internal sealed class SchedulerLoop(
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
             {
-                // Tried again after a growing pause; the others go on.
+                // Retry this pod with back-off, and continue with the others.
                 Broke(e, pod.Key.ToString());
                 _bindings.Release();
                 queue.PutBack(pod.Uid, retry: true, Now);
@@ -138,7 +140,7 @@ internal sealed class SchedulerLoop(
         }
         catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
         {
-            // Something in the queue is due.
+            // The idle timer expired: a queued pod may be due.
         }
     }
 
@@ -152,13 +154,13 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    /// <summary>Heartbeats change only conditions; they must not wake every waiting pod.</summary>
+    /// <summary>True if a node update affects scheduling. Heartbeats change only conditions and must not requeue pending pods.</summary>
     private static bool ChangedForScheduling(KubeObject a, KubeObject b) => !RawJson.Same(a.Spec, b.Spec)
         || !RawJson.Same(a.Status.Get("allocatable"), b.Status.Get("allocatable"))
         || !RawJson.Same(a.Metadata.Get("labels"), b.Metadata.Get("labels"));
 
-    /// <param name="old">Null when it is new.</param>
-    /// <param name="pod">As it is now.</param>
+    /// <param name="old">The previous state; null for a new pod.</param>
+    /// <param name="pod">The current state.</param>
     private void PodSeen(KubeObject? old, KubeObject pod)
     {
         PodInfo info = new(pod);
@@ -176,7 +178,7 @@ internal sealed class SchedulerLoop(
         }
         else if (!profiles.TryGetValue(info.SchedulerName, out PodProfile? profile) || _cache.Contains(pod.Uid))
         {
-            return; // another scheduler's, or on its way to the node that it got
+            return; // the pod belongs to another scheduler, or is assumed and being bound
         }
         else if (pod.IsDeleting || (info.IsGated && profile.KeepsGated))
         {
@@ -194,10 +196,13 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    /// <summary>Others may wait for the company of a pod, or for the room that it needs no more. Its status helps nobody.</summary>
-    /// <param name="old">What the watch said before; null for a new pod.</param>
-    /// <param name="before">The pod as it was counted until now; it may have been counted before the watch knew of its node.</param>
-    /// <param name="pod">As it is now.</param>
+    /// <summary>
+    /// Retries unschedulable pods: a scheduled or relabeled pod can satisfy their affinity, and a resized one frees resources. Other status
+    /// updates are ignored.
+    /// </summary>
+    /// <param name="old">The previous state from the watch; null for a new pod.</param>
+    /// <param name="before">The pod's previous cache entry, which may be an assumed pod.</param>
+    /// <param name="pod">The current state.</param>
     private void NoticePlaced(KubeObject? old, PodInfo? before, PodInfo pod)
     {
         if (old is null || before is null || old.Spec.Text("nodeName").Length == 0)
@@ -212,7 +217,7 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    /// <summary>The room that a pod was promised is free for others.</summary>
+    /// <summary>Removes a pod's nomination, and retries the pods that could use the freed resources.</summary>
     private void Withdraw(string uid)
     {
         if (promises.Remove(uid) is { } pod)
@@ -232,7 +237,7 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    /// <summary>No object stops the loop: what goes wrong with one is logged and counted.</summary>
+    /// <summary>Runs a step, and logs and counts any exception, so that one bad object cannot stop the loop.</summary>
     private void Guarded(string what, Action step)
     {
         try
@@ -251,7 +256,10 @@ internal sealed class SchedulerLoop(
         Log.Broke(log, e, what);
     }
 
-    /// <summary>Needs a place among <see cref="_bindings"/>, which the request gives back when it has ended.</summary>
+    /// <summary>
+    /// Runs one scheduling cycle. The caller holds a slot of <see cref="_bindings"/>, which the binding or status update releases when it
+    /// completes.
+    /// </summary>
     private async Task PlaceAsync(PodProfile profile, PodInfo pod, CancellationToken stopping)
     {
         Placement placement;
@@ -267,7 +275,7 @@ internal sealed class SchedulerLoop(
         }
 
         Candidates candidates = profile.Algorithm.Find(pod, _cache.Nodes);
-        bool onlyFilters = candidates.Fitting.Count == 0; // extenders give no hints
+        bool onlyFilters = candidates.Fitting.Count == 0; // extenders have no queueing hints
         try
         {
             await extenders.FilterAsync(pod, candidates, stopping);
@@ -297,7 +305,8 @@ internal sealed class SchedulerLoop(
 
         Tried("unschedulable");
         PreemptionPlan? plan = PlanFor(profile, pod, candidates);
-        queue.PutBack(pod.Uid, retry: false, Now, onlyFilters && plan is null ? candidates.Refusers : null); // the victims' end wakes it
+        // With preemption, any change retries the pod, including the deletion of its victims.
+        queue.PutBack(pod.Uid, retry: false, Now, onlyFilters && plan is null ? candidates.Refusers : null);
         Start(RefuseAsync(profile, pod, placement.Message, plan, stopping));
     }
 
@@ -321,7 +330,7 @@ internal sealed class SchedulerLoop(
             return null;
         }
 
-        // Those that waited for the same room, and are less important, look for another.
+        // Lower-priority pods nominated for the same node lose their nomination.
         plan = plan with { Displaced = [.. promises.On(plan.NodeName).Where(p => p.Priority < pod.Priority)] };
         foreach (PodInfo other in plan.Displaced)
         {
@@ -352,7 +361,7 @@ internal sealed class SchedulerLoop(
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
-            Log.StatusFailed(log, pod.Key.ToString(), ExceptionText.Of(e)); // the next try finds what is left to do
+            Log.StatusFailed(log, pod.Key.ToString(), ExceptionText.Of(e)); // the next attempt repeats the missing writes
             if (plan?.Victims.Count > 0)
             {
                 Post(() => queue.PutBack(pod.Uid, retry: true, Now));
@@ -360,7 +369,7 @@ internal sealed class SchedulerLoop(
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // The next leader does it.
+            // Shutting down: the next leader retries the pod.
         }
         finally
         {
@@ -368,7 +377,7 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    /// <param name="tried">Is told the result of the attempt.</param>
+    /// <param name="tried">Called with the result of the attempt, for metrics.</param>
     private async Task BindAsync(PodProfile profile, PodInfo pod, string node, Action<string> tried, CancellationToken stopping)
     {
         try
@@ -393,7 +402,7 @@ internal sealed class SchedulerLoop(
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // The next leader schedules it.
+            // Shutting down: the next leader schedules the pod.
         }
         finally
         {
@@ -401,7 +410,7 @@ internal sealed class SchedulerLoop(
         }
     }
 
-    /// <param name="gone">Bound by another or deleted: the watch says what is true.</param>
+    /// <param name="gone">True if the pod was deleted or bound by another scheduler; the watch will report its state.</param>
     private void Unbind(PodProfile profile, PodInfo pod, bool gone)
     {
         _cache.Forget(pod.Uid);
@@ -419,6 +428,6 @@ internal sealed class SchedulerLoop(
             queue.PutBack(pod.Uid, retry: true, Now);
         }
 
-        queue.Notice(new ClusterChange(), Now); // its room is free again, and so are its devices and volumes
+        queue.Notice(new ClusterChange(), Now); // the pod's resources, devices and volumes are free again
     }
 }

@@ -4,8 +4,8 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Cache;
 
 /// <summary>
-/// Nodes and the pods on them: as the watch tells, and beside that the pods this scheduler has just placed ("assumed") until the watch
-/// confirms them, so that the next pod does not get the same room. One owner; not safe for concurrent use.
+/// The scheduler's view of nodes and their pods. Besides pods from the watch it holds assumed pods, which were just scheduled and are not
+/// confirmed yet, so that their resources are not given out twice. Not thread-safe.
 /// </summary>
 public sealed class SchedulerCache
 {
@@ -14,16 +14,19 @@ public sealed class SchedulerCache
     private NodeCollection? _all;
     private readonly Dictionary<string, (PodInfo Pod, bool Assumed)> _pods = new(StringComparer.Ordinal);
 
-    /// <summary>The pods on nodes by namespace and labels.</summary>
+    /// <summary>The scheduled pods, grouped by namespace, labels and affinity.</summary>
     public PodKinds Kinds { get; } = new();
 
+    /// <summary>The index of the container images on each node.</summary>
     public NodeImages Images { get; } = new();
 
-    /// <summary>A list that stays the same until a node comes, goes or changes its labels.</summary>
+    /// <summary>All nodes. The same instance is returned until a node is added, removed or relabeled.</summary>
     public NodeCollection Nodes => _all ??= new NodeCollection([.. _nodes.Values], Node);
 
+    /// <summary>Returns the entry of a node, or null. An entry also exists for an unknown node that pods refer to.</summary>
     public NodeInfo? Node(string name) => _nodes.GetValueOrDefault(name);
 
+    /// <summary>Adds or updates a node.</summary>
     public void SetNode(KubeObject node)
     {
         NodeInfo info = NodeFor(node.Name);
@@ -36,6 +39,7 @@ public sealed class SchedulerCache
         }
     }
 
+    /// <summary>Removes a node. Its entry stays until its pods have been removed too.</summary>
     public void RemoveNode(string name)
     {
         if (_nodes.TryGetValue(name, out NodeInfo? info))
@@ -47,7 +51,7 @@ public sealed class SchedulerCache
         }
     }
 
-    /// <summary>The watch says that the pod is on its node, and lives.</summary>
+    /// <summary>Adds or updates a scheduled, non-terminal pod that the watch reported. This confirms an assumed pod.</summary>
     public void SetPod(PodInfo pod)
     {
         RemovePod(pod.Uid);
@@ -55,6 +59,7 @@ public sealed class SchedulerCache
         _pods[pod.Uid] = (pod, false);
     }
 
+    /// <summary>Removes a scheduled or assumed pod, if it is in the cache.</summary>
     public void RemovePod(string uid)
     {
         if (_pods.Remove(uid, out (PodInfo Pod, bool Assumed) known))
@@ -66,12 +71,13 @@ public sealed class SchedulerCache
         }
     }
 
+    /// <summary>True if the pod with this UID is scheduled or assumed.</summary>
     public bool Contains(string uid) => _pods.ContainsKey(uid);
 
-    /// <summary>The pod with its node, or null.</summary>
+    /// <summary>Returns the scheduled or assumed pod with this UID, or null.</summary>
     public PodInfo? Find(string uid) => _pods.TryGetValue(uid, out (PodInfo Pod, bool Assumed) known) ? known.Pod : null;
 
-    /// <summary>Counts the pod on the node before the API server has said so.</summary>
+    /// <summary>Accounts for a pod on its node before the API server has confirmed the binding.</summary>
     /// <param name="placed">The pod with its nodeName filled in.</param>
     public void Assume(PodInfo placed)
     {
@@ -79,7 +85,7 @@ public sealed class SchedulerCache
         _pods.Add(placed.Uid, (placed, true));
     }
 
-    /// <summary>Takes an assumption back, unless the watch has confirmed it meanwhile.</summary>
+    /// <summary>Removes an assumed pod, unless the watch has confirmed it in the meantime.</summary>
     public void Forget(string uid)
     {
         if (_pods.TryGetValue(uid, out (PodInfo Pod, bool Assumed) known) && known.Assumed)

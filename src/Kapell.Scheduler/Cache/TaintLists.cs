@@ -4,11 +4,12 @@ using Kapell.Core.Nodes;
 namespace Kapell.Scheduler.Cache;
 
 /// <summary>
-/// Nodes with the same taints share one list of them, so that a pod's tolerations are compared once and not for each node. One owner.
+/// Interns taint lists: nodes with equal taints share one list, so a pod's tolerations are compared once instead of once per node. Not
+/// thread-safe.
 /// </summary>
 internal sealed class TaintLists
 {
-    private const int KnownMax = 1000; // some taints carry the time
+    private const int KnownMax = 1000; // bounds the cache, because some taint values are timestamps
     private readonly Dictionary<string, IReadOnlyList<Taint>> _known = new(StringComparer.Ordinal);
 
     public IReadOnlyList<Taint> Of(JsonElement taints)

@@ -8,7 +8,8 @@ using Kapell.Scheduler.Extenders;
 
 namespace Kapell.Scheduler.Configuration;
 
-/// <summary>Reads <c>extenders</c>, by upstream's rules (apis/config/validation/validation.go).</summary>
+/// <summary>Reads and validates the <c>extenders</c> section of the configuration.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/apis/config/validation/validation.go</remarks>
 internal static class ExtenderReader
 {
     private static readonly TimeSpan AnswerTime = TimeSpan.FromSeconds(5);
@@ -39,13 +40,13 @@ internal static class ExtenderReader
     {
         if (!Uri.TryCreate(node.Text("urlPrefix"), UriKind.Absolute, out Uri? url) || url.Scheme is not ("http" or "https"))
         {
-            throw node.Wrong("urlPrefix", "is no address", "write one such as http://127.0.0.1:8888/scheduler");
+            throw node.Wrong("urlPrefix", "is not an HTTP or HTTPS URL", "write one such as http://127.0.0.1:8888/scheduler");
         }
 
         if (node.Text("preemptVerb").Length > 0)
         {
-            throw node.Wrong("preemptVerb", "extenders are not asked which pods to end",
-                "remove the line; the extender still filters the node when the room is there");
+            throw node.Wrong("preemptVerb", "preemption through extenders is not supported",
+                "remove the line; the extender still filters the node after the victims have terminated");
         }
 
         string prioritize = node.Text("prioritizeVerb");
@@ -60,7 +61,7 @@ internal static class ExtenderReader
             string name = item.Text("name");
             if (!name.Contains('/', StringComparison.Ordinal) || Names.IsQualifiedName(name).Count > 0 || !resources.Add(name))
             {
-                throw item.Wrong("name", $"\"{name}\" is no extended resource, or stands here twice", "write one such as example.com/gpu");
+                throw item.Wrong("name", $"\"{name}\" is a duplicate or not an extended resource", "write one such as example.com/gpu");
             }
 
             if (item.Bool("ignoredByScheduler", absent: false))
@@ -90,7 +91,7 @@ internal static class ExtenderReader
         return extender;
     }
 
-    /// <summary>As upstream: without an authority the server's certificate is not checked.</summary>
+    /// <summary>Applies an extender's tlsConfig. As in upstream, the server certificate is not verified if no CA is given.</summary>
     private static RestConfig Tls(RestConfig server, SettingsNode tls)
     {
         string authority = Pem(tls, "ca"), certificate = Pem(tls, "cert"), key = Pem(tls, "key");

@@ -1,14 +1,15 @@
 namespace Kapell.Scheduler.Configuration;
 
-/// <summary>A plugin by upstream's name, with the extension points at which it can be switched.</summary>
+/// <summary>A built-in plugin: its upstream name, default weight and extension points.</summary>
 internal sealed record KnownPlugin(string Name, int Weight, params IReadOnlyList<string> Points)
 {
-    /// <summary>The points in the order in which a pod meets them.</summary>
+    /// <summary>All extension points, in the order in which they run.</summary>
     public static readonly IReadOnlyList<string> AllPoints =
         ["preEnqueue", "queueSort", "preFilter", "filter", "postFilter", "preScore", "score", "reserve", "permit", "preBind", "bind",
             "postBind"];
 
-    /// <summary>In upstream's order, with its weights (apis/config/v1/default_plugins.go).</summary>
+    /// <summary>All plugins, in upstream's default order and with its default weights.</summary>
+    /// <remarks>Kubernetes: pkg/scheduler/apis/config/v1/default_plugins.go</remarks>
     public static readonly IReadOnlyList<KnownPlugin> All =
     [
         new("SchedulingGates", 0, "preEnqueue"),

@@ -4,7 +4,8 @@ using Kapell.Scheduler.Plugins.NodeResources;
 
 namespace Kapell.Scheduler.Configuration;
 
-/// <summary>Reads <c>pluginConfig</c>, by upstream's rules (apis/config/validation/validation_pluginargs.go).</summary>
+/// <summary>Reads and validates a profile's <c>pluginConfig</c>.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/apis/config/validation/validation_pluginargs.go</remarks>
 internal static class PluginArgumentsReader
 {
     private const int WeightMax = 100;
@@ -19,7 +20,7 @@ internal static class PluginArgumentsReader
             string name = item.Text("name");
             if (!seen.Add(name))
             {
-                throw item.Wrong("name", $"{name} stands here twice", "join the two items");
+                throw item.Wrong("name", $"{name} is listed twice", "join the two items");
             }
 
             if (item.Object("args") is { } args)
@@ -113,7 +114,7 @@ internal static class PluginArgumentsReader
             string name = item.Text("name");
             if (name.Length == 0 || resources.Exists(r => r.Name == name))
             {
-                throw item.Wrong("name", "is empty or stands here twice", "name each resource once");
+                throw item.Wrong("name", "is empty or is listed twice", "name each resource once");
             }
 
             resources.Add((name, item.Int("weight", 1, 1, weightMax)));
@@ -199,7 +200,7 @@ internal static class PluginArgumentsReader
     {
         TimeSpan usual = new PluginArguments().DeviceFilterTimeout, bindingUsual = TimeSpan.FromMinutes(10);
         return args.Duration("bindingTimeout", bindingUsual) == bindingUsual ? args.Duration("filterTimeout", usual, allowsNone: true)
-            : throw args.Wrong("bindingTimeout", "cannot be chosen: devices that become ready only later are not given to pods",
+            : throw args.Wrong("bindingTimeout", "cannot be chosen: devices with binding conditions are not allocated",
                 "remove the line");
     }
 

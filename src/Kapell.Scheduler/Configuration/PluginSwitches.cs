@@ -1,16 +1,17 @@
 namespace Kapell.Scheduler.Configuration;
 
 /// <summary>
-/// Which plugins work at which extension point, in which order and with which weight: upstream's defaults, changed by a profile's
-/// <c>plugins</c> (apis/config/v1/default_plugins.go, framework/runtime/framework.go).
+/// The enabled plugins of each extension point, with their order and weights: upstream's defaults merged with a profile's <c>plugins</c>
+/// section.
 /// </summary>
+/// <remarks>Kubernetes: pkg/scheduler/apis/config/v1/default_plugins.go, pkg/scheduler/framework/runtime/framework.go</remarks>
 internal sealed class PluginSwitches
 {
     private const string Everything = "*";
     private readonly Dictionary<string, IReadOnlyList<PluginChoice>> _points = new(StringComparer.Ordinal);
 
-    /// <param name="plugins">Null for the defaults.</param>
-    /// <param name="path">Of the profile, for messages.</param>
+    /// <param name="plugins">The profile's <c>plugins</c> section; null for the defaults.</param>
+    /// <param name="path">The profile's field path, for error messages.</param>
     public PluginSwitches(SettingsNode? plugins, string path)
     {
         PluginChoice[] all = [.. KnownPlugin.All.Select(static p => new PluginChoice(p.Name, p.Weight))];
@@ -24,7 +25,7 @@ internal sealed class PluginSwitches
             PluginChoice[] inherited = own.Disabled.Contains(Everything) ? []
                 : [.. everywhere.Where(p => KnownPlugin.Find(p.Name)!.Points.Contains(point) && !own.Disabled.Contains(p.Name))];
 
-            // First those of the defaults that the point names itself, then the other defaults, then the rest of what it names.
+            // Order: default plugins that this point enables explicitly, then the other defaults, then the remaining enabled plugins.
             PluginChoice[] named = [.. own.Enabled.Where(e => inherited.Any(p => p.Name == e.Name))];
             _points[point] = [.. named, .. inherited.Where(p => own.Enabled.All(e => e.Name != p.Name)), .. own.Enabled.Except(named)];
         }
@@ -39,7 +40,8 @@ internal sealed class PluginSwitches
     public bool Has(string point, string plugin) => _points[point].Any(p => p.Name == plugin);
 
     /// <summary>
-    /// A plugin works as a whole: what upstream does in steps, Kapell does in one. A choice that would part them is refused.
+    /// Rejects plugin selections that cannot work. Kapell merges some of upstream's extension points, such as preFilter and filter, so a
+    /// plugin cannot run at only one of them.
     /// </summary>
     private void Check(string path)
     {
@@ -73,7 +75,7 @@ internal sealed class PluginSwitches
         }
     }
 
-    /// <summary>What a profile says of one extension point.</summary>
+    /// <summary>The plugins that a profile enables and disables at one extension point.</summary>
     private sealed record Changes(IReadOnlyList<PluginChoice> Enabled, IReadOnlyList<string> Disabled)
     {
         private static readonly Changes None = new([], []);
@@ -91,7 +93,7 @@ internal sealed class PluginSwitches
                 string name = NameOf(item);
                 if (enabled.Exists(e => e.Name == name))
                 {
-                    throw item.Wrong("name", $"{name} stands here twice", "remove one of the two");
+                    throw item.Wrong("name", $"{name} is listed twice", "remove one of the two");
                 }
 
                 if (point != "multiPoint" && !KnownPlugin.Find(name)!.Points.Contains(point))
@@ -108,7 +110,7 @@ internal sealed class PluginSwitches
             foreach (SettingsNode item in node.Objects("disabled"))
             {
                 disabled.Add(item.Text("name") == Everything ? Everything : NameOf(item));
-                _ = item.Int("weight", 0, 0, int.MaxValue); // upstream writes it here, too; nothing has a weight when it is off
+                _ = item.Int("weight", 0, 0, int.MaxValue); // ignored: upstream also writes a weight for disabled plugins
                 item.End();
             }
 
@@ -124,6 +126,6 @@ internal sealed class PluginSwitches
     }
 }
 
-/// <summary>A plugin that is on.</summary>
-/// <param name="Weight">Of its scores; 0 counts as 1.</param>
+/// <summary>An enabled plugin.</summary>
+/// <param name="Weight">The weight of its scores; 0 means 1.</param>
 internal sealed record PluginChoice(string Name, int Weight);

@@ -7,7 +7,7 @@ namespace Kapell.Scheduler.Configuration;
 /// <summary>The settings in effect as a KubeSchedulerConfiguration, for <c>/configz</c> and <c>--write-config-to</c>.</summary>
 internal static class SchedulerDocument
 {
-    /// <param name="file">The file that the settings were read from, or empty. Its profiles and extenders are taken as they stand.</param>
+    /// <param name="file">The configuration file, or empty. Its profiles and extenders are copied unchanged.</param>
     public static JsonObject Of(SchedulerSettings settings, string file)
     {
         JsonObject document = (file.Length > 0 ? YamlToJson.Convert(File.ReadAllBytes(file), out _) as JsonObject : null) ?? [];
@@ -30,7 +30,7 @@ internal static class SchedulerDocument
         return document;
     }
 
-    /// <summary>Removes the extenders' private keys from a document, which is changed.</summary>
+    /// <summary>Removes the extenders' TLS private keys from the document, in place.</summary>
     public static JsonObject WithoutKeys(JsonObject document)
     {
         foreach (JsonNode? extender in document["extenders"] as JsonArray ?? [])

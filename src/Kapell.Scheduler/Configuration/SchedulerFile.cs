@@ -6,17 +6,18 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.Scheduler.Configuration;
 
 /// <summary>
-/// A KubeSchedulerConfiguration. What it says takes effect, or it is refused. Fields about things that Kapell does in one way only are
-/// accepted with upstream's default, so that a file that upstream wrote can be used.
+/// Reads a KubeSchedulerConfiguration. Every field either takes effect or is rejected. Fields that Kapell cannot vary are accepted with
+/// upstream's default, so that files written by kube-scheduler work.
 /// </summary>
 internal static class SchedulerFile
 {
     public const string ApiVersion = "kubescheduler.config.k8s.io/v1";
 
-    /// <summary>A lease must outlast several tries to renew it (leaderelection.go: JitterFactor).</summary>
+    /// <summary>The renew deadline must exceed the retry period by this factor.</summary>
+    /// <remarks>Kubernetes: staging/src/k8s.io/client-go/tools/leaderelection/leaderelection.go JitterFactor</remarks>
     private const double RetriesMin = 1.2;
 
-    /// <exception cref="SettingsException">The file cannot be read, or something in it is wrong.</exception>
+    /// <exception cref="SettingsException">The file is unreadable or invalid.</exception>
     public static SchedulerSettings Load(string path)
     {
         try
@@ -45,7 +46,7 @@ internal static class SchedulerFile
 
         if (duplicates.Count > 0)
         {
-            throw new SettingsException(duplicates[0], "stands in the file twice", "remove one of the two");
+            throw new SettingsException(duplicates[0], "appears twice in the file", "remove one of the two");
         }
 
         SettingsNode file = new(document is JsonObject whole ? new KubeObject(JsonBytes.Of(whole)).Root : default, "");
@@ -74,14 +75,14 @@ internal static class SchedulerFile
 
     private static void Fixed(SettingsNode file)
     {
-        file.Bool("enableProfiling", absent: true); // no port is opened that could serve profiles
+        file.Bool("enableProfiling", absent: true); // accepted without effect: no pprof endpoint is served
         file.Bool("enableContentionProfiling", absent: true);
         if (file.Int("parallelism", 16, 1, int.MaxValue) != 16)
         {
             throw file.Wrong("parallelism", "cannot be chosen: one thread places all pods", "remove the line");
         }
 
-        // Caches are filled when this scheduler leads, which is what true asks for; false is upstream's default.
+        // Caches always start only once this scheduler leads, as with true. False is accepted because it is upstream's default.
         file.Bool("delayCacheUntilActive", absent: false);
     }
 
@@ -132,7 +133,7 @@ internal static class SchedulerFile
 
     private static SchedulerSettings Connection(SchedulerSettings settings, SettingsNode node)
     {
-        // Kapell speaks JSON with the API server; upstream's default allows that.
+        // Kapell always talks JSON to the API server. Protobuf is accepted here because it is upstream's default.
         node.Choice("acceptContentTypes", "", "", "application/json");
         node.Choice("contentType", "application/json", "application/json", "application/vnd.kubernetes.protobuf");
         settings = settings with

@@ -3,12 +3,12 @@ using Kapell.Scheduler.Extenders;
 
 namespace Kapell.Scheduler.Configuration;
 
-/// <summary>Everything that a settings file or the flags decide.</summary>
+/// <summary>The scheduler's settings, merged from the configuration file and the flags.</summary>
 internal sealed record SchedulerSettings
 {
     public required IReadOnlyList<ProfileSettings> Profiles { get; init; }
 
-    /// <summary>Empty when the file names none.</summary>
+    /// <summary>The path of the kubeconfig; empty if none is configured.</summary>
     public string Kubeconfig { get; init; } = "";
 
     /// <summary>Requests per second to the API server; 0 for no limit.</summary>
@@ -24,18 +24,18 @@ internal sealed record SchedulerSettings
 
     public TimeSpan BackoffMax { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>The longest wait of an unschedulable pod for a change that could help it.</summary>
+    /// <summary>How long a pod stays unschedulable before it is retried even without a cluster change.</summary>
     public TimeSpan UnschedulableMax { get; init; } = TimeSpan.FromMinutes(5);
 
     public IReadOnlyList<ExtenderSettings> Extenders { get; init; } = [];
 
-    /// <summary>What holds without a file, for one scheduler name.</summary>
+    /// <summary>Returns the settings without a configuration file: one default profile with this scheduler name.</summary>
     public static SchedulerSettings Default(string name) => new() { Profiles = [ProfileSettings.Default(name)] };
 }
 
-/// <summary>How pods with one scheduler name are placed.</summary>
+/// <summary>The settings of one scheduling profile.</summary>
 /// <param name="SchedulerName">The pods' spec.schedulerName.</param>
-/// <param name="Percentage">How many nodes must fit before the search ends, of a hundred; 0 lets the size of the cluster decide.</param>
+/// <param name="Percentage">The value of percentageOfNodesToScore; 0 derives it from the cluster size.</param>
 internal sealed record ProfileSettings(string SchedulerName, PluginSwitches Plugins, PluginArguments Arguments, int Percentage)
 {
     public static ProfileSettings Default(string name) => new(name, new PluginSwitches(null, ""), new PluginArguments(), 0);

@@ -4,9 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Configuration;
 
-/// <summary>
-/// An object of the settings file. Every field is asked for by its name, and <see cref="End"/> refuses those that nobody asked for.
-/// </summary>
+/// <summary>A strict reader for one object of the configuration file: <see cref="End"/> rejects every field that was not read.</summary>
 internal sealed class SettingsNode
 {
     private readonly JsonElement _value;
@@ -34,9 +32,9 @@ internal sealed class SettingsNode
 
     public string Text(string field, string absent = "") =>
         !Has(field) ? absent : _value.Get(field) is { ValueKind: JsonValueKind.String } text ? text.GetString()!
-            : throw Wrong(field, "is no text", "put it in quotes");
+            : throw Wrong(field, "is not a string", "put it in quotes");
 
-    /// <summary>A text that may only be one of a few.</summary>
+    /// <summary>Reads a string that must be one of the given choices.</summary>
     public string Choice(string field, string absent, params ReadOnlySpan<string> choices)
     {
         string text = Text(field, absent);
@@ -57,14 +55,14 @@ internal sealed class SettingsNode
 
         JsonElement value = _value.Get(field);
         return value.ValueKind == JsonValueKind.Number && value.TryGetInt32(out int number) && number >= min && number <= max ? number
-            : throw Wrong(field, $"{value.GetRawText()} is no whole number from {min} to {max}", $"write a number from {min} to {max}");
+            : throw Wrong(field, $"{value.GetRawText()} is not an integer from {min} to {max}", $"write a number from {min} to {max}");
     }
 
     public double Number(string field, double absent) =>
         !Has(field) ? absent : _value.Get(field) is { ValueKind: JsonValueKind.Number } number ? number.GetDouble()
-            : throw Wrong(field, "is no number", "write a number");
+            : throw Wrong(field, "is not a number", "write a number");
 
-    /// <summary>A duration of Go, such as <c>15s</c>.</summary>
+    /// <summary>Reads a Go duration, such as <c>15s</c>.</summary>
     public TimeSpan Duration(string field, TimeSpan absent, bool allowsNone = false)
     {
         if (!Has(field))
@@ -84,7 +82,7 @@ internal sealed class SettingsNode
         }
     }
 
-    /// <summary>Null when it is absent.</summary>
+    /// <summary>Reads a nested object; null if the field is absent.</summary>
     public SettingsNode? Object(string field) => Has(field) ? new SettingsNode(_value.Get(field), At(field)) : null;
 
     public IReadOnlyList<SettingsNode> Objects(string field) =>
@@ -93,15 +91,15 @@ internal sealed class SettingsNode
     public IReadOnlyList<string> Texts(string field) =>
         [.. Items(field).Select(
             (item, i) => item.ValueKind == JsonValueKind.String ? item.GetString()!
-                : throw new SettingsException($"{At(field)}[{i}]", "is no text", "put it in quotes"))];
+                : throw new SettingsException($"{At(field)}[{i}]", "is not a string", "put it in quotes"))];
 
-    /// <summary>For parts that are read as they are in objects of the API.</summary>
+    /// <summary>Returns a field's raw JSON, for parts that have the same format as in API objects.</summary>
     public JsonElement Raw(string field) => Has(field) ? _value.Get(field) : default;
 
-    /// <summary>Refuses a value that would have no effect here.</summary>
+    /// <summary>Creates the exception for an invalid or unsupported value of a field.</summary>
     public SettingsException Wrong(string field, string problem, string next) => new(At(field), problem, next);
 
-    /// <summary>Call it when all known fields are read.</summary>
+    /// <summary>Rejects unknown fields. Call it after all known fields have been read.</summary>
     public void End()
     {
         foreach (JsonProperty field in _value.EnumerateObject().Where(f => !_asked.Contains(f.Name)))
@@ -112,5 +110,5 @@ internal sealed class SettingsNode
 
     private IEnumerable<JsonElement> Items(string field) =>
         !Has(field) ? [] : _value.Get(field).ValueKind == JsonValueKind.Array ? _value.Items(field)
-            : throw Wrong(field, "is no list", "begin each item with \"- \"");
+            : throw Wrong(field, "is not a list", "begin each item with \"- \"");
 }

@@ -7,7 +7,8 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Extenders;
 
-/// <summary>Speaks with one extender (upstream: extender.go). Its answers' fields may be written in any case, as Go reads them.</summary>
+/// <summary>The HTTP client of one scheduler extender. Response fields are matched case-insensitively, as in Go.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/extender.go</remarks>
 internal sealed class Extender(ExtenderSettings settings, HttpMessageHandler handler, TimeProvider time) : IDisposable
 {
     private const long AnswerBytesMax = 256 << 20;
@@ -20,7 +21,7 @@ internal sealed class Extender(ExtenderSettings settings, HttpMessageHandler han
         settings.Resources.Count == 0 || pod.Object.Spec.Items("containers").Concat(pod.Object.Spec.Items("initContainers"))
         .Any(c => Asks(c.Get("resources", "requests")) || Asks(c.Get("resources", "limits")));
 
-    /// <summary>Takes away the nodes that the extender does not want.</summary>
+    /// <summary>Removes the nodes that the extender rejects from the candidates.</summary>
     public async Task FilterAsync(PodInfo pod, Candidates candidates, CancellationToken stopping)
     {
         JsonElement answer = await AskAsync(settings.FilterVerb, About(pod, candidates.Fitting), stopping);
@@ -48,13 +49,13 @@ internal sealed class Extender(ExtenderSettings settings, HttpMessageHandler han
         candidates.Fitting.RemoveAll(n => !kept.Contains(n.Name));
     }
 
-    /// <summary>Adds its points, weighted, to those of each node.</summary>
+    /// <summary>Adds the extender's weighted scores to each node's total.</summary>
     public async Task PrioritizeAsync(PodInfo pod, IReadOnlyList<NodeInfo> nodes, Dictionary<string, long> points,
         CancellationToken stopping)
     {
         JsonElement answer = await AskAsync(settings.PrioritizeVerb, About(pod, nodes), stopping);
         foreach (JsonElement item in answer.ValueKind == JsonValueKind.Array ? answer.EnumerateArray()
-            : throw new ExtenderException($"extender {settings.Server.Server}: its scores are no list"))
+            : throw new ExtenderException($"extender {settings.Server.Server}: its scores are not a list"))
         {
             string host = Get(item, "Host").GetString() ?? "";
             points[host] = points.GetValueOrDefault(host)

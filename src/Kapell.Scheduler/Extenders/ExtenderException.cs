@@ -2,5 +2,5 @@ using Kapell.Base;
 
 namespace Kapell.Scheduler.Extenders;
 
-/// <summary>An extender refused its work or could not be reached.</summary>
+/// <summary>An extender returned an error or could not be reached.</summary>
 internal sealed class ExtenderException(string message) : Exception(message), IExpectedFailure;

@@ -2,11 +2,11 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Extenders;
 
-/// <summary>All extenders, asked one after another.</summary>
-/// <param name="ignored">Told why an extender was passed over.</param>
+/// <summary>Calls all configured extenders in order.</summary>
+/// <param name="ignored">Called with the error when a failing extender is skipped.</param>
 internal sealed class ExtenderSet(IReadOnlyList<Extender> extenders, Action<string> ignored) : IDisposable
 {
-    /// <exception cref="ExtenderException">One that the pod needs gave no answer.</exception>
+    /// <exception cref="ExtenderException">An extender that is not ignorable failed.</exception>
     public async Task FilterAsync(PodInfo pod, Candidates candidates, CancellationToken stopping)
     {
         foreach (Extender extender in extenders.Where(e => e.Settings.FilterVerb.Length > 0 && e.IsFor(pod)))
@@ -18,14 +18,14 @@ internal sealed class ExtenderSet(IReadOnlyList<Extender> extenders, Action<stri
         }
     }
 
-    /// <returns>Points by node; null when no extender has a word.</returns>
+    /// <returns>The scores by node name; null if no extender was asked to score.</returns>
     public async Task<IReadOnlyDictionary<string, long>?> PrioritizeAsync(PodInfo pod, IReadOnlyList<NodeInfo> nodes,
         CancellationToken stopping)
     {
         Dictionary<string, long>? points = null;
         foreach (Extender extender in extenders.Where(e => e.Settings.PrioritizeVerb.Length > 0 && nodes.Count > 1 && e.IsFor(pod)))
         {
-            // A pod can do without anybody's preferences.
+            // Scores are only preferences, so a failed prioritize call never fails the pod.
             Dictionary<string, long> sum = points ??= new(StringComparer.Ordinal);
             await TryAsync(isIgnorable: true, () => extender.PrioritizeAsync(pod, nodes, sum, stopping));
         }

@@ -2,13 +2,13 @@ using Kapell.Client;
 
 namespace Kapell.Scheduler.Extenders;
 
-/// <summary>A program that takes part in scheduling over HTTP.</summary>
+/// <summary>The configuration of a scheduler extender, an HTTP service that filters, scores or binds.</summary>
 internal sealed record ExtenderSettings
 {
-    /// <summary>Address, certificates and how long an answer may take.</summary>
+    /// <summary>The extender's URL prefix, TLS settings and timeout.</summary>
     public required RestConfig Server { get; init; }
 
-    /// <summary>Last parts of the address; an empty one means that the extender is not asked.</summary>
+    /// <summary>The verb that is appended to the URL prefix for filter calls. For all verbs, empty disables the call.</summary>
     public string FilterVerb { get; init; } = "";
 
     public string PrioritizeVerb { get; init; } = "";
@@ -17,15 +17,15 @@ internal sealed record ExtenderSettings
 
     public long Weight { get; init; } = 1;
 
-    /// <summary>It knows the nodes, so names are enough.</summary>
+    /// <summary>True if the extender caches nodes (nodeCacheCapable), so only node names are sent.</summary>
     public bool KnowsNodes { get; init; }
 
-    /// <summary>Pods are placed without it when it does not answer.</summary>
+    /// <summary>True if scheduling continues without the extender when it fails.</summary>
     public bool IsIgnorable { get; init; }
 
-    /// <summary>Only pods that ask for one of these go to it; empty for all pods.</summary>
+    /// <summary>The managed resources: only pods that use one of them are sent to the extender. Empty means all pods.</summary>
     public IReadOnlySet<string> Resources { get; init; } = new HashSet<string>();
 
-    /// <summary>Those of them that only the extender counts.</summary>
+    /// <summary>The managed resources with ignoredByScheduler, which only the extender accounts for.</summary>
     public IReadOnlySet<string> OwnResources { get; init; } = new HashSet<string>();
 }

@@ -2,21 +2,24 @@ using System.Text;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>What filters said of the nodes for one pod.</summary>
+/// <summary>The result of filtering the nodes for one pod.</summary>
 public sealed class Candidates
 {
     private readonly SortedDictionary<string, int> _reasons = new(StringComparer.Ordinal);
 
+    /// <summary>The feasible nodes, which passed all filters.</summary>
     public List<NodeInfo> Fitting { get; } = [];
 
-    /// <summary>Nodes on which the end of other pods would not help.</summary>
+    /// <summary>The names of nodes where preemption would not help (UnschedulableAndUnresolvable).</summary>
     public HashSet<string> Hopeless { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Those that have refused a node; empty when somebody else did, or nobody was asked.</summary>
+    /// <summary>The filter plugins that rejected at least one node. Rejections by extenders are not recorded here.</summary>
     public HashSet<IFilterPlugin> Refusers { get; } = [];
 
+    /// <summary>The number of nodes that were evaluated.</summary>
     public int Considered { get; set; }
 
+    /// <summary>Records why a node was rejected.</summary>
     public void Refuse(string node, FilterResult result)
     {
         if (result.Unresolvable)
@@ -30,7 +33,7 @@ public sealed class Candidates
         }
     }
 
-    /// <summary>Upstream's FailedScheduling text.</summary>
+    /// <summary>Returns the FailedScheduling message in upstream's format.</summary>
     public string Explain()
     {
         if (Considered == 0)

@@ -3,15 +3,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>Which nodes have which container images, as they report it. One owner.</summary>
+/// <summary>An index from container images to the nodes that report them in status.images. Not thread-safe.</summary>
 public sealed class NodeImages
 {
     private readonly Dictionary<string, Places> _images = new(StringComparer.Ordinal);
 
-    /// <summary>Takes over what a node reports now.</summary>
+    /// <summary>Updates the index for a node that was added, changed or deleted.</summary>
     /// <param name="name">The node's name.</param>
-    /// <param name="before">What was known of it; null for a new one.</param>
-    /// <param name="now">Null for one that is gone.</param>
+    /// <param name="before">The previous state of the node; null for a new node.</param>
+    /// <param name="now">The current state of the node; null for a deleted node.</param>
     public void Set(string name, KubeObject? before, KubeObject? now)
     {
         JsonElement old = before?.Status.Get("images") ?? default, images = now?.Status.Get("images") ?? default;
@@ -42,13 +42,15 @@ public sealed class NodeImages
         }
     }
 
-    /// <param name="image">With its tag or digest.</param>
-    /// <returns>Null when no node has it.</returns>
+    /// <summary>Returns the size and nodes of an image.</summary>
+    /// <param name="image">The image name with its tag or digest.</param>
+    /// <returns>Null if no node has the image.</returns>
     public Places? Of(string image) => _images.GetValueOrDefault(image);
 
     private static IEnumerable<string> NamesOf(JsonElement image) => image.Items("names").Select(static n => n.GetString() ?? "");
 
-    /// <param name="Bytes">The image's size.</param>
-    /// <param name="Nodes">The nodes that have it.</param>
+    /// <summary>The size of an image and the nodes that have it.</summary>
+    /// <param name="Bytes">The image's size in bytes.</param>
+    /// <param name="Nodes">The names of the nodes.</param>
     public sealed record Places(long Bytes, HashSet<string> Nodes);
 }

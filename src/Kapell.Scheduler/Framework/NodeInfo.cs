@@ -7,8 +7,8 @@ using Kapell.Machinery;
 namespace Kapell.Scheduler.Framework;
 
 /// <summary>
-/// A node and what the pods on it take, kept up to date by the cache as pods come and go. One owner; plugins only read. A node may be
-/// known by its pods before it is known itself: then <see cref="Node"/> is null and nothing is placed on it.
+/// A node with its pods and their total requests. The cache updates it and plugins only read it; it is not thread-safe. Pods may arrive
+/// before their node does: then <see cref="Node"/> is null and nothing is scheduled to it.
 /// </summary>
 public sealed class NodeInfo(string name)
 {
@@ -18,30 +18,40 @@ public sealed class NodeInfo(string name)
     private readonly List<(string Key, string? Value)> _places = [];
     private NodeRoom _room;
 
+    /// <summary>The node's name.</summary>
     public string Name { get; } = name;
 
+    /// <summary>The Node object; null if it is not known yet or was deleted.</summary>
     public KubeObject? Node { get; private set; }
 
+    /// <summary>The node's status.allocatable.</summary>
     public ComputeResources Allocatable { get; private set; } = ComputeResources.None;
 
+    /// <summary>The node's taints.</summary>
     public IReadOnlyList<Taint> Taints { get; private set; } = [];
 
+    /// <summary>True if the node is cordoned (spec.unschedulable).</summary>
     public bool Unschedulable { get; private set; }
 
+    /// <summary>The sum of the requests of the node's pods.</summary>
     public ComputeResources Requested { get; private set; } = ComputeResources.None;
 
+    /// <summary>The sum of the pods' requests, with defaults for containers that request no CPU or memory. Used for scoring.</summary>
     public ComputeResources NonZeroRequested { get; private set; } = ComputeResources.None;
 
+    /// <summary>The allocatable and requested amounts in a flat struct, for fast filtering and scoring.</summary>
     public ref readonly NodeRoom Room => ref _room;
 
+    /// <summary>The host ports that the node's pods use.</summary>
     public IReadOnlyList<HostPort> UsedPorts => _ports;
 
+    /// <summary>The pods on the node, including assumed ones.</summary>
     public IReadOnlyCollection<PodInfo> Pods => _pods.Values;
 
-    /// <summary>Those that say something of other pods' places: few, and looked at for each pod that comes.</summary>
+    /// <summary>The pods with inter-pod affinity or anti-affinity. Kept separately because every scheduling cycle reads them.</summary>
     public IReadOnlyCollection<PodInfo> PodsWithAffinity => _affine;
 
-    /// <summary>The same node to try something on.</summary>
+    /// <summary>Returns a copy on which pods can be added and removed for a simulation.</summary>
     public NodeInfo Copy()
     {
         NodeInfo copy = new(Name)
@@ -59,7 +69,7 @@ public sealed class NodeInfo(string name)
         return copy;
     }
 
-    /// <summary>The value of a label of the node, such as its zone; null when it has none.</summary>
+    /// <summary>Returns the node's topology domain for a label, such as its zone; null if the node lacks the label.</summary>
     public string? Place(string label)
     {
         foreach ((string key, string? value) in _places)
@@ -75,8 +85,9 @@ public sealed class NodeInfo(string name)
         return found;
     }
 
-    /// <param name="node">Null for a node that is gone.</param>
-    /// <param name="taints">Turns the taints of a spec into a list, the same one for the same taints.</param>
+    /// <summary>Updates the node object and the values derived from it.</summary>
+    /// <param name="node">The node; null if it was deleted.</param>
+    /// <param name="taints">Converts spec.taints to a list, returning the same instance for equal taints.</param>
     public void SetNode(KubeObject? node, Func<JsonElement, IReadOnlyList<Taint>>? taints = null)
     {
         KubeObject? before = Node;
@@ -103,6 +114,7 @@ public sealed class NodeInfo(string name)
         CountRoom();
     }
 
+    /// <summary>Adds a pod with its requests and host ports. The pod must not be on the node yet.</summary>
     public void Add(PodInfo pod)
     {
         Check.That(_pods.TryAdd(pod.Uid, pod));
@@ -117,6 +129,7 @@ public sealed class NodeInfo(string name)
         CountRoom();
     }
 
+    /// <summary>Removes a pod with its requests and host ports. The pod must be on the node.</summary>
     public void Remove(string uid)
     {
         Check.That(_pods.Remove(uid, out PodInfo? pod));

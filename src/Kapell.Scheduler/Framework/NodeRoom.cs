@@ -1,10 +1,10 @@
 namespace Kapell.Scheduler.Framework;
 
 /// <summary>
-/// What a node has and what its pods take of it. These numbers are read of hundreds of nodes for each pod, so they lie beside each other in
-/// memory: in a large cluster the time goes into waiting for it.
+/// A node's allocatable and requested resources in one flat struct. They are read for hundreds of nodes per pod, and in a large cluster CPU
+/// cache misses dominate that time.
 /// </summary>
-/// <param name="LikelyMilliCpu">What the pods take if those that ask for nothing take a little.</param>
+/// <param name="LikelyMilliCpu">The requested CPU, with a default for containers that request none.</param>
 public readonly record struct NodeRoom(
     long MilliCpu, long Memory, long EphemeralStorage, long Pods, long UsedMilliCpu, long UsedMemory, long UsedEphemeralStorage,
     long UsedPods, long LikelyMilliCpu, long LikelyMemory);

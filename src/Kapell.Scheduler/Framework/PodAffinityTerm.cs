@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>Pods that another wants near or far, and what counts as near.</summary>
+/// <summary>One inter-pod affinity or anti-affinity term: the pods that it selects and its topology key.</summary>
 public sealed class PodAffinityTerm
 {
     private static readonly IReadOnlyDictionary<string, string> NoLabels = new Dictionary<string, string>();
@@ -24,25 +24,27 @@ public sealed class PodAffinityTerm
         }
     }
 
-    /// <summary>The node label whose value two near pods share.</summary>
+    /// <summary>The node label that defines the topology domain: pods are co-located if their nodes have the same value.</summary>
     public string TopologyKey { get; }
 
-    /// <summary>Only for terms that are preferred.</summary>
+    /// <summary>The weight of a preferred term; 0 for a required term.</summary>
     public long Weight { get; }
 
+    /// <summary>Reads the pod's required terms of one kind.</summary>
     /// <param name="kind"><c>podAffinity</c> or <c>podAntiAffinity</c>.</param>
     public static IReadOnlyList<PodAffinityTerm> Required(KubeObject pod, string kind) =>
         [.. pod.Spec.Get("affinity", kind).Items("requiredDuringSchedulingIgnoredDuringExecution")
             .Select(t => new PodAffinityTerm(t, pod, 0))];
 
-    /// <inheritdoc cref="Required"/>
+    /// <summary>Reads the pod's preferred terms of one kind, <c>podAffinity</c> or <c>podAntiAffinity</c>.</summary>
     public static IReadOnlyList<PodAffinityTerm> Preferred(KubeObject pod, string kind) =>
         [.. pod.Spec.Get("affinity", kind).Items("preferredDuringSchedulingIgnoredDuringExecution")
             .Select(t => new PodAffinityTerm(t.Get("podAffinityTerm"), pod, t.Long("weight")))];
 
-    /// <param name="ns">The other pod's.</param>
-    /// <param name="labels">The same.</param>
-    /// <param name="namespaceLabels">The labels of a namespace; null when it is not known.</param>
+    /// <summary>True if the term selects a pod with this namespace and these labels.</summary>
+    /// <param name="ns">The other pod's namespace.</param>
+    /// <param name="labels">The other pod's labels.</param>
+    /// <param name="namespaceLabels">Returns the labels of a namespace, or null if it is unknown.</param>
     public bool Matches(string ns, IReadOnlyDictionary<string, string> labels,
         Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels) =>
         (_namespaces.Contains(ns) || _namespaceLabels?.Matches(namespaceLabels(ns) ?? NoLabels) == true) && _pods.Matches(labels);

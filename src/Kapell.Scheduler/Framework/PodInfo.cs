@@ -5,17 +5,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>What the scheduler reads of a pod, read once. Immutable.</summary>
+/// <summary>The scheduling-relevant fields of a pod, parsed once. Immutable.</summary>
 public sealed class PodInfo
 {
-    /// <summary>
-    /// What a container without a request counts as in scoring, so that such pods spread too (upstream: util/pod_resources.go).
-    /// </summary>
+    /// <summary>The requests that scoring assumes for containers without any, so that such pods are spread too.</summary>
+    /// <remarks>Kubernetes: pkg/scheduler/util/pod_resources.go</remarks>
     private static readonly Dictionary<string, Quantity> Least = new(StringComparer.Ordinal) { ["cpu"] = Quantity.Parse("100m"),
         ["memory"] = Quantity.Parse("200Mi") };
 
     private string? _kind;
 
+    /// <summary>Parses the scheduling-relevant fields of a pod.</summary>
     public PodInfo(KubeObject pod)
     {
         Object = pod;
@@ -45,54 +45,69 @@ public sealed class PodInfo
         HostPorts = [.. HostPort.Of(spec)];
     }
 
+    /// <summary>The Pod object.</summary>
     public KubeObject Object { get; }
 
+    /// <summary>The pod's namespace and name.</summary>
     public ObjectKey Key => Object.Key;
 
+    /// <summary>The pod's UID.</summary>
     public string Uid => Object.Uid;
 
+    /// <summary>The node that the pod is bound to or assumed on; empty if it has none.</summary>
     public string NodeName { get; }
 
+    /// <summary>The pod's spec.schedulerName, which selects the profile.</summary>
     public string SchedulerName { get; }
 
-    /// <summary>How many volumes it has that may have to be attached.</summary>
+    /// <summary>The number of the pod's volumes that are backed by PersistentVolumeClaims, including ephemeral ones.</summary>
     public int Claims { get; }
 
-    /// <summary>The node that it was promised, where others make room.</summary>
+    /// <summary>The node that preemption nominated for the pod (status.nominatedNodeName); empty if none.</summary>
     public string NominatedNode => Object.Status.Text("nominatedNodeName");
 
-    /// <summary>The same for two pods of a namespace that no rule about other pods can tell apart.</summary>
+    /// <summary>A grouping key that is equal for pods with the same labels, inter-pod affinity and deletion state.</summary>
     public string KindText =>
         _kind ??= Raw(Object.Metadata.Get("labels")) + (ReferenceEquals(Affinity, PodAffinity.None) ? "" : Raw(Object.Spec.Get("affinity")))
             + (Object.IsDeleting ? "-" : "");
 
+    /// <summary>The pod's spec.priority; 0 if it is not set.</summary>
     public long Priority { get; }
 
-    /// <summary>Held back by scheduling gates (KEP-3521).</summary>
+    /// <summary>True if the pod has scheduling gates (KEP-3521).</summary>
     public bool IsGated { get; }
 
+    /// <summary>True if the pod's phase is Succeeded or Failed.</summary>
     public bool IsTerminal => Object.Status.Text("phase") is "Succeeded" or "Failed";
 
+    /// <summary>The pod's tolerations.</summary>
     public IReadOnlyList<Toleration> Tolerations { get; }
 
+    /// <summary>The labels that spec.nodeSelector requires of a node.</summary>
     public IReadOnlyDictionary<string, string> NodeSelector { get; }
 
-    /// <summary>Null when the pod has no required node affinity; an empty list matches no node.</summary>
+    /// <summary>The terms of the required node affinity; null if the pod has none. An empty list matches no node.</summary>
     public IReadOnlyList<NodeSelectorTerm>? RequiredNodeTerms { get; }
 
+    /// <summary>The terms of the preferred node affinity, with their weights.</summary>
     public IReadOnlyList<(long Weight, NodeSelectorTerm Term)> PreferredNodeTerms { get; }
 
-    /// <summary>The only nodes that its required affinity can mean; null for any. Pods of a DaemonSet name one.</summary>
+    /// <summary>The node names that the required node affinity allows, as for DaemonSet pods; null if it does not select by name.</summary>
     public IReadOnlyCollection<string>? NamedNodes { get; }
 
+    /// <summary>The pod's inter-pod affinity and anti-affinity.</summary>
     public PodAffinity Affinity { get; }
 
+    /// <summary>The pod's own topology spread constraints.</summary>
     public IReadOnlyList<SpreadConstraint> SpreadConstraints { get; }
 
+    /// <summary>The pod's effective requests, including init containers, overhead and a resize in progress.</summary>
     public ComputeResources Requests { get; }
 
+    /// <summary>The pod's requests, with defaults for containers that request no CPU or memory. Used for scoring.</summary>
     public ComputeResources NonZeroRequests { get; }
 
+    /// <summary>The host ports that the pod needs.</summary>
     public IReadOnlyList<HostPort> HostPorts { get; }
 
     private PodInfo(PodInfo other, string node)
@@ -105,7 +120,7 @@ public sealed class PodInfo
         (NamedNodes, Claims, _kind) = (other.NamedNodes, other.Claims, other._kind);
     }
 
-    /// <summary>The same pod as it is once it has that node.</summary>
+    /// <summary>Returns a copy of this pod that is assigned to the given node.</summary>
     public PodInfo On(string node) => new(this, node);
 
     private static string Raw(JsonElement part) => part.ValueKind == JsonValueKind.Object ? part.GetRawText() : "";

@@ -1,28 +1,31 @@
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>Pods that no rule about other pods can tell apart, and where they are.</summary>
-/// <param name="all">All kinds.</param>
-/// <param name="example">Any of them.</param>
+/// <summary>A group of pods that affinity and spread rules cannot tell apart, with their counts per node.</summary>
+/// <param name="all">The index that owns this group.</param>
+/// <param name="example">Any pod of the group.</param>
 public sealed class PodKind(PodKinds all, PodInfo example)
 {
     private readonly Dictionary<NodeInfo, int> _nodes = [];
     private readonly Dictionary<string, Dictionary<string, long>> _byLabel = new(StringComparer.Ordinal);
     private long _places;
 
+    /// <summary>The namespace of the group's pods.</summary>
     public string Namespace { get; } = example.Object.Namespace;
 
+    /// <summary>The labels of the group's pods.</summary>
     public IReadOnlyDictionary<string, string> Labels { get; } = example.Object.Labels;
 
+    /// <summary>The inter-pod affinity and anti-affinity of the group's pods.</summary>
     public PodAffinity Affinity { get; } = example.Affinity;
 
-    /// <summary>They are on their way out.</summary>
+    /// <summary>True if the group's pods are terminating.</summary>
     public bool IsLeaving { get; } = example.Object.IsDeleting;
 
-    /// <summary>How many there are on each node.</summary>
+    /// <summary>The number of the group's pods on each node.</summary>
     public IReadOnlyDictionary<NodeInfo, int> Nodes => _nodes;
 
     /// <summary>
-    /// How many there are for each value of a node label. Kept up to date as pods come and go; a value that had some may have none.
+    /// Returns the number of the group's pods for each value of a node label. The counts are updated incrementally, so entries can be zero.
     /// </summary>
     public IReadOnlyDictionary<string, long> By(string label)
     {

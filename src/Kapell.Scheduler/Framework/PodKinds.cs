@@ -3,22 +3,24 @@ using Kapell.Machinery;
 namespace Kapell.Scheduler.Framework;
 
 /// <summary>
-/// The pods of all nodes by what rules see of them: pods of one namespace with the same labels and the same affinity are one kind. There
-/// are few kinds, so counting the pods that a rule means does not take longer in a larger cluster. One owner.
+/// An index that groups scheduled pods by namespace, labels and affinity. There are few groups, so the cost of counting the pods that a
+/// rule selects does not grow with the cluster. Not thread-safe.
 /// </summary>
 public sealed class PodKinds
 {
     private readonly Dictionary<string, Dictionary<string, PodKind>> _namespaces = new(StringComparer.Ordinal);
     private readonly HashSet<PodKind> _affine = [];
 
-    /// <summary>Grows when a node comes, goes or changes its labels.</summary>
+    /// <summary>The topology generation, which is incremented when a node is added, removed or relabeled.</summary>
     public long Places { get; private set; }
 
+    /// <summary>The groups of all namespaces.</summary>
     public IEnumerable<PodKind> All => _namespaces.Values.SelectMany(static k => k.Values);
 
-    /// <summary>Those that say something of other pods' places.</summary>
+    /// <summary>The groups whose pods have inter-pod affinity or anti-affinity.</summary>
     public IReadOnlyCollection<PodKind> WithAffinity => _affine;
 
+    /// <summary>Counts a pod on a node, and creates the pod's group if needed.</summary>
     public void Add(PodInfo pod, NodeInfo node)
     {
         if (!_namespaces.TryGetValue(pod.Object.Namespace, out Dictionary<string, PodKind>? kinds))
@@ -38,6 +40,7 @@ public sealed class PodKinds
         kind.Add(node, 1);
     }
 
+    /// <summary>Stops counting a pod on a node, and drops the pod's group if it becomes empty.</summary>
     public void Remove(PodInfo pod, NodeInfo node)
     {
         if (_namespaces.TryGetValue(pod.Object.Namespace, out Dictionary<string, PodKind>? kinds)
@@ -55,9 +58,12 @@ public sealed class PodKinds
         }
     }
 
+    /// <summary>Invalidates the cached counts per topology domain after a node was added, removed or relabeled.</summary>
     public void PlacesChanged() => Places++;
 
-    /// <summary>Without those on their way out, whom nobody counts who spreads pods.</summary>
+    /// <summary>
+    /// Returns the groups in a namespace that match the selector, without terminating pods, which topology spread ignores.
+    /// </summary>
     public IEnumerable<PodKind> Matching(string ns, LabelSelector selector) =>
         _namespaces.TryGetValue(ns, out Dictionary<string, PodKind>? kinds)
             ? kinds.Values.Where(k => !k.IsLeaving && selector.Matches(k.Labels)) : [];

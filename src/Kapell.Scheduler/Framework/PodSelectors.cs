@@ -4,8 +4,7 @@ using Kapell.Machinery;
 namespace Kapell.Scheduler.Framework;
 
 /// <summary>
-/// Label selectors of scheduling rules. One that cannot be read matches nothing: validation let
-/// it pass once, and no pod may stop the scheduler.
+/// Reads the label selectors of scheduling rules. An invalid selector matches nothing, because one bad pod must not stop the scheduler.
 /// </summary>
 internal static class PodSelectors
 {

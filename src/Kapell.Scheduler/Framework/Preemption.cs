@@ -2,25 +2,25 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>The pods that must go from a node so that a more important one can come.</summary>
+/// <summary>The node chosen by preemption, and the victims that must be deleted from it.</summary>
 public sealed record PreemptionPlan(string NodeName, IReadOnlyList<PodInfo> Victims)
 {
-    /// <summary>Less important pods that had been promised the same room.</summary>
+    /// <summary>Lower-priority pods that were nominated for the same node and lose their nomination.</summary>
     public IReadOnlyList<PodInfo> Displaced { get; init; } = [];
 }
 
-/// <summary>
-/// Finds a node where less important pods make room, and as few and as unimportant ones as possible (upstream: framework/preemption). Pure.
-/// </summary>
-/// <param name="Percentage">Of a hundred nodes, so many are looked at before the best is taken ...</param>
-/// <param name="NodesMin">... and at least so many.</param>
+/// <summary>Finds the node where deleting lower-priority pods makes a pod fit at the least cost. Has no side effects.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/preemption</remarks>
+/// <param name="Percentage">The number of candidate nodes to collect before choosing, as a percentage of the nodes.</param>
+/// <param name="NodesMin">The minimum number of candidate nodes to collect.</param>
 public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
 {
-    /// <param name="pod">The pod that fits nowhere.</param>
-    /// <param name="nodes">Those where it may help that others go.</param>
-    /// <param name="judge">Whether the pod fits on a node if that held other pods: first the node as it is, then as it would be.</param>
-    /// <param name="budgets">PodDisruptionBudgets: their pods are spared while others will do.</param>
-    /// <returns>Null when no end of other pods helps.</returns>
+    /// <summary>Selects a node and the victims on it.</summary>
+    /// <param name="pod">The unschedulable pod.</param>
+    /// <param name="nodes">The nodes where preemption might help.</param>
+    /// <param name="judge">Runs the filters, given the actual node and a copy with a modified set of pods.</param>
+    /// <param name="budgets">The PodDisruptionBudgets, which are violated only as a last resort.</param>
+    /// <returns>Null if preemption cannot make the pod fit.</returns>
     public PreemptionPlan? Find(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes, Func<NodeInfo, NodeInfo, FilterResult> judge,
         IReadOnlyList<KubeObject> budgets)
     {
@@ -38,15 +38,15 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
             }
         }
 
-        // Fewest broken budgets, then the least important victims, then the fewest, then those that run for the shortest time.
+        // Prefer the fewest budget violations, then the lowest victim priorities, then the fewest victims, then the latest start time.
         return plans.OrderBy(static p => p.Broken).ThenBy(static p => p.Plan.Victims.Max(static v => v.Priority))
-            .ThenBy(static p => p.Plan.Victims.Sum(static v => v.Priority - int.MinValue)) // no victim lowers the sum
+            .ThenBy(static p => p.Plan.Victims.Sum(static v => v.Priority - int.MinValue)) // the offset keeps every summand non-negative
             .ThenBy(static p => p.Plan.Victims.Count)
             .ThenByDescending(static p => p.Plan.Victims.Min(static v => Started(v)), StringComparer.Ordinal)
             .Select(static p => p.Plan).FirstOrDefault();
     }
 
-    /// <summary>A pod that has been promised a node where others are still leaving must not send away more.</summary>
+    /// <summary>False if the pod's preemptionPolicy is Never, or lower-priority pods are still terminating on its nominated node.</summary>
     public static bool MayPreempt(PodInfo pod, IEnumerable<NodeInfo> nodes)
     {
         string promised = pod.NominatedNode;
@@ -70,7 +70,7 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
             return null;
         }
 
-        // Everybody who can stay comes back: first those whose budget says that none may go, then the important and the old.
+        // Reprieve as many victims as possible: first those protected by a disruption budget, then by priority, then the oldest.
         HashSet<string> spared = Protected(lesser, budgets);
         List<PodInfo> victims = [];
         foreach (PodInfo other in lesser.OrderByDescending(p => spared.Contains(p.Uid)).ThenByDescending(static p => p.Priority)

@@ -1,16 +1,20 @@
 namespace Kapell.Scheduler.Framework;
 
 /// <summary>
-/// Pods that were promised a node where others still make room (upstream: nominator). Less important pods leave them that room. One owner.
+/// The nominated pods: those waiting for preemption victims to leave a node. Pods of equal or lower priority cannot use the freed
+/// resources. Not thread-safe.
 /// </summary>
+/// <remarks>Corresponds to the nominator of kube-scheduler.</remarks>
 public sealed class Promises
 {
     private readonly Dictionary<string, PodInfo> _byPod = new(StringComparer.Ordinal);
     private readonly Dictionary<string, List<PodInfo>> _byNode = new(StringComparer.Ordinal);
 
+    /// <summary>True if no pod is nominated.</summary>
     public bool IsEmpty => _byPod.Count == 0;
 
-    /// <param name="pod">With the promised node as its own.</param>
+    /// <summary>Records or replaces a pod's nomination.</summary>
+    /// <param name="pod">The pod, with the nominated node as its node name.</param>
     public void Set(PodInfo pod)
     {
         Remove(pod.Uid);
@@ -23,7 +27,8 @@ public sealed class Promises
         pods.Add(pod);
     }
 
-    /// <returns>The pod with the node that it was promised; null when it was promised none.</returns>
+    /// <summary>Removes a pod's nomination.</summary>
+    /// <returns>The pod, assigned to its nominated node; null if it had no nomination.</returns>
     public PodInfo? Remove(string uid)
     {
         if (!_byPod.Remove(uid, out PodInfo? pod))
@@ -41,5 +46,6 @@ public sealed class Promises
         return pod;
     }
 
+    /// <summary>Returns the pods that are nominated for a node.</summary>
     public IReadOnlyList<PodInfo> On(string node) => _byNode.TryGetValue(node, out List<PodInfo>? pods) ? pods : [];
 }

@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>Tells cheaply that a part of an object is as it was. A heartbeat of each node comes every few seconds.</summary>
+/// <summary>Detects unchanged parts of an object by comparing bytes. This keeps frequent node status updates cheap.</summary>
 internal static class RawJson
 {
     public static bool Same(JsonElement a, JsonElement b) => a.ValueKind == b.ValueKind

@@ -2,12 +2,13 @@ using Kapell.Base;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>Where a pod goes, or why it goes nowhere.</summary>
-/// <param name="NodeName">Null when no node fits.</param>
+/// <summary>The result of scheduling one pod.</summary>
+/// <param name="NodeName">The selected node; null if no node fits.</param>
 /// <param name="Message">Upstream's FailedScheduling text when no node fits.</param>
 public sealed record Placement(string? NodeName, string Message);
 
-/// <summary>Filter, then score, then the best; equals are drawn by lot (schedule_one.go). Pure but for the lot, which is seeded.</summary>
+/// <summary>Filters the nodes, scores the feasible ones and selects the best. Ties are broken by a seeded random generator.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/schedule_one.go</remarks>
 public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IReadOnlyList<IScorePlugin> scores, Prng random)
 {
     private const int NodesMin = 100;
@@ -16,17 +17,19 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
     private IReadOnlyCollection<NodeInfo> _nodes = [];
     private readonly IFilterPlugin[] _filters = [.. filters];
     private readonly ICyclePlugin[] _cycle = [.. filters.OfType<ICyclePlugin>().Union(scores.OfType<ICyclePlugin>())];
-    private IFilterPlugin[] _asked = []; // those with a say about the pod
-    private IFilterPlugin? _refuser; // of the node that was refused last
+    private IFilterPlugin[] _asked = []; // the filters that apply to the current pod
+    private IFilterPlugin? _refuser; // the filter that rejected the last rejected node
 
+    /// <summary>The nominated pods, whose resources filtering treats as reserved.</summary>
     public Promises Promises { get; init; } = new();
 
-    /// <summary>How many nodes must fit before the search ends, of a hundred; 0 lets the size of the cluster decide.</summary>
+    /// <summary>The percentage of nodes that must be found feasible before the search stops; 0 derives it from the cluster size.</summary>
     public int Percentage { get; init; }
 
+    /// <summary>Filters and scores the nodes for a pod, and selects the best.</summary>
     public Placement Schedule(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes) => Choose(pod, Find(pod, nodes));
 
-    /// <summary>The nodes where the pod fits: all of a small cluster, enough of a large one.</summary>
+    /// <summary>Finds feasible nodes: all of them in a small cluster, a sufficient sample in a large one.</summary>
     public Candidates Find(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes)
     {
         Begin(_cycle, pod, _nodes = nodes);
@@ -45,7 +48,7 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
             if (candidates.Fitting.Count > 0)
             {
                 candidates.Considered = candidates.Fitting.Count;
-                return candidates; // only when there is none, each node must say why
+                return candidates; // all nodes are filtered only if none of these fits, to collect the reasons
             }
         }
 
@@ -72,14 +75,14 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
             }
         }
 
-        _start = all.Length == 0 ? 0 : (_start + looked) % all.Length; // the next pod begins where this one ended
+        _start = all.Length == 0 ? 0 : (_start + looked) % all.Length; // round-robin: the next search starts here
         return candidates;
     }
 
-    /// <summary>The best of the nodes that were found.</summary>
-    /// <param name="pod">The pod that gets a node.</param>
-    /// <param name="candidates">What <see cref="Find"/> gave, perhaps with fewer nodes now.</param>
-    /// <param name="extra">Points from outside, by node.</param>
+    /// <summary>Scores the feasible nodes and selects the best.</summary>
+    /// <param name="pod">The pod being scheduled.</param>
+    /// <param name="candidates">The result of <see cref="Find"/>, possibly narrowed by extenders.</param>
+    /// <param name="extra">Additional scores from extenders, by node name.</param>
     public Placement Choose(PodInfo pod, Candidates candidates, IReadOnlyDictionary<string, long>? extra = null) =>
         candidates.Fitting.Count switch
     {
@@ -88,22 +91,24 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
         _ => new Placement(Best(pod, candidates.Fitting, extra).Name, ""),
     };
 
-    /// <summary>The first node where the pod fits; null for none.</summary>
-    /// <param name="among">The nodes that are looked at; null for all.</param>
+    /// <summary>Returns the first node where the pod fits, or null.</summary>
+    /// <param name="among">The nodes to try; null for all.</param>
     public string? FirstFit(PodInfo pod, NodeCollection nodes, IEnumerable<NodeInfo>? among = null)
     {
         Begin(_cycle, pod, _nodes = nodes);
         return (among ?? nodes.All).FirstOrDefault(n => n.Node is not null && FilterOne(pod, n).IsFit)?.Name;
     }
 
-    /// <summary>What filters say of one node.</summary>
+    /// <summary>Runs the filters for one pod on one node.</summary>
     public FilterResult Ask(PodInfo pod, NodeCollection nodes, NodeInfo node)
     {
         Begin(_cycle, pod, _nodes = nodes);
         return FilterOne(pod, node);
     }
 
-    /// <summary>After <see cref="Find"/> for the same pod: whether it would fit if a node held other pods than it does.</summary>
+    /// <summary>
+    /// Filters a modified copy of a node, taking nominated pods into account. Call it after <see cref="Find"/> for the same pod.
+    /// </summary>
     public FilterResult Judge(PodInfo pod, NodeInfo node, NodeInfo trial) =>
         WithPromised(pod, trial) is { } fuller && JudgeOne(pod, node, fuller) is { IsFit: false } refused ? refused
             : JudgeOne(pod, node, trial);
@@ -122,7 +127,8 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
         return result;
     }
 
-    /// <summary>In a large cluster the best of some hundred nodes is good enough (schedule_one.go, numFeasibleNodesToFind).</summary>
+    /// <summary>The number of feasible nodes at which the search stops. A large cluster is only sampled.</summary>
+    /// <remarks>Kubernetes: pkg/scheduler/schedule_one.go numFeasibleNodesToFind</remarks>
     private int Enough(int nodes)
     {
         int percent = Percentage > 0 ? Percentage : Math.Max(PercentMin, 50 - (nodes / 125));
@@ -144,7 +150,7 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
         : nodes is NodeCollection all ? all.Find(name) is { Node: not null } node ? node : null
         : nodes.FirstOrDefault(n => n.Name == name && n.Node is not null);
 
-    /// <summary>The node as it will be when the pods that wait for it are there; null when none of them goes before this pod.</summary>
+    /// <summary>Returns a copy of the node with its nominated pods of equal or higher priority added; null if it has none.</summary>
     private NodeInfo? WithPromised(PodInfo pod, NodeInfo node)
     {
         NodeInfo? fuller = null;
@@ -167,7 +173,7 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
             if (!result.IsFit)
             {
                 _refuser = filter;
-                return result; // upstream, too, asks no further plugin about this node
+                return result; // as in upstream, the first rejection skips the remaining filters
             }
         }
 
@@ -182,7 +188,7 @@ public sealed class SchedulingAlgorithm(IReadOnlyList<IFilterPlugin> filters, IR
         {
             if (!plugin.BeginScore(pod, fitting))
             {
-                continue; // the same for all changes no order
+                continue; // equal scores would not change the ranking
             }
 
             for (int i = 0; i < own.Length; i++)

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
 
-/// <summary>How evenly pods of a kind are spread over the values of a node label: one of topologySpreadConstraints.</summary>
+/// <summary>One entry of topologySpreadConstraints: how evenly matching pods must be spread over the values of a node label.</summary>
 public sealed class SpreadConstraint
 {
     private SpreadConstraint(JsonElement constraint, string ns, LabelSelector pods)
@@ -17,31 +17,37 @@ public sealed class SpreadConstraint
         HonorsTaints = constraint.Text("nodeTaintsPolicy") == "Honor";
     }
 
+    /// <summary>The namespace in which matching pods are counted.</summary>
     public string Namespace { get; }
 
-    /// <summary>The pods that are spread.</summary>
+    /// <summary>The selector of the pods that are spread.</summary>
     public LabelSelector Pods { get; }
 
+    /// <summary>The node label whose values are the topology domains.</summary>
     public string TopologyKey { get; }
 
+    /// <summary>The maximum allowed difference between a domain's pod count and the global minimum.</summary>
     public long MaxSkew { get; }
 
+    /// <summary>The minimum number of eligible domains. With fewer, the global minimum is treated as 0.</summary>
     public long MinDomains { get; }
 
+    /// <summary>True for DoNotSchedule, which filters nodes; false for ScheduleAnyway, which only scores them.</summary>
     public bool IsRequired { get; }
 
-    /// <summary>Nodes that the pod's affinity excludes do not count.</summary>
+    /// <summary>True if nodes that the pod's node affinity or selector excludes are left out of the skew (nodeAffinityPolicy).</summary>
     public bool HonorsAffinity { get; }
 
-    /// <summary>Nodes whose taints the pod does not tolerate do not count.</summary>
+    /// <summary>True if nodes with taints that the pod does not tolerate are left out of the skew (nodeTaintsPolicy).</summary>
     public bool HonorsTaints { get; }
 
-    /// <summary>Those that the pod itself has.</summary>
+    /// <summary>Reads the constraints in the pod's spec.</summary>
     public static IReadOnlyList<SpreadConstraint> Of(KubeObject pod) =>
         [.. pod.Spec.Items("topologySpreadConstraints").Select(c => new SpreadConstraint(c, pod.Namespace, PodSelectors.With(c, pod)))];
 
-    /// <summary>One that the scheduler has for pods without any, for the pods that belong together with this one.</summary>
+    /// <summary>Builds a default constraint for a pod that has none, with the given selector of related pods.</summary>
     public static SpreadConstraint For(JsonElement constraint, KubeObject pod, LabelSelector pods) => new(constraint, pod.Namespace, pods);
 
+    /// <summary>True if the pod is in the constraint's namespace, matches its selector and is not terminating.</summary>
     public bool Counts(KubeObject pod) => pod.Namespace == Namespace && !pod.IsDeleting && Pods.Matches(pod.Labels);
 }

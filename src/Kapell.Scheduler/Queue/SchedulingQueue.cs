@@ -4,23 +4,24 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Queue;
 
 /// <summary>
-/// Pods that wait for a node (upstream: scheduling_queue.go): ready ones by priority, then age; those that were refused wait until
-/// something changed that may help, or five minutes, and are backed off for a time that doubles. Time is passed in; one owner.
+/// The queue of pending pods. Active pods are ordered by priority, then by age. Unschedulable pods wait for a relevant cluster change or a
+/// timeout (five minutes by default), and for an exponential back-off. Not thread-safe.
 /// </summary>
-/// <param name="backoffInitial">After the first refusal.</param>
-/// <param name="backoffMax">After many.</param>
+/// <remarks>Kubernetes: pkg/scheduler/backend/queue/scheduling_queue.go</remarks>
+/// <param name="backoffInitial">The back-off after the first failed attempt.</param>
+/// <param name="backoffMax">The maximum back-off.</param>
 public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax)
 {
     internal static readonly TimeSpan UsualUnschedulableMax = TimeSpan.FromMinutes(5);
     private readonly Dictionary<string, Waiting> _pods = new(StringComparer.Ordinal);
     private readonly SortedSet<Waiting> _active = new(Waiting.ByPriorityThenAge);
-    private readonly HashSet<Waiting> _refused = []; // those in Place.Unschedulable
-    private readonly HashSet<Waiting> _backoff = []; // those in Place.Backoff
+    private readonly HashSet<Waiting> _refused = []; // the pods in Place.Unschedulable
+    private readonly HashSet<Waiting> _backoff = []; // the pods in Place.Backoff
     private long _sequence;
     private long _moves;
-    private DateTimeOffset _nothingDueBefore = DateTimeOffset.MaxValue; // so that a long queue is not looked through for each pod
+    private DateTimeOffset _nothingDueBefore = DateTimeOffset.MaxValue; // avoids scanning the whole queue on every Pop
 
-    /// <summary>The longest wait of an unschedulable pod for a change that could help it.</summary>
+    /// <summary>How long a pod stays unschedulable before it is retried even without a cluster change.</summary>
     internal TimeSpan UnschedulableMax { get; init; } = UsualUnschedulableMax;
 
     private enum Place
@@ -31,14 +32,15 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         InFlight,
     }
 
+    /// <summary>The number of pods in the queue, including those in flight.</summary>
     public int Count => _pods.Count;
 
     internal (int Active, int Backoff, int Unschedulable) Pending => (_active.Count, _backoff.Count, _refused.Count);
 
-    /// <summary>How often a pod in the queue was tried, and when it came.</summary>
+    /// <summary>Returns a queued pod's number of scheduling attempts and the time when it was first queued.</summary>
     internal (int Attempts, DateTimeOffset Since) HistoryOf(string uid) => (_pods[uid].Attempts, _pods[uid].Since);
 
-    /// <summary>Adds a pod, or takes its new form; a changed pod that was refused is tried again.</summary>
+    /// <summary>Adds or updates a pod. An unschedulable pod is retried if it changed in a way that affects scheduling.</summary>
     public void AddOrUpdate(PodInfo pod, DateTimeOffset now)
     {
         if (!_pods.TryGetValue(pod.Uid, out Waiting? known))
@@ -49,7 +51,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
             return;
         }
 
-        // A status changes all the time, but says which claims were made for the pod.
+        // Status updates are ignored, except for resourceClaimStatuses, which names the pod's generated claims.
         bool same = known.Pod.Object.Generation == pod.Object.Generation && known.Pod.Object.Labels.SequenceEqual(pod.Object.Labels)
             && RawJson.Same(known.Pod.Object.Status.Get("resourceClaimStatuses"), pod.Object.Status.Get("resourceClaimStatuses"));
         _active.Remove(known);
@@ -63,11 +65,12 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
                 Release(known, now);
                 break;
             case Place.InFlight when !same:
-                known.MovesAtPop = -1; // it is judged by what it was
+                known.MovesAtPop = -1; // the running attempt uses the old pod, so PutBack must retry it
                 break;
         }
     }
 
+    /// <summary>Removes a pod from the queue, whatever its state.</summary>
     public void Remove(string uid)
     {
         if (_pods.Remove(uid, out Waiting? known))
@@ -78,7 +81,9 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         }
     }
 
-    /// <summary>The next pod to place, or null. It is in flight until <see cref="Remove"/> or <see cref="PutBack"/>.</summary>
+    /// <summary>
+    /// Returns the next pod to schedule, or null. The pod is in flight until <see cref="Remove"/> or <see cref="PutBack"/>.
+    /// </summary>
     public PodInfo? Pop(DateTimeOffset now)
     {
         if (_nothingDueBefore <= now)
@@ -103,7 +108,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         return first.Pod;
     }
 
-    /// <summary>When <see cref="Pop"/> may have something without any further event; null for never.</summary>
+    /// <summary>Returns when the next back-off or unschedulable timeout expires; null if no pod is waiting for one.</summary>
     public DateTimeOffset? NextDue()
     {
         DateTimeOffset? next = null;
@@ -116,16 +121,15 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         return next;
     }
 
-    /// <summary>The pod in flight found no node, or its binding failed.</summary>
-    /// <param name="uid">The pod's.</param>
-    /// <param name="retry">True when the failure says nothing about the cluster (the API server
-    /// did not answer): back off and try again.</param>
-    /// <param name="refusers">Who says which changes may help; null when any may.</param>
+    /// <summary>Requeues an in-flight pod that was unschedulable or whose binding failed.</summary>
+    /// <param name="uid">The pod's UID.</param>
+    /// <param name="retry">True for a transient error, such as an API timeout: the pod is retried after its back-off.</param>
+    /// <param name="refusers">The plugins whose queueing hints decide when to retry; null to retry on any change.</param>
     public void PutBack(string uid, bool retry, DateTimeOffset now, IReadOnlyCollection<IFilterPlugin>? refusers = null)
     {
         if (!_pods.TryGetValue(uid, out Waiting? waiting))
         {
-            return; // deleted meanwhile
+            return; // the pod was removed while in flight
         }
 
         waiting.RefusedAt = now;
@@ -136,11 +140,11 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         Note(waiting);
         if (retry || waiting.MovesAtPop != _moves)
         {
-            Release(waiting, now); // what it was judged by has changed since
+            Release(waiting, now); // a transient error, or the pod or cluster changed during the attempt
         }
     }
 
-    /// <summary>Something has changed in the cluster: those whom it may help are tried again.</summary>
+    /// <summary>Requeues the unschedulable pods that the cluster change may help.</summary>
     public void Notice(ClusterChange change, DateTimeOffset now)
     {
         _moves++;

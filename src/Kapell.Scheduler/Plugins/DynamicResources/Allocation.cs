@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>What a ResourceClaim says of the devices that it got (resource/v1: AllocationResult).</summary>
+/// <summary>Builds and reads status.allocation of a ResourceClaim (AllocationResult in resource.k8s.io/v1).</summary>
 internal static class Allocation
 {
     public static JsonObject Of(KubeObject claim, IReadOnlyList<DeviceResult> results)
@@ -25,7 +25,7 @@ internal static class Allocation
             devices.Add((JsonNode)one);
         }
 
-        // First what the classes say, each once, then what the claim says: a driver lets the later word count.
+        // Class configuration comes first, once per class, then the claim's: drivers let later entries override earlier ones.
         foreach (IGrouping<string, DeviceRequest> group in results.Select(static r => r.Request).Distinct()
             .GroupBy(static r => r.Class.Name))
         {
@@ -55,7 +55,7 @@ internal static class Allocation
         return allocation;
     }
 
-    /// <summary>The devices that a claim has.</summary>
+    /// <summary>Returns the allocated devices, except those with admin access.</summary>
     public static IEnumerable<DeviceId> DevicesOf(JsonElement allocation) =>
         allocation.Get("devices").Items("results").Where(static r => !r.Bool("adminAccess"))
         .Select(static r => new DeviceId(r.Text("driver"), r.Text("pool"), r.Text("device")));
@@ -68,7 +68,7 @@ internal static class Allocation
         return config;
     }
 
-    /// <summary>Where the devices can be used; null for everywhere.</summary>
+    /// <summary>Builds the node selector for the allocated devices; null if they are available on all nodes.</summary>
     private static JsonObject? NodesOf(IReadOnlyList<DeviceResult> results)
     {
         JsonArray labels = [], fields = [];

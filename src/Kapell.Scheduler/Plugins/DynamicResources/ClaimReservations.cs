@@ -3,12 +3,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>
-/// Devices that were given to claims a moment ago, until the watch shows it. All profiles share them. Safe for concurrent use.
-/// </summary>
+/// <summary>Device allocations that the informer cache does not show yet. Shared by all profiles. Thread-safe.</summary>
 internal sealed class ClaimReservations
 {
-    private readonly Lock _gate = new(); // around the field below
+    private readonly Lock _gate = new(); // guards the field below
     private readonly Dictionary<string, Reservation> _byClaim = new(StringComparer.Ordinal);
 
     public void Add(KubeObject claim, IReadOnlyList<DeviceId> devices)
@@ -19,7 +17,7 @@ internal sealed class ClaimReservations
         }
     }
 
-    /// <summary>It is written down; the entry stays until the cache is as new.</summary>
+    /// <summary>Records that the allocation was persisted. The entry stays until the cache reaches that resource version.</summary>
     public void Written(string claim, KubeObject now)
     {
         lock (_gate)
@@ -31,7 +29,7 @@ internal sealed class ClaimReservations
         }
     }
 
-    /// <summary>It was not written down after all.</summary>
+    /// <summary>Drops a reservation, unless it has been persisted.</summary>
     public void Remove(string claim)
     {
         lock (_gate)
@@ -43,7 +41,7 @@ internal sealed class ClaimReservations
         }
     }
 
-    /// <summary>The devices by claim's uid that the cache does not show yet.</summary>
+    /// <summary>Returns the reserved devices that the cache does not show yet, by claim UID.</summary>
     public IReadOnlyDictionary<string, IReadOnlyList<DeviceId>> Unseen(Informer claims)
     {
         lock (_gate)

@@ -5,23 +5,23 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>Writes into a ResourceClaim which devices it has and which pod may use them.</summary>
+/// <summary>Writes the allocation and the reservation for a pod into a ResourceClaim's status.</summary>
 internal sealed class ClaimWriter(KubeClient client)
 {
     private const int TriesMax = 5;
     private const int UsersMax = 256;
     private static readonly RequestOptions Status = RequestOptions.For("status");
 
-    /// <param name="allocation">Null when the claim has its devices already.</param>
-    /// <returns>The claim as it is then.</returns>
-    /// <exception cref="DeviceException">The claim changed so that the pod cannot have it.</exception>
+    /// <param name="allocation">Null if the claim is already allocated.</param>
+    /// <returns>The updated claim.</returns>
+    /// <exception cref="DeviceException">The claim changed concurrently or cannot be reserved for more pods.</exception>
     public async Task<KubeObject> WriteAsync(KubeObject claim, JsonObject? allocation, KubeObject pod, CancellationToken stopping)
     {
         for (int tries = 1; ; tries++)
         {
             try
             {
-                // The finalizer first: a claim must not vanish while it has devices.
+                // Add the finalizer first, so that an allocated claim cannot be deleted.
                 KubeObject held = allocation is null ? claim : await HoldAsync(claim, stopping);
                 return await client.UpdateAsync(DeviceApi.Claims, claim.Key, WithUser(held, allocation, pod), Status, stopping);
             }
@@ -30,7 +30,7 @@ internal sealed class ClaimWriter(KubeClient client)
                 KubeObject now = await client.GetAsync(DeviceApi.Claims, claim.Key, stopping);
                 if (now.Uid != claim.Uid || now.IsDeleting || now.Status.Has("allocation") != claim.Status.Has("allocation"))
                 {
-                    throw new DeviceException($"claim {claim.Key} was changed by another");
+                    throw new DeviceException($"claim {claim.Key} was modified concurrently");
                 }
 
                 claim = now;

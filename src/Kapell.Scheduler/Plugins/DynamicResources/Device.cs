@@ -6,11 +6,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>Which device: no two have the same three names.</summary>
+/// <summary>The unique identity of a device: driver, pool and name.</summary>
 internal readonly record struct DeviceId(string Driver, string Pool, string Name);
 
-/// <summary>A device of a ResourceSlice, as selectors see it.</summary>
-/// <param name="places">The slice, or the device itself where each has its own place: nodeName, nodeSelector or allNodes.</param>
+/// <summary>A device in a ResourceSlice.</summary>
+/// <param name="places">The object with nodeName, nodeSelector or allNodes: the slice, or with perDeviceNodeSelection the device.</param>
 internal sealed class Device(DeviceId id, JsonElement device, JsonElement places)
 {
     private DeviceFields? _fields;
@@ -19,12 +19,12 @@ internal sealed class Device(DeviceId id, JsonElement device, JsonElement places
 
     public string NodeName => places.Text("nodeName");
 
-    /// <summary>The only term that such a selector may have.</summary>
+    /// <summary>The term of the device's node selector. The API allows exactly one.</summary>
     public JsonElement NodeTerm => places.Get("nodeSelector").Items("nodeSelectorTerms").FirstOrDefault();
 
     public IReadOnlyList<Taint> Taints { get; } = [.. device.Items("taints").Select(Taint.From)];
 
-    /// <summary>The variable <c>device</c> of expressions.</summary>
+    /// <summary>The value of the variable <c>device</c> in CEL selectors.</summary>
     public CelMap Fields => _fields ??= new DeviceFields(new(StringComparer.Ordinal)
     {
         ["driver"] = id.Driver, ["attributes"] = ByDomain("attributes"), ["capacity"] = ByDomain("capacity"),
@@ -34,7 +34,7 @@ internal sealed class Device(DeviceId id, JsonElement device, JsonElement places
     public bool IsReachedFrom(KubeObject node) => NodeName.Length > 0 ? NodeName == node.Name
         : places.Bool("allNodes") || (NodeTerm.ValueKind == JsonValueKind.Object && NodeSelectorTerm.From(NodeTerm).Matches(node));
 
-    /// <summary>Its value of an attribute named with its domain; null when it has none.</summary>
+    /// <summary>Returns the value of a fully qualified attribute (<c>domain/name</c>), or null.</summary>
     public object? Attribute(string name) =>
         Values("attributes").Where(a => $"{a.Domain}/{a.Name}" == name).Select(static a => a.Value).FirstOrDefault();
 
@@ -46,10 +46,10 @@ internal sealed class Device(DeviceId id, JsonElement device, JsonElement places
             domains.Add(domain.Key, new DeviceFields(domain.ToDictionary(static a => a.Name, static a => a.Value, StringComparer.Ordinal)));
         }
 
-        return new DeviceFields(domains) { Missing = DeviceFields.Empty }; // an unknown domain is one without attributes
+        return new DeviceFields(domains) { Missing = DeviceFields.Empty }; // an unknown domain yields an empty map
     }
 
-    /// <summary>A name without a domain is the driver's own.</summary>
+    /// <summary>Lists the attributes or capacities. Unqualified names belong to the driver's domain.</summary>
     private IEnumerable<(string Domain, string Name, object? Value)> Values(string field)
     {
         JsonElement all = device.Get(field);

@@ -4,12 +4,12 @@ using Kapell.Machinery;
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
 /// <summary>
-/// Finds devices of one node for some claims at once. It tries one device after the other and goes back when a later request finds none, so
-/// it finds a solution if there is one (structured/internal/stable/allocator_stable.go). The choices
-/// of <c>firstAvailable</c> are tried in their order.
+/// Allocates devices on one node for several claims together. The search backtracks, so it finds a solution if there is one. The
+/// subrequests of <c>firstAvailable</c> are tried in order.
 /// </summary>
-/// <param name="taken">Devices of other claims.</param>
-/// <param name="late">True when the search has lasted too long.</param>
+/// <remarks>Kubernetes: staging/src/k8s.io/dynamic-resource-allocation/structured/internal/stable/allocator_stable.go</remarks>
+/// <param name="taken">The devices allocated to other claims.</param>
+/// <param name="late">Returns true once the search has timed out.</param>
 internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> taken, DeviceSelectors selectors, Func<bool> late)
 {
     private const int ResultsMax = 32;
@@ -18,8 +18,8 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
     private readonly List<(KubeObject Claim, IReadOnlyList<DeviceRequest> Choices)> _requests = [];
     private readonly List<DeviceResult> _results = [];
 
-    /// <returns>The devices in the order of the requests; null when the node has not enough.</returns>
-    /// <exception cref="DeviceException">The claims cannot be served, or the search took too long.</exception>
+    /// <returns>The devices in the order of the requests; null if the node has too few.</returns>
+    /// <exception cref="DeviceException">The claims cannot be allocated, or the search timed out.</exception>
     public IReadOnlyList<DeviceResult>? Find(IReadOnlyList<(KubeObject Claim, IReadOnlyList<IReadOnlyList<DeviceRequest>> Requests)> claims)
     {
         _requests.AddRange(claims.SelectMany(static c => c.Requests.Select(r => (c.Claim, r))));
@@ -85,7 +85,7 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
 
             if (choice.WantsAll)
             {
-                return false; // one that cannot be had, and it would not be all
+                return false; // allocationMode All fails if any matching device is unavailable
             }
         }
 
@@ -106,7 +106,7 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
         return devices;
     }
 
-    /// <summary>Whether the device goes with those that the claim has already.</summary>
+    /// <summary>Checks the claim's matchAttribute and distinctAttribute constraints against the devices chosen so far.</summary>
     private bool Agrees(KubeObject claim, DeviceRequest choice, Device device)
     {
         foreach (JsonElement rule in claim.Spec.Get("devices").Items("constraints").Where(choice.IsAmong))
@@ -125,5 +125,5 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
     }
 }
 
-/// <summary>A device for a request.</summary>
+/// <summary>A device allocated for one request of a claim.</summary>
 internal sealed record DeviceResult(KubeObject Claim, DeviceRequest Request, Device Device);

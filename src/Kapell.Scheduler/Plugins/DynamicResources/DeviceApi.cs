@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>resource.k8s.io/v1, which an older API server does not have.</summary>
+/// <summary>The resources of resource.k8s.io/v1, which older API servers do not serve.</summary>
 internal static class DeviceApi
 {
     private const string Group = "resource.k8s.io";
@@ -14,7 +14,7 @@ internal static class DeviceApi
     public static readonly GroupVersionResource Classes = new(Group, "v1", "deviceclasses");
     public static readonly GroupVersionResource Slices = new(Group, "v1", "resourceslices");
 
-    /// <summary>Waits for an API server that does not answer yet, or does not know us yet.</summary>
+    /// <summary>True if the API server serves the group. Retries while the server is unreachable or rejects the request.</summary>
     public static async Task<bool> IsServedAsync(KubeClient client, TimeProvider time, CancellationToken stopping)
     {
         while (true)
@@ -37,5 +37,5 @@ internal static class DeviceApi
     }
 }
 
-/// <summary>What devices there are and who has them.</summary>
+/// <summary>The informers and reservations that device allocation reads.</summary>
 internal sealed record DeviceSources(Informer Claims, Informer Classes, Informer Slices, ClaimReservations Reservations);

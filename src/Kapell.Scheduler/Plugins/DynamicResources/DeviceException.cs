@@ -1,4 +1,4 @@
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>A claim cannot be served, whichever devices are free. The message says which claim and why.</summary>
+/// <summary>A claim cannot be allocated, regardless of which devices are free. The message names the claim and the reason.</summary>
 internal sealed class DeviceException(string message) : Exception(message);

@@ -2,12 +2,12 @@ using Kapell.Cel.Values;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>A map of expressions about devices.</summary>
+/// <summary>A CEL map of device fields, attributes or capacities.</summary>
 internal sealed class DeviceFields(Dictionary<string, object?> fields) : CelMap
 {
     public static readonly DeviceFields Empty = new([]);
 
-    /// <summary>What stands for keys that are not there; null when asking for them is a fault.</summary>
+    /// <summary>The value returned for unknown keys; null if an unknown key is an error.</summary>
     public DeviceFields? Missing { get; init; }
 
     public override int Count => fields.Count;

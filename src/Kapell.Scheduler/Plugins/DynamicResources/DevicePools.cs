@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>The devices that a node reaches, by pool (structured/internal/stable/pools_stable.go).</summary>
+/// <summary>Collects the devices that are available to one node from the resource pools.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/dynamic-resource-allocation/structured/internal/stable/pools_stable.go</remarks>
 internal sealed class DevicePools
 {
     private readonly List<Device> _devices = [];
@@ -14,7 +15,7 @@ internal sealed class DevicePools
         foreach (IGrouping<(string Driver, string Pool), KubeObject> pool in slices.Where(s => Reached(s, node).Any())
             .GroupBy(static s => (s.Spec.Text("driver"), s.Spec.Get("pool").Text("name"))))
         {
-            // A driver replaces a pool by slices of a higher generation; until all are there it is not finished.
+            // A driver updates a pool by publishing slices of a higher generation. The pool is incomplete until all have arrived.
             long generation = pool.Max(static s => s.Spec.Get("pool").Long("generation"));
             KubeObject[] newest = [.. pool.Where(s => s.Spec.Get("pool").Long("generation") == generation)];
             Device[] devices = [.. newest.SelectMany(s => Reached(s, node))];
@@ -25,14 +26,14 @@ internal sealed class DevicePools
 
             if (devices.DistinctBy(static d => d.Id).Count() == devices.Length)
             {
-                _devices.AddRange(devices); // a pool with a name twice is not safe to take from
+                _devices.AddRange(devices); // a pool with duplicate device names is invalid and is skipped
             }
         }
     }
 
     public IReadOnlyList<Device> Devices => _devices;
 
-    /// <summary>Pools that are being changed, so that nobody knows what "all devices" are.</summary>
+    /// <summary>The incomplete pools. While there is one, allocationMode All cannot be satisfied.</summary>
     public IReadOnlyList<string> Unfinished => _unfinished;
 
     private static IEnumerable<Device> Reached(KubeObject slice, KubeObject node)
@@ -45,9 +46,6 @@ internal sealed class DevicePools
             .Where(d => d.IsReachedFrom(node));
     }
 
-    /// <summary>
-    /// Parts of devices and those that become ready only after the choice are left to upstream's
-    /// features of that name, which are off by default.
-    /// </summary>
+    /// <summary>False for partitionable devices and devices with binding conditions, which this scheduler does not allocate.</summary>
     private static bool IsWhole(JsonElement device) => !device.Items("consumesCounters").Any() && !device.Items("bindingConditions").Any();
 }

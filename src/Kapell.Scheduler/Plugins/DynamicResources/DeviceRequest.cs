@@ -4,16 +4,16 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>A request for devices, or one of the choices of a request with <c>firstAvailable</c>.</summary>
-/// <param name="Name">As results name it: <c>request</c> or <c>request/choice</c>.</param>
-/// <param name="Place">0 for the choice that is liked best.</param>
+/// <summary>A device request, or one subrequest of a request with <c>firstAvailable</c>.</summary>
+/// <param name="Name">The name in allocation results: <c>request</c> or <c>request/subrequest</c>.</param>
+/// <param name="Place">The index in firstAvailable; 0 is the most preferred.</param>
 internal sealed record DeviceRequest(string Name, JsonElement Body, KubeObject Class, int Place)
 {
     public bool WantsAll => Body.Text("allocationMode") == "All";
 
     public int Count => (int)Math.Clamp(Body.Long("count", 1), 1, int.MaxValue);
 
-    /// <summary>Whether a constraint or configuration that lists these requests is about this one. An empty list is about all.</summary>
+    /// <summary>True if a constraint or configuration applies to this request. One that lists no requests applies to all.</summary>
     public bool IsAmong(JsonElement rule)
     {
         string parent = Name.Split('/')[0];
@@ -25,8 +25,8 @@ internal sealed record DeviceRequest(string Name, JsonElement Body, KubeObject C
         device.Taints.All(t => t.Effect is not ("NoSchedule" or "NoExecute")
             || Body.Items("tolerations").Any(b => Toleration.From(b).Tolerates(t)));
 
-    /// <summary>The choices of each request of a claim.</summary>
-    /// <exception cref="DeviceException">A class is missing, or more is asked for than is given.</exception>
+    /// <summary>Returns the alternatives of each request of a claim.</summary>
+    /// <exception cref="DeviceException">A device class is missing, or the unsupported adminAccess is requested.</exception>
     public static IReadOnlyList<IReadOnlyList<DeviceRequest>> Of(KubeObject claim, Func<string, KubeObject?> classes) =>
         [.. claim.Spec.Get("devices").Items("requests").Select(request =>
     {
@@ -36,7 +36,7 @@ internal sealed record DeviceRequest(string Name, JsonElement Body, KubeObject C
         {
             string whole = request.Has("exactly") ? name : $"{name}/{body.Text("name")}", wanted = body.Text("deviceClassName");
             return body.Bool("adminAccess")
-                ? throw new DeviceException($"claim {claim.Key}, request {whole}: administrators' access to devices in use is not given")
+                ? throw new DeviceException($"claim {claim.Key}, request {whole}: adminAccess is not supported")
                 : new DeviceRequest(whole, body,
                     classes(wanted) ?? throw new DeviceException($"claim {claim.Key}, request {whole}: there is no device class {wanted}"),
                     i);

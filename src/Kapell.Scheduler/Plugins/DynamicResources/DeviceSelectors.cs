@@ -4,17 +4,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>Runs the CEL selectors of device classes and requests. Each expression is read once.</summary>
+/// <summary>Evaluates the CEL selectors of device classes and requests. Compiled expressions are cached.</summary>
 internal sealed class DeviceSelectors
 {
     private const int ProgramsMax = 1000;
-    private const long StepsMax = 10_000_000; // the API server has judged the expression's cost already
+    private const long StepsMax = 10_000_000; // generous: the API server has already checked the estimated cost
     private static readonly Dictionary<string, CelDeclaration> Known = new() { ["device"] = CelDeclaration.Any };
     private readonly Dictionary<string, CelProgram> _programs = new(StringComparer.Ordinal);
 
-    /// <param name="holder">What has the field <c>selectors</c>: all of them must agree.</param>
-    /// <param name="whose">For messages.</param>
-    /// <exception cref="DeviceException">An expression cannot be read, or has no answer for this device.</exception>
+    /// <param name="holder">The class spec or request with the <c>selectors</c>, all of which must match.</param>
+    /// <param name="whose">Names the holder in error messages.</param>
+    /// <exception cref="DeviceException">An expression does not compile, or fails for this device.</exception>
     public bool Match(JsonElement holder, Device device, string whose)
     {
         int i = 0;

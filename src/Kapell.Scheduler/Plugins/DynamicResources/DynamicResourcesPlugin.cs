@@ -9,9 +9,10 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>A pod goes where the devices of its ResourceClaims are, or are free (upstream: plugins/dynamicresources).</summary>
-/// <param name="from">Null when the API server knows no devices.</param>
-/// <param name="patience">How long one node may be looked at; zero for any time.</param>
+/// <summary>Dynamic resource allocation: schedules a pod to a node where its ResourceClaims are or can be allocated.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/dynamicresources</remarks>
+/// <param name="from">Null if the API server does not serve resource.k8s.io/v1.</param>
+/// <param name="patience">The time limit for filtering one node; zero for no limit.</param>
 internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient client, TimeSpan patience, TimeProvider time)
     : IFilterPlugin, IScorePlugin, ICyclePlugin, IReservePlugin
 {
@@ -99,7 +100,7 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
 
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting) => _found.Count > 0;
 
-    /// <summary>Nodes that have what the pod likes best go first.</summary>
+    /// <summary>Prefers nodes that satisfy earlier subrequests of firstAvailable.</summary>
     public long Score(PodInfo pod, NodeInfo node) => _found.TryGetValue(node.Name, out IReadOnlyList<DeviceResult>? found)
         ? found.Select(static r => r.Request).Distinct().Where(static r => r.Name.Contains('/', StringComparison.Ordinal))
             .Sum(static r => ChoicesMax - r.Place) : 0;
@@ -140,7 +141,7 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
             {
                 foreach (Work item in work)
                 {
-                    from!.Reservations.Remove(item.Claim.Uid); // those that were not written
+                    from!.Reservations.Remove(item.Claim.Uid); // drops only reservations that were not persisted
                 }
             }
         }
@@ -148,7 +149,7 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
 
     public void Release(PodInfo pod)
     {
-        // What is written stays the pod's: it goes to a node with these devices, or the claim controller takes them back when it ends.
+        // Persisted allocations stay: the pod is retried on nodes with those devices, or the claim controller frees them when it ends.
         if (_work.TryRemove(pod.Uid, out Work[]? work))
         {
             Array.ForEach(work, w => from!.Reservations.Remove(w.Claim.Uid));
@@ -200,6 +201,6 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
         !allocation.Has("nodeSelector")
             || allocation.Get("nodeSelector").Items("nodeSelectorTerms").Any(t => NodeSelectorTerm.From(t).Matches(node));
 
-    /// <param name="Allocation">Null for a claim that has its devices.</param>
+    /// <param name="Allocation">Null for a claim that is already allocated.</param>
     private sealed record Work(KubeObject Claim, JsonObject? Allocation);
 }

@@ -4,9 +4,10 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Plugins.ImageLocality;
 
 /// <summary>
-/// Prefers nodes that have the pod's large images already. An image on few nodes counts for less, so that not all pods run to those
-/// (upstream: plugins/imagelocality).
+/// Prefers nodes that already have the pod's large images. An image that few nodes have scores less, so that pods do not pile up on those
+/// nodes.
 /// </summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/imagelocality</remarks>
 public sealed class ImageLocalityPlugin(NodeImages images) : IScorePlugin
 {
     private const long Megabyte = 1 << 20;
@@ -15,13 +16,16 @@ public sealed class ImageLocalityPlugin(NodeImages images) : IScorePlugin
     private readonly List<(NodeImages.Places Places, long Bytes)> _known = [];
     private long _bytesMax;
 
+    /// <inheritdoc/>
     public string Name => "ImageLocality";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 1;
 
-    /// <summary>How many nodes the cluster has.</summary>
+    /// <summary>Returns the number of nodes in the cluster.</summary>
     public required Func<int> NodeCount { get; init; }
 
+    /// <inheritdoc/>
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting)
     {
         _known.Clear();
@@ -40,6 +44,7 @@ public sealed class ImageLocalityPlugin(NodeImages images) : IScorePlugin
         return _known.Count > 0;
     }
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node)
     {
         long bytes = 0;

@@ -2,13 +2,15 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.InterPodAffinity;
 
-/// <summary>Pods that want to be near others, or far from them, on both sides (upstream: plugins/interpodaffinity).</summary>
+/// <summary>Applies inter-pod affinity and anti-affinity: the terms of the incoming pod and those of existing pods.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/interpodaffinity</remarks>
 /// <param name="kinds">The pods of the cluster.</param>
-/// <param name="namespaceLabels">The labels of a namespace; null when it is not known.</param>
+/// <param name="namespaceLabels">Returns the labels of a namespace, or null if it is unknown.</param>
 public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels)
     : IFilterPlugin, IScorePlugin, ICyclePlugin
 {
-    // Made anew for each pod: where those are that each of its terms means, and by label what keeps it away or draws it.
+    // Rebuilt for each pod, by topology domain. _near: pods that match its required terms.
+    // _shunned: existing pods whose anti-affinity rejects it. _liked: summed score weights.
     private readonly Dictionary<PodAffinityTerm, PlaceSums> _near = [];
     private readonly Dictionary<string, PlaceSums> _shunned = new(StringComparer.Ordinal);
     private readonly Dictionary<string, PlaceSums> _liked = new(StringComparer.Ordinal);
@@ -16,18 +18,22 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
 
     private delegate void Sum(PlaceSums into, string label, long weight);
 
+    /// <inheritdoc/>
     public string Name => "InterPodAffinity";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 2;
 
-    /// <summary>How much a pod that demands us near likes us, too.</summary>
+    /// <summary>The score weight of an existing pod's required affinity term that matches the incoming pod.</summary>
     public long HardAffinityWeight { get; init; } = 1;
 
-    /// <summary>What the pods that are there would like does not count for one that likes nothing itself.</summary>
+    /// <summary>True if the terms of existing pods are not scored unless the incoming pod has preferred terms of its own.</summary>
     public bool IgnorePreferencesOfOthers { get; init; }
 
+    /// <inheritdoc/>
     public bool Minds(PodInfo pod, NodeInfo node) => node.PodsWithAffinity.Count > 0 || !ReferenceEquals(pod.Affinity, PodAffinity.None);
 
+    /// <inheritdoc/>
     public void Begin(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes)
     {
         _near.Clear();
@@ -54,14 +60,16 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
             }
         }
 
-        // The first of a group that wants to be together finds nobody yet, and may go anywhere.
+        // The first pod of a group with affinity to itself has no match yet, and may be scheduled to any domain.
         _isFirst = pod.Affinity.Required.All(
             t => (!_near.TryGetValue(t, out PlaceSums? sums) || sums.IsEmpty)
                 && t.Matches(pod.Object.Namespace, pod.Object.Labels, namespaceLabels));
     }
 
+    /// <inheritdoc/>
     public bool Concerns(PodInfo pod) => _shunned.Count > 0 || !ReferenceEquals(pod.Affinity, PodAffinity.None);
 
+    /// <inheritdoc/>
     public bool MayHelp(PodInfo pod, ClusterChange change)
     {
         bool Means(PodAffinityTerm term, PodInfo other) => term.Matches(other.Object.Namespace, other.Object.Labels, namespaceLabels);
@@ -71,6 +79,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
                     || pod.Affinity.Required.Concat(pod.Affinity.RequiredAnti).Any(t => Means(t, gone))));
     }
 
+    /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
         if (!pod.Affinity.Required.All(t => node.Place(t.TopologyKey) is { } place && (_isFirst || IsNear(t, place))))
@@ -94,8 +103,10 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
         return FilterResult.Fits;
     }
 
+    /// <inheritdoc/>
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting) => _liked.Count > 0;
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node)
     {
         long sum = 0;
@@ -107,6 +118,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
         return sum;
     }
 
+    /// <inheritdoc/>
     public void Normalize(Span<long> scores)
     {
         long min = long.MaxValue, max = long.MinValue;
@@ -125,7 +137,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
 
     private void Count(PodInfo pod, Others others, Sum sum)
     {
-        // Near means near to pods that match all that is demanded.
+        // An existing pod satisfies the required affinity only if it matches all required terms.
         bool isWanted = pod.Affinity.Required.All(t => Means(t, others));
         foreach (PodAffinityTerm term in isWanted ? pod.Affinity.Required.Concat(pod.Affinity.RequiredAnti) : pod.Affinity.RequiredAnti)
         {

@@ -1,8 +1,8 @@
 namespace Kapell.Scheduler.Plugins.InterPodAffinity;
 
 /// <summary>
-/// How many pods there are at each value of a node label, each counted with a weight. A few sums are only looked at; many are added up, so
-/// that a lookup stays short.
+/// Weighted pod counts per topology domain. The first few count tables are referenced without copying; further ones are merged, to keep
+/// lookups fast.
 /// </summary>
 internal sealed class PlaceSums
 {
@@ -10,7 +10,7 @@ internal sealed class PlaceSums
     private readonly List<(IReadOnlyDictionary<string, long> Counts, long Weight)> _sums = [];
     private Dictionary<string, long>? _own;
 
-    /// <summary>No pod is anywhere.</summary>
+    /// <summary>True if no pod has been counted in any domain.</summary>
     public bool IsEmpty => _own is null && _sums.TrueForAll(static s => s.Counts.Values.All(static n => n == 0));
 
     public void Add(IReadOnlyDictionary<string, long> counts, long weight)

@@ -11,7 +11,8 @@ public sealed class NodeAffinityPlugin : IFilterPlugin, IScorePlugin
     private readonly IReadOnlyList<NodeSelectorTerm>? _required;
     private readonly IReadOnlyList<(long Weight, NodeSelectorTerm Term)> _preferred;
 
-    /// <param name="added">A node affinity that each pod has beside its own.</param>
+    /// <summary>Creates the plugin.</summary>
+    /// <param name="added">A node affinity that applies to every pod in addition to its own.</param>
     public NodeAffinityPlugin(JsonElement added = default)
     {
         JsonElement required = added.Get("requiredDuringSchedulingIgnoredDuringExecution");
@@ -21,14 +22,19 @@ public sealed class NodeAffinityPlugin : IFilterPlugin, IScorePlugin
             .Select(static p => (p.Long("weight"), NodeSelectorTerm.From(p.Get("preference"))))];
     }
 
+    /// <inheritdoc/>
     public string Name => "NodeAffinity";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 2;
 
+    /// <inheritdoc/>
     public bool Concerns(PodInfo pod) => _required is not null || pod.NodeSelector.Count > 0 || pod.RequiredNodeTerms is not null;
 
+    /// <inheritdoc/>
     public bool MayHelp(PodInfo pod, ClusterChange change) => change.MakesFit(this, pod);
 
+    /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
         if (_required is not null && !Any(_required, node.Node!))
@@ -47,10 +53,13 @@ public sealed class NodeAffinityPlugin : IFilterPlugin, IScorePlugin
         return pod.RequiredNodeTerms is null || Any(pod.RequiredNodeTerms, node.Node!) ? FilterResult.Fits : Refused;
     }
 
+    /// <inheritdoc/>
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting) => pod.PreferredNodeTerms.Count + _preferred.Count > 0;
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node) => Sum(pod.PreferredNodeTerms, node.Node!) + Sum(_preferred, node.Node!);
 
+    /// <inheritdoc/>
     public void Normalize(Span<long> scores) => Scores.ScaleToMax(scores, reverse: false);
 
     private static FilterResult Refused => FilterResult.Never("node(s) didn't match Pod's node affinity/selector");

@@ -2,15 +2,19 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.NodePorts;
 
-/// <summary>The node's ports that the pod asks for must be free.</summary>
+/// <summary>Rejects nodes where a host port of the pod is already in use.</summary>
 public sealed class NodePortsPlugin : IFilterPlugin
 {
+    /// <inheritdoc/>
     public string Name => "NodePorts";
 
+    /// <inheritdoc/>
     public bool Concerns(PodInfo pod) => pod.HostPorts.Count > 0;
 
+    /// <inheritdoc/>
     public bool MayHelp(PodInfo pod, ClusterChange change) => change.MakesFit(this, pod) || change.Gone is { HostPorts.Count: > 0 };
 
+    /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node) =>
         pod.HostPorts.Any(want => node.UsedPorts.Any(want.ConflictsWith))
             ? FilterResult.Unschedulable("node(s) didn't have free ports for the requested pod ports")

@@ -3,18 +3,23 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.NodeResources;
 
-/// <summary>Prefers nodes whose resources would be used to the same degree (noderesources/balanced_allocation.go).</summary>
+/// <summary>Prefers nodes whose resources would be used to the same degree.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go</remarks>
 public sealed class NodeResourcesBalancedAllocationPlugin : IScorePlugin
 {
+    /// <inheritdoc/>
     public string Name => "NodeResourcesBalancedAllocation";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 1;
 
+    /// <summary>The names of the resources to balance. Only the first 16 are used.</summary>
     public IReadOnlyList<string> Resources { get; init; } = ["cpu", "memory"];
 
-    /// <summary>A pod without requests changes no balance; it would only be drawn to the same node again and again.</summary>
+    /// <summary>Skips pods without requests: they never change the balance, so all of them would go to the same node.</summary>
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting) => Resources.Any(r => Asks(pod.Requests, r));
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node)
     {
         Span<double> shares = stackalloc double[Math.Min(Resources.Count, 16)];

@@ -4,22 +4,27 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Plugins.NodeResources;
 
 /// <summary>
-/// The pod's requests must fit beside those of the pods already there. Unless told otherwise, it likes nodes the better the emptier they
-/// are in CPU and memory (noderesources/fit.go).
+/// Rejects nodes with too few free resources for the pod's requests. By default it prefers the nodes with the most free CPU and memory
+/// (LeastAllocated).
 /// </summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/noderesources/fit.go</remarks>
 public sealed class NodeResourcesFitPlugin : IFilterPlugin, IScorePlugin
 {
+    /// <inheritdoc/>
     public string Name => "NodeResourcesFit";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 1;
 
-    /// <summary>Extended resources that this scheduler leaves to others, by name or by the part before the slash.</summary>
+    /// <summary>The extended resources that are not checked, by name or by group (the part before the slash).</summary>
     public IReadOnlySet<string> Ignored { get; init; } = new HashSet<string>();
 
     internal ScoringStrategy Strategy { get; init; } = ScoringStrategy.Default;
 
+    /// <inheritdoc/>
     public bool MayHelp(PodInfo pod, ClusterChange change) => change.MakesFit(this, pod) || change.Gone is not null;
 
+    /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
         ComputeResources want = pod.Requests;
@@ -29,6 +34,7 @@ public sealed class NodeResourcesFitPlugin : IFilterPlugin, IScorePlugin
             && Has(want.EphemeralStorage, room.UsedEphemeralStorage, room.EphemeralStorage) ? FilterResult.Fits : Explain(want, node);
     }
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node) => Strategy.Score(pod, node);
 
     private static bool Has(long amount, long taken, long capacity) => amount <= 0 || amount <= capacity - taken;

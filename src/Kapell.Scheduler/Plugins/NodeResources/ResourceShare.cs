@@ -3,15 +3,16 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.NodeResources;
 
-/// <summary>How much of one resource of a node would be taken if the pod were there (noderesources/resource_allocation.go).</summary>
-/// <param name="Requested">With the pod.</param>
-/// <param name="Capacity">What the node has; 0 when this resource says nothing about the choice.</param>
+/// <summary>The use of one resource on a node if the pod were scheduled there.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/noderesources/resource_allocation.go</remarks>
+/// <param name="Requested">The total requests, including the pod's.</param>
+/// <param name="Capacity">The allocatable amount; 0 if the resource is left out of the score.</param>
 internal readonly record struct ResourceShare(long Requested, long Capacity)
 {
-    /// <param name="pod">The pod that gets a node.</param>
-    /// <param name="node">A node that fits.</param>
-    /// <param name="resource">Its name.</param>
-    /// <param name="asRequested">False counts a little for containers that ask for no CPU or memory, so that they spread, too.</param>
+    /// <param name="pod">The pod being scheduled.</param>
+    /// <param name="node">A feasible node.</param>
+    /// <param name="resource">The resource name.</param>
+    /// <param name="asRequested">False assumes default requests for containers without CPU or memory requests, so they spread too.</param>
     public static ResourceShare Of(PodInfo pod, NodeInfo node, string resource, bool asRequested)
     {
         ref readonly NodeRoom room = ref node.Room;
@@ -24,7 +25,7 @@ internal readonly record struct ResourceShare(long Requested, long Capacity)
             _ when pod.Requests.Scalar.GetValueOrDefault(resource) is > 0 and var amount =>
                 new ResourceShare(node.Requested.Scalar.GetValueOrDefault(resource) + amount,
                     node.Allocatable.Scalar.GetValueOrDefault(resource)),
-            _ => default, // a pod that does not ask for it may go anywhere
+            _ => default, // an extended resource that the pod does not request is not scored
         };
     }
 }

@@ -2,7 +2,7 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.NodeResources;
 
-/// <summary>What NodeResourcesFit likes.</summary>
+/// <summary>The scoring strategies of NodeResourcesFit.</summary>
 internal enum ScoringKind
 {
     LeastAllocated,
@@ -10,14 +10,13 @@ internal enum ScoringKind
     RequestedToCapacityRatio,
 }
 
-/// <summary>A point of the line that turns a used share into a score.</summary>
-/// <param name="Utilization">Percent.</param>
-/// <param name="Score">0 to 100.</param>
+/// <summary>A point of the piecewise linear function that maps utilization to a score.</summary>
+/// <param name="Utilization">The utilization in percent.</param>
+/// <param name="Score">The score, from 0 to 100.</param>
 internal readonly record struct ShapePoint(long Utilization, long Score);
 
-/// <summary>
-/// How NodeResourcesFit scores: which resources count how much, and whether full or empty nodes are better (noderesources/fit.go).
-/// </summary>
+/// <summary>The scoring of NodeResourcesFit: the resource weights, and whether full or empty nodes are preferred.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/noderesources/fit.go</remarks>
 internal sealed record ScoringStrategy(ScoringKind Kind, IReadOnlyList<(string Name, long Weight)> Resources,
     IReadOnlyList<ShapePoint> Shape)
 {

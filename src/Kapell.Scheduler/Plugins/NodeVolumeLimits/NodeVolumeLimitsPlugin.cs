@@ -7,10 +7,11 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.NodeVolumeLimits;
 
-/// <summary>What says how many volumes of a driver a node has and may have.</summary>
+/// <summary>The informers from which a node's attached volumes and its limits are read.</summary>
 internal sealed record VolumeSources(Informer CsiNodes, Informer Attachments, Informer Claims, Informer Volumes, Informer Classes);
 
-/// <summary>A node takes no more volumes of a driver than the driver says in CSINode (upstream: plugins/nodevolumelimits).</summary>
+/// <summary>Enforces each CSI driver's limit of volumes per node, as published in the CSINode.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/nodevolumelimits</remarks>
 internal sealed class NodeVolumeLimitsPlugin : IFilterPlugin, ICyclePlugin
 {
     private const string ByNode = "node";
@@ -41,7 +42,7 @@ internal sealed class NodeVolumeLimitsPlugin : IFilterPlugin, ICyclePlugin
             return FilterResult.Fits;
         }
 
-        // Most nodes have so few that it does not matter which they are.
+        // A cheap upper bound. Most nodes are far below the limit, so their volumes need not be resolved.
         int most = _wanted.Count + node.Pods.Sum(static p => p.Claims) + _from.Attachments.Store.ByIndex(ByNode, node.Name).Count;
         HashSet<DriverVolume>? there = null;
         foreach (JsonElement driver in limits.Spec.Items("drivers").Where(static d => d.Get("allocatable").Has("count")))
@@ -67,7 +68,7 @@ internal sealed class NodeVolumeLimitsPlugin : IFilterPlugin, ICyclePlugin
             .Select(r => _from.Claims.Get(new ObjectKey(pod.Namespace, r.Name))).OfType<KubeObject>().SelectMany(OfClaim)
         : [];
 
-    /// <summary>A claim without a volume counts, too: its class says who will make one.</summary>
+    /// <summary>Resolves a claim to its CSI volume. An unbound claim is counted for the provisioner of its storage class.</summary>
     private IEnumerable<DriverVolume> OfClaim(KubeObject claim)
     {
         if (_from.Volumes.Get(new ObjectKey("", claim.Spec.Text("volumeName"))) is { } volume)

@@ -6,7 +6,8 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.PodTopologySpread;
 
-/// <summary>Which pods belong together: those of the same services and of the same owner (plugins/helper/spread.go).</summary>
+/// <summary>Builds the selector for default spread constraints from a pod's Services and its controller.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/helper/spread.go</remarks>
 internal sealed class PodRelatives
 {
     private const string ByNamespace = "namespace";

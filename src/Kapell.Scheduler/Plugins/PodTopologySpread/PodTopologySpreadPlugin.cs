@@ -4,20 +4,20 @@ using Kapell.Scheduler.Plugins.TaintToleration;
 
 namespace Kapell.Scheduler.Plugins.PodTopologySpread;
 
-/// <summary>
-/// Pods of a kind are spread evenly over zones, nodes or what else their constraints name (upstream: plugins/podtopologyspread).
-/// </summary>
+/// <summary>Spreads matching pods evenly over topology domains such as zones or nodes.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/podtopologyspread</remarks>
 public sealed class PodTopologySpreadPlugin : IFilterPlugin, IScorePlugin, ICyclePlugin
 {
     private readonly SpreadScore _score;
     private readonly SpreadEligibility _eligibility = new(new NodeAffinityPlugin(), new TaintTolerationPlugin());
     private readonly SpreadDefaults _defaults;
 
-    // For each constraint: how many pods of the kind each value of its label has, and the smallest of these numbers.
+    // For each required constraint: the number of matching pods per topology domain, and the minimum of these numbers.
     private readonly List<(SpreadConstraint Constraint, Dictionary<string, long> Counts, long Least)> _counts = [];
     private readonly PodKinds _kinds;
     private IReadOnlyList<SpreadConstraint> _constraints = [];
 
+    /// <summary>Creates the plugin without default constraints.</summary>
     public PodTopologySpreadPlugin(PodKinds kinds)
         : this(kinds, SpreadDefaults.None)
     {
@@ -29,10 +29,13 @@ public sealed class PodTopologySpreadPlugin : IFilterPlugin, IScorePlugin, ICycl
         _score = new SpreadScore(kinds, _eligibility);
     }
 
+    /// <inheritdoc/>
     public string Name => "PodTopologySpread";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 2;
 
+    /// <inheritdoc/>
     public void Begin(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes)
     {
         _constraints = pod.SpreadConstraints.Count > 0 ? pod.SpreadConstraints : _defaults.For(pod.Object);
@@ -46,13 +49,17 @@ public sealed class PodTopologySpreadPlugin : IFilterPlugin, IScorePlugin, ICycl
         }
     }
 
+    /// <inheritdoc/>
     public bool Minds(PodInfo pod, NodeInfo node) => _counts.Count > 0;
 
+    /// <inheritdoc/>
     public bool Concerns(PodInfo pod) => _counts.Count > 0;
 
+    /// <inheritdoc/>
     public bool MayHelp(PodInfo pod, ClusterChange change) =>
         change.Node is not null || (change.Placed ?? change.Gone)?.Object.Namespace == pod.Object.Namespace;
 
+    /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
         foreach ((SpreadConstraint constraint, Dictionary<string, long> counts, long least) in _counts)
@@ -72,11 +79,14 @@ public sealed class PodTopologySpreadPlugin : IFilterPlugin, IScorePlugin, ICycl
         return FilterResult.Fits;
     }
 
+    /// <inheritdoc/>
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting) =>
         _score.Begin(pod, Of(required: false), needsAllLabels: pod.SpreadConstraints.Count > 0 || !_defaults.IsSystem, fitting);
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node) => _score.Of(node);
 
+    /// <inheritdoc/>
     public void Normalize(Span<long> scores) => _score.Normalize(scores);
 
     private Dictionary<string, long> CountKinds(PodInfo pod, SpreadConstraint constraint, SpreadConstraint[] required, NodeCollection nodes)

@@ -4,17 +4,18 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.PodTopologySpread;
 
-/// <summary>The constraints of pods that have none themselves (podtopologyspread/plugin.go, common.go).</summary>
-/// <param name="constraints">Without selectors.</param>
-/// <param name="relatives">Which pods belong together with one; nothing when there are none.</param>
-/// <param name="isSystem">True for upstream's own list, which also serves nodes that lack one of its labels.</param>
+/// <summary>The default topology spread constraints, for pods that define none.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/podtopologyspread/plugin.go, common.go</remarks>
+/// <param name="constraints">The constraints, without label selectors.</param>
+/// <param name="relatives">Returns the selector of the pods that belong to the same workload as a pod.</param>
+/// <param name="isSystem">True for upstream's system defaults, which also score nodes that lack one of the topology labels.</param>
 internal sealed class SpreadDefaults(IReadOnlyList<JsonElement> constraints, Func<KubeObject, LabelSelector> relatives, bool isSystem)
 {
     public static SpreadDefaults None { get; } = new([], static _ => LabelSelector.Nothing, isSystem: false);
 
     public bool IsSystem => isSystem;
 
-    /// <summary>A little over nodes, and a little less over zones.</summary>
+    /// <summary>Upstream's system defaults: ScheduleAnyway with maxSkew 3 over nodes and 5 over zones.</summary>
     public static SpreadDefaults System(Func<KubeObject, LabelSelector> relatives) => new(
         [Soft("kubernetes.io/hostname", 3), Soft("topology.kubernetes.io/zone", 5)], relatives, isSystem: true);
 

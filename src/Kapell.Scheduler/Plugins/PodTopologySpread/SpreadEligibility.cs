@@ -4,7 +4,7 @@ using Kapell.Scheduler.Plugins.TaintToleration;
 
 namespace Kapell.Scheduler.Plugins.PodTopologySpread;
 
-/// <summary>Which nodes' pods count when pods are spread.</summary>
+/// <summary>Decides which nodes are included when the skew of a spread constraint is computed.</summary>
 internal sealed class SpreadEligibility(NodeAffinityPlugin affinity, TaintTolerationPlugin taints)
 {
     public static bool HasAll(NodeInfo node, SpreadConstraint[] constraints)
@@ -20,7 +20,7 @@ internal sealed class SpreadEligibility(NodeAffinityPlugin affinity, TaintTolera
         return true;
     }
 
-    /// <summary>Nothing about a node decides whether it counts, but that it has the label.</summary>
+    /// <summary>True if every node with the topology label is eligible, because no affinity or taint policy narrows the set.</summary>
     public static bool IsAnyNode(PodInfo pod, SpreadConstraint constraint) =>
         !constraint.HonorsTaints && (!constraint.HonorsAffinity || (pod.NodeSelector.Count == 0 && pod.RequiredNodeTerms is null));
 

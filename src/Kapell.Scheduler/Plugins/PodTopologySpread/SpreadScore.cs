@@ -3,9 +3,9 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Plugins.PodTopologySpread;
 
 /// <summary>
-/// How crowded the places of a node are with pods of the kind. A label with many values counts for more, so that a few zones do not drown
-/// in many nodes (podtopologyspread/scoring.go).
+/// Scores nodes by the number of matching pods in their topology domains. Each count is weighted by the logarithm of the number of domains.
 /// </summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/podtopologyspread/scoring.go</remarks>
 internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
 {
     private const string Host = "kubernetes.io/hostname";
@@ -15,8 +15,8 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
     private long[] _crowds = [];
     private int _next;
 
-    /// <param name="needsAllLabels">Nodes that lack the label of any constraint are left out.</param>
-    /// <returns>False when there is nothing to say.</returns>
+    /// <param name="needsAllLabels">True to ignore nodes that lack the topology label of any constraint.</param>
+    /// <returns>False if the pod has no constraint to score.</returns>
     public bool Begin(PodInfo pod, SpreadConstraint[] constraints, bool needsAllLabels, IReadOnlyList<NodeInfo> fitting)
     {
         if (constraints.Length == 0)
@@ -47,7 +47,7 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
 
     public long Of(NodeInfo node)
     {
-        // They are asked for in the order of the list.
+        // Nodes are normally scored in list order, so the next index is tried before a search.
         int at = _next < _nodes.Length && ReferenceEquals(_nodes[_next], node) ? _next : Array.IndexOf(_nodes, node);
         if (at < 0)
         {
@@ -92,7 +92,7 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
     private void AddPlaces(PodInfo pod, SpreadConstraint constraint, PodKind[] matching, NodeInfo[] nodes, double[] crowds,
         SpreadConstraint[] labels)
     {
-        // Each node's place as a number, so that its name is looked up once.
+        // Map each node's topology domain to an index, so that its name is looked up only once.
         Dictionary<string, int> numbers = new(StringComparer.Ordinal);
         int[] places = new int[nodes.Length];
         for (int i = 0; i < nodes.Length; i++)
@@ -108,14 +108,14 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
 
         long[] counts = new long[numbers.Count];
 
-        // Unless something else decides which nodes count, the sums are there already.
+        // If all nodes are eligible, the cached counts per domain can be used.
         bool isAnyNode = labels.Length <= 1 && SpreadEligibility.IsAnyNode(pod, constraint);
         foreach ((string place, long pods) in matching.SelectMany(
             k => isAnyNode ? k.By(constraint.TopologyKey) : Counted(pod, constraint, k, labels)))
         {
             if (numbers.TryGetValue(place, out int number))
             {
-                counts[number] += pods; // places without a fitting node are of no interest
+                counts[number] += pods; // domains without a feasible node are skipped
             }
         }
 
@@ -131,7 +131,7 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
             && eligibility.Counts(pod, constraint, n.Key))
             .Select(n => KeyValuePair.Create(n.Key.Place(constraint.TopologyKey) ?? "", (long)n.Value));
 
-    /// <summary>The factor is the natural logarithm of two more than there are places.</summary>
+    /// <summary>The score of one domain. Its pod count is weighted by ln(domains + 2).</summary>
     private static double Crowd(SpreadConstraint constraint, long pods, int places) =>
         (pods * double.LogP1(places + 1)) + (constraint.MaxSkew - 1);
 }

@@ -4,7 +4,8 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Plugins.TaintToleration;
 
 /// <summary>
-/// Taints with NoSchedule and NoExecute keep pods off that do not tolerate them; PreferNoSchedule only counts against the node.
+/// Rejects nodes with NoSchedule or NoExecute taints that the pod does not tolerate. Untolerated PreferNoSchedule taints only lower the
+/// score.
 /// </summary>
 public sealed class TaintTolerationPlugin : IFilterPlugin, IScorePlugin
 {
@@ -12,12 +13,16 @@ public sealed class TaintTolerationPlugin : IFilterPlugin, IScorePlugin
     private IReadOnlyList<Taint>? _taints;
     private FilterResult _result;
 
+    /// <inheritdoc/>
     public string Name => "TaintToleration";
 
+    /// <inheritdoc/>
     public int Weight { get; init; } = 3;
 
+    /// <inheritdoc/>
     public bool MayHelp(PodInfo pod, ClusterChange change) => change.MakesFit(this, pod);
 
+    /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
         if (node.Taints.Count == 0)
@@ -25,7 +30,7 @@ public sealed class TaintTolerationPlugin : IFilterPlugin, IScorePlugin
             return FilterResult.Fits;
         }
 
-        // Most nodes have the taints of the one before.
+        // Most nodes share their taint list with the previous node, so the last result is reused.
         if (!ReferenceEquals(pod, _pod) || !ReferenceEquals(node.Taints, _taints))
         {
             (_pod, _taints, _result) = (pod, node.Taints, Filter(pod, node.Taints));
@@ -34,6 +39,7 @@ public sealed class TaintTolerationPlugin : IFilterPlugin, IScorePlugin
         return _result;
     }
 
+    /// <inheritdoc/>
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting)
     {
         IReadOnlyList<Taint>? last = null;
@@ -50,10 +56,12 @@ public sealed class TaintTolerationPlugin : IFilterPlugin, IScorePlugin
         return false;
     }
 
+    /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node) =>
         node.Taints.Count == 0 ? 0 : node.Taints.Count(taint => taint.Effect == "PreferNoSchedule"
             && !pod.Tolerations.Any(t => t.Effect is "" or "PreferNoSchedule" && t.Tolerates(taint)));
 
+    /// <inheritdoc/>
     public void Normalize(Span<long> scores) => Scores.ScaleToMax(scores, reverse: true);
 
     private static FilterResult Filter(PodInfo pod, IReadOnlyList<Taint> taints)

@@ -6,7 +6,8 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.VolumeBinding;
 
-/// <summary>A pod runs where its volumes can be reached, or made (upstream: plugins/volumebinding).</summary>
+/// <summary>Restricts a pod to nodes where its volumes are accessible or can be provisioned.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/volumebinding</remarks>
 internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Informer classes, VolumeWait wait)
     : IFilterPlugin, IReservePlugin
 {
@@ -36,7 +37,7 @@ internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Inf
 
     public void Reserve(PodInfo pod, string node)
     {
-        // The binder decides which volume a claim gets.
+        // Nothing to reserve: the volume binder controller chooses the volume for each claim.
     }
 
     public bool HasWork(PodInfo pod) => Waiting(pod.Object).Any();
@@ -46,19 +47,19 @@ internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Inf
 
     public void Release(PodInfo pod)
     {
-        // The claims keep the node that was chosen for them; the next choice replaces it.
+        // Nothing to undo: the claims keep their selected-node annotation until the next attempt replaces it.
     }
 
-    /// <summary>The pod's claims that have no volume yet and wait for its node.</summary>
+    /// <summary>Returns the pod's unbound claims, which wait for a node to be selected.</summary>
     private IEnumerable<KubeObject> Waiting(KubeObject pod) =>
         ClaimsOf(pod).Select(claims.Get).OfType<KubeObject>()
             .Where(static c => !VolumeMatch.IsBound(c) && c.Spec.Text("volumeName").Length == 0);
 
-    /// <summary>The claim has a volume that every node reaches.</summary>
+    /// <summary>True if the claim is bound to a volume without node affinity.</summary>
     private bool IsAnywhere(ObjectKey key) => claims.Get(key) is { IsDeleting: false } claim && VolumeMatch.IsBound(claim)
         && volumes.Get(new ObjectKey("", claim.Spec.Text("volumeName"))) is { } volume && !volume.Spec.Has("nodeAffinity");
 
-    /// <summary>Once for all nodes.</summary>
+    /// <summary>Returns the pod's claims, cached across the nodes of one scheduling cycle.</summary>
     private ObjectKey[] ClaimsOfAsked(PodInfo pod)
     {
         if (!ReferenceEquals(_asked, pod))

@@ -6,12 +6,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.VolumeBinding;
 
-/// <summary>Tells claims which node their pod goes to, and waits until they have a volume there.</summary>
+/// <summary>Sets the selected-node annotation on a pod's unbound claims, and waits until they are bound.</summary>
 internal sealed class VolumeWait(KubeClient client, Informer claims, TimeSpan patience, TimeProvider time)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
-    /// <exception cref="TimeoutException">Nobody made a volume, or its maker wants another node.</exception>
+    /// <exception cref="TimeoutException">The claims were not bound in time, or the provisioner rejected the node.</exception>
     public async Task BindAsync(IReadOnlyList<KubeObject> waiting, string node, CancellationToken stopping)
     {
         foreach (KubeObject claim in waiting.Where(c => c.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode) != node))
@@ -35,7 +35,7 @@ internal sealed class VolumeWait(KubeClient client, Informer claims, TimeSpan pa
 
         bool IsReady(ObjectKey key) => claims.Get(key) is { } claim && VolumeMatch.IsBound(claim);
 
-        // A provisioner that cannot work there takes the annotation away.
+        // A provisioner that cannot provision for the node removes the selected-node annotation.
         bool IsTakenBack(ObjectKey key)
         {
             if (claims.Get(key)?.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode) == node)

@@ -6,9 +6,9 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Plugins.VolumeRestrictions;
 
 /// <summary>
-/// A disk that only one pod may write to is not given to a second on the same node, and a claim of mode ReadWriteOncePod is used by one pod
-/// in the whole cluster (upstream: plugins/volumerestrictions).
+/// Rejects conflicting uses of the same in-tree disk on one node, and allows only one pod in the cluster to use a ReadWriteOncePod claim.
 /// </summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/volumerestrictions</remarks>
 internal sealed class VolumeRestrictionsPlugin(Informer claims) : IFilterPlugin, ICyclePlugin
 {
     private static readonly string[] Disks = ["gcePersistentDisk", "awsElasticBlockStore", "iscsi", "rbd"];
@@ -77,7 +77,7 @@ internal sealed class VolumeRestrictionsPlugin(Informer claims) : IFilterPlugin,
                     .Intersect(theirs.Items("monitors").Select(static m => m.GetString())).Any(),
         };
 
-        // All but Amazon's may be read by many.
+        // Disks can be shared if both pods mount them read-only, except for AWS EBS volumes.
         return same && (kind == "awsElasticBlockStore" || !(ours.Bool("readOnly") && theirs.Bool("readOnly")));
     });
 

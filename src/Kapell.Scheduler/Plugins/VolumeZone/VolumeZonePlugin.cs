@@ -4,7 +4,8 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.VolumeZone;
 
-/// <summary>A volume with labels of a zone or region is used only there (upstream: plugins/volumezone).</summary>
+/// <summary>Restricts a pod to the zones and regions in the labels of its volumes.</summary>
+/// <remarks>Kubernetes: pkg/scheduler/framework/plugins/volumezone</remarks>
 internal sealed class VolumeZonePlugin(Informer claims, Informer volumes) : IFilterPlugin, ICyclePlugin
 {
     private const string Zone = "topology.kubernetes.io/zone";
@@ -22,7 +23,7 @@ internal sealed class VolumeZonePlugin(Informer claims, Informer volumes) : IFil
         foreach (string claim in pod.Object.Spec.Items("volumes").Select(static v => v.Get("persistentVolumeClaim").Text("claimName"))
             .Where(static n => n.Length > 0))
         {
-            // Claims without a volume are VolumeBinding's to judge.
+            // Unbound claims are handled by the VolumeBinding plugin.
             if (claims.Get(new ObjectKey(pod.Object.Namespace, claim))?.Spec.Text("volumeName") is { Length: > 0 } name
                 && volumes.Get(new ObjectKey("", name)) is { } volume)
             {
@@ -42,7 +43,7 @@ internal sealed class VolumeZonePlugin(Informer claims, Informer volumes) : IFil
     {
         if (!Labels.Any(node.Node!.Labels.ContainsKey))
         {
-            return FilterResult.Fits; // a cluster in one place has no such labels
+            return FilterResult.Fits; // nodes of a single-zone cluster may have no zone labels
         }
 
         foreach ((string label, string[] values) in _places)
