@@ -17,7 +17,8 @@ namespace Kapell.Autoscaler;
 /// <summary><c>kapell cluster-autoscaler</c>, with upstream's flags.</summary>
 public static class AutoscalerCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 0 then, 1 when it lost its lease, 2 when it could not start.</summary>
+    /// <summary>Runs the autoscaler until <paramref name="stopping"/> is cancelled.</summary>
+    /// <returns>The exit code: 0 after a normal stop, 1 if the leader lease was lost, 2 if it could not start.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {

@@ -6,12 +6,12 @@ using Kapell.Client.Election;
 
 namespace Kapell.Autoscaler;
 
-/// <summary>The flags of upstream's cluster-autoscaler, as far as they mean something here.</summary>
+/// <summary>The supported subset of the flags of upstream's cluster-autoscaler.</summary>
 internal sealed class AutoscalerFlags
 {
     private const string External = "externalgrpc";
     private readonly FlagSet _flags = new("kapell cluster-autoscaler",
-        "Adds nodes for pods that fit nowhere, and ends nodes whose pods fit elsewhere. The machines come from a program that speaks "
+        "Adds nodes for pods that fit nowhere, and removes nodes whose pods fit elsewhere. The machines come from a provider with "
             + "upstream's\n" +
         "externalgrpc protocol, such as kapell simulated-nodes --provider-address.");
     private readonly Func<AutoscalerOptions> _options;
@@ -23,23 +23,23 @@ internal sealed class AutoscalerFlags
     public AutoscalerFlags()
     {
         Kubeconfig = _flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
-        _ = _flags.Choice("cloud-provider", External, [External], "Who has the machines: a program with upstream's gRPC protocol.");
-        _config = _flags.String("cloud-config", "", "File that says where it is: address, and with TLS key, cert and cacert.");
-        FlagValue<string> ns = _flags.String("namespace", "kube-system", "Of the status ConfigMap and the lease.");
-        FlagValue<TimeSpan> pause = _flags.Duration("scan-interval", TimeSpan.FromSeconds(10), "How often the cluster is looked at.");
-        FlagValue<bool> write = _flags.Bool("write-status-configmap", true, "Keep the state in a ConfigMap.");
-        FlagValue<string> status = _flags.String("status-config-map-name", "cluster-autoscaler-status", "Its name.");
-        _address = _flags.String("address", ":8085", "Where /metrics and /health-check are served; empty for nowhere.");
+        _ = _flags.Choice("cloud-provider", External, [External], "Cloud provider; only upstream's gRPC protocol is supported.");
+        _config = _flags.String("cloud-config", "", "File with the provider's address and, for TLS, key, cert and cacert.");
+        FlagValue<string> ns = _flags.String("namespace", "kube-system", "Namespace of the status ConfigMap and the Lease.");
+        FlagValue<TimeSpan> pause = _flags.Duration("scan-interval", TimeSpan.FromSeconds(10), "How often scaling is evaluated.");
+        FlagValue<bool> write = _flags.Bool("write-status-configmap", true, "Write the status to a ConfigMap.");
+        FlagValue<string> status = _flags.String("status-config-map-name", "cluster-autoscaler-status", "Name of the status ConfigMap.");
+        _address = _flags.String("address", ":8085", "Where /metrics and /health-check are served; empty disables them.");
         (FlagValue<TimeSpan> provision, FlagValue<bool> minimum, _watch) = AddScaleUp();
         (Func<ScaleDownSettings> usual, Func<AutoscalerOptions, AutoscalerOptions> limits, FlagValue<bool> down) = AddScaleDown(provision);
         Func<RemovalSettings> removal = AddRemoval();
         _rules = AddRules();
         _flags.Group("Leader election");
         Elects = _flags.Bool("leader-elect", true, "Work only while holding the lease.");
-        _lease = _flags.Duration("leader-elect-lease-duration", TimeSpan.FromSeconds(15), "How long a silent leader is waited for.");
+        _lease = _flags.Duration("leader-elect-lease-duration", TimeSpan.FromSeconds(15), "Time until an unrenewed lease expires.");
         _renew = _flags.Duration("leader-elect-renew-deadline", TimeSpan.FromSeconds(10),
-            "How long the leader tries to renew before it gives up.");
-        _retry = _flags.Duration("leader-elect-retry-period", TimeSpan.FromSeconds(2), "Pause between tries.");
+            "How long the leader retries renewing the lease before it stops leading.");
+        _retry = _flags.Duration("leader-elect-retry-period", TimeSpan.FromSeconds(2), "Pause between attempts on the lease.");
         LeaseName = _flags.String("leader-elect-resource-name", "cluster-autoscaler", "Name of the Lease.");
         _flags.Examples.Add("kapell cluster-autoscaler --kubeconfig=/etc/kubernetes/autoscaler.conf "
             + "--cloud-config=/etc/kubernetes/machines.yaml");
@@ -57,7 +57,7 @@ internal sealed class AutoscalerFlags
 
     public FlagValue<int> NodesMax { get; private set; } = null!; // set by AddScaleUp
 
-    public FlagValue<string> Expander { get; private set; } = null!; // the same
+    public FlagValue<string> Expander { get; private set; } = null!; // set by AddScaleUp
 
     public FlagValue<int> BusyMax { get; private set; } = null!; // set by AddScaleDown
 
@@ -65,7 +65,7 @@ internal sealed class AutoscalerFlags
 
     public string Help() => _flags.Help();
 
-    /// <exception cref="FlagException">The command line is wrong, or the file that it names.</exception>
+    /// <exception cref="FlagException">The command line or the --cloud-config file is invalid.</exception>
     public AutoscalerSettings Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
@@ -98,39 +98,39 @@ internal sealed class AutoscalerFlags
 
     private (FlagValue<TimeSpan>, FlagValue<bool>, Func<GroupWatch>) AddScaleUp()
     {
-        _flags.Group("More nodes");
+        _flags.Group("Scale-up");
         Expander = _flags.Choice("expander", "least-waste", ScaleUp.Expander.Strategies,
-            "Which of several groups that could help is taken.");
-        NodesMax = _flags.Int("max-nodes-total", 0, "Nodes of all groups together; 0 for any number.");
-        FlagValue<bool> minimum = _flags.Bool("enforce-node-group-min-size", false, "Groups below their smallest size grow to it.");
+            "Strategy for choosing the node group to scale up.");
+        NodesMax = _flags.Int("max-nodes-total", 0, "Maximum number of nodes in all groups together; 0 for no limit.");
+        FlagValue<bool> minimum = _flags.Bool("enforce-node-group-min-size", false, "Scale up groups that are below their minimum size.");
         FlagValue<TimeSpan> provision = _flags.Duration("max-node-provision-time", TimeSpan.FromMinutes(15),
             "How long a new node may take to register.");
         FlagValue<TimeSpan> first = _flags.Duration("initial-node-group-backoff-duration", TimeSpan.FromMinutes(5),
-            "How long a group is left alone whose new nodes did not come; it doubles.");
+            "Back-off of a node group after a failed scale-up; it doubles with each failure.");
         FlagValue<TimeSpan> last = _flags.Duration("max-node-group-backoff-duration", TimeSpan.FromMinutes(30),
-            "The longest of these times.");
+            "Maximum back-off of a node group.");
         FlagValue<TimeSpan> forget = _flags.Duration("node-group-backoff-reset-timeout", TimeSpan.FromHours(3),
-            "After so long without a failure the first one counts again.");
+            "Time without a failure after which a node group's back-off is reset.");
         return (provision, minimum, () => new GroupWatch(first.Value, last.Value, forget.Value));
     }
 
     private (Func<ScaleDownSettings>, Func<AutoscalerOptions, AutoscalerOptions>,
         FlagValue<bool>) AddScaleDown(FlagValue<TimeSpan> provision)
     {
-        _flags.Group("Fewer nodes");
-        FlagValue<bool> down = _flags.Bool("scale-down-enabled", true, "End nodes that are not needed.");
+        _flags.Group("Scale-down");
+        FlagValue<bool> down = _flags.Bool("scale-down-enabled", true, "Remove unneeded nodes.");
         FlagValue<double> share = _flags.Double("scale-down-utilization-threshold", 0.5,
-            "A node may go when its pods ask for less than this share of its CPU and memory.");
+            "A node can be removed when its pods request less than this fraction of its CPU and memory.");
         FlagValue<TimeSpan> unneeded = _flags.Duration("scale-down-unneeded-time", TimeSpan.FromMinutes(10),
-            "And when that was so for this time.");
+            "How long a node must be unneeded before it is removed.");
         FlagValue<TimeSpan> unready = _flags.Duration("scale-down-unready-time", TimeSpan.FromMinutes(20),
-            "The same for a node that is not ready.");
+            "How long an unready node must be unneeded before it is removed.");
         FlagValue<TimeSpan> add = _flags.Duration("scale-down-delay-after-add", TimeSpan.FromMinutes(10),
-            "After new nodes were ordered, none ends for this time.");
+            "How long scale-down is suspended after a scale-up.");
         BusyMax = _flags.Int("scale-down-non-empty-candidates-count", 30,
-            "Nodes with pods to move that are tried in one round, of each group.");
+            "Maximum number of non-empty scale-down candidates per group in one round.");
         FlagValue<int> marks = _flags.Int("max-bulk-soft-taint-count", 10,
-            "Nodes that get or lose the taint of a candidate in one round; 0 for no such taints.");
+            "Maximum number of nodes whose deletion candidate taint changes in one round; 0 disables the taint.");
         return (() => new ScaleDownSettings(share.Value, unneeded.Value, unready.Value, provision.Value),
             o => o with { DelayAfterAdd = add.Value, MarksMax = marks.Value }, down);
     }
@@ -138,16 +138,16 @@ internal sealed class AutoscalerFlags
     private Func<RemovalSettings> AddRemoval()
     {
         FlagValue<TimeSpan> delete = _flags.Duration("scale-down-delay-after-delete", TimeSpan.Zero,
-            "After a node has ended, none ends for this time.");
+            "How long scale-down is suspended after a node was removed.");
         FlagValue<TimeSpan> failure = _flags.Duration("scale-down-delay-after-failure", TimeSpan.FromMinutes(3),
-            "The same after one could not end.");
-        FlagValue<int> nodes = _flags.Int("max-scale-down-parallelism", 10, "Nodes that end at a time.");
-        FlagValue<int> drains = _flags.Int("max-drain-parallelism", 1, "Those among them whose pods must move.");
+            "How long scale-down is suspended after a removal failed.");
+        FlagValue<int> nodes = _flags.Int("max-scale-down-parallelism", 10, "Maximum number of nodes removed in parallel.");
+        FlagValue<int> drains = _flags.Int("max-drain-parallelism", 1, "Maximum number of nodes drained in parallel.");
         FlagValue<TimeSpan> delay = _flags.Duration("node-delete-delay-after-taint", TimeSpan.FromSeconds(5),
-            "Pause between the taint and the end, so that schedulers see the taint.");
+            "Pause between tainting and removing a node, so that schedulers see the taint.");
         FlagValue<TimeSpan> eviction = _flags.Duration("max-pod-eviction-time", TimeSpan.FromMinutes(2),
-            "How long a pod's disruption budget may say no.");
-        FlagValue<int> grace = _flags.Int("max-graceful-termination-sec", 600, "How many seconds pods may take to end.");
+            "How long a refused eviction is retried.");
+        FlagValue<int> grace = _flags.Int("max-graceful-termination-sec", 600, "Maximum grace period of evicted pods, in seconds.");
         return () => new RemovalSettings(delay.Value, eviction.Value, TimeSpan.FromSeconds(grace.Value))
         {
             DelayAfterDelete = delete.Value, DelayAfterFailure = failure.Value, NodesMax = nodes.Value, DrainsMax = drains.Value,
@@ -157,18 +157,18 @@ internal sealed class AutoscalerFlags
     private Func<DrainRules> AddRules()
     {
         FlagValue<bool> local = _flags.Bool("skip-nodes-with-local-storage", true,
-            "Nodes stay for pods with a hostPath or an emptyDir on disk.");
+            "Never remove nodes that run pods with a hostPath or an emptyDir on disk.");
         FlagValue<bool> system = _flags.Bool("skip-nodes-with-system-pods", true,
-            "Nodes stay for pods of kube-system without a disruption budget.");
+            "Never remove nodes that run kube-system pods without a disruption budget.");
         FlagValue<bool> custom = _flags.Bool("skip-nodes-with-custom-controller-pods", true,
-            "Nodes stay for pods of controllers that are not Kubernetes' own.");
+            "Never remove nodes that run pods of custom controllers.");
         return () => new DrainRules(local.Value, system.Value, custom.Value);
     }
 }
 
-/// <summary>What the command line says.</summary>
-/// <param name="Provider">Null when only the help is wanted.</param>
-/// <param name="Address">Null for no port.</param>
+/// <summary>The parsed command line.</summary>
+/// <param name="Provider">Null if --help was given.</param>
+/// <param name="Address">Where metrics and the health check are served; null to disable them.</param>
 internal sealed record AutoscalerSettings(
     AutoscalerOptions Options, DrainRules Rules, GroupWatch Watch, ProviderSettings? Provider, IPEndPoint? Address,
     LeaderElectionOptions Election);

@@ -3,24 +3,24 @@ using Kapell.Autoscaler.ScaleDown;
 
 namespace Kapell.Autoscaler;
 
-/// <summary>How the autoscaler works, from its command line.</summary>
-/// <param name="Pause">Between two rounds.</param>
-/// <param name="ScaleDown">False: nodes are only added.</param>
-/// <param name="Removal">How a node ends.</param>
-/// <param name="Usual">Of groups that say nothing themselves.</param>
+/// <summary>The options of the scaling loop.</summary>
+/// <param name="Pause">The scan interval between two rounds.</param>
+/// <param name="ScaleDown">False if nodes are only added.</param>
+/// <param name="Removal">The timeouts and limits for removing nodes.</param>
+/// <param name="Usual">The defaults for node groups without settings of their own.</param>
 internal sealed record AutoscalerOptions(TimeSpan Pause, bool ScaleDown, RemovalSettings Removal, ScaleDownSettings Usual)
 {
     public string Namespace { get; init; } = "kube-system";
 
-    /// <summary>The ConfigMap for its state; empty for none.</summary>
+    /// <summary>The name of the status ConfigMap; empty to write none.</summary>
     public string StatusName { get; init; } = "cluster-autoscaler-status";
 
-    /// <summary>After new nodes came, nodes stay for so long.</summary>
+    /// <summary>How long scale-down is suspended after a scale-up.</summary>
     public TimeSpan DelayAfterAdd { get; init; }
 
-    /// <summary>Nodes that get or lose the mark of a candidate in one round.</summary>
+    /// <summary>The maximum number of nodes whose deletion candidate taint is added or removed in one round.</summary>
     public int MarksMax { get; init; } = 10;
 
-    /// <summary>Groups below their smallest size grow without any pod that waits.</summary>
+    /// <summary>True if groups below their minimum size are scaled up even without pending pods.</summary>
     public bool EnforcesMinSize { get; init; }
 }

@@ -6,7 +6,7 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Autoscaler;
 
-/// <summary>What the autoscaler watches.</summary>
+/// <summary>The informers of the autoscaler.</summary>
 internal sealed class ClusterView
 {
     private static readonly GroupVersionResource Daemons = new("apps", "v1", "daemonsets");
@@ -26,7 +26,7 @@ internal sealed class ClusterView
 
     public Informer DaemonSets { get; }
 
-    /// <summary>Pods that a scheduler has looked at and refused.</summary>
+    /// <summary>Returns the pending pods that a scheduler has marked Unschedulable.</summary>
     public IReadOnlyList<PodInfo> Unschedulable() =>
     [
         .. Pods.Store.ByIndex("node", "").Where(static p => !p.IsDeleting && p.Status.Items("conditions").Any(static c =>

@@ -10,6 +10,6 @@ internal static partial class Log
     [LoggerMessage(2, LogLevel.Information, "node {Node}: {Result}")]
     public static partial void Removed(ILogger log, string node, string result);
 
-    [LoggerMessage(3, LogLevel.Warning, "this round did nothing: {Message}")]
+    [LoggerMessage(3, LogLevel.Warning, "scaling round failed: {Message}")]
     public static partial void RoundFailed(ILogger log, string message);
 }

@@ -13,7 +13,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Autoscaler;
 
-/// <summary>Looks at the cluster in rounds: adds nodes for pods that fit nowhere, and else ends nodes that are not needed.</summary>
+/// <summary>The autoscaler's main loop. Each round scales up for unschedulable pods, or otherwise removes unneeded nodes.</summary>
 internal sealed class ScalingLoop(
     AutoscalerOptions options, INodeProvider provider, ClusterView view, PlacementTrial trial, ScaleUpPlanner up, ScaleDownPlanner down,
     GroupWatch watch, KubeClient client,
@@ -39,7 +39,7 @@ internal sealed class ScalingLoop(
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // Asked to stop.
+            // Normal shutdown.
         }
         finally
         {
@@ -47,7 +47,7 @@ internal sealed class ScalingLoop(
         }
     }
 
-    /// <summary>A provider or an API server that does not answer costs one round.</summary>
+    /// <summary>Runs one round. A failure of the provider or the API server is logged and ends only this round.</summary>
     public async Task RoundAsync(CancellationToken stopping)
     {
         try
@@ -101,7 +101,7 @@ internal sealed class ScalingLoop(
         return states;
     }
 
-    /// <returns>The groups that got nodes.</returns>
+    /// <returns>The IDs of the groups that were scaled up.</returns>
     private async Task<HashSet<string>> GrowAsync(List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
     {
         HashSet<string> grown = new(StringComparer.Ordinal);
@@ -112,7 +112,7 @@ internal sealed class ScalingLoop(
 
         if (grown.Count > 0)
         {
-            return grown; // these nodes may be all that is needed
+            return grown; // the added nodes may already fit the pending pods
         }
 
         ScaleUpPlan plan = up.Plan(view.Unschedulable(), groups, view.DaemonSets.List());
@@ -155,7 +155,7 @@ internal sealed class ScalingLoop(
         grown.Add(group.Id);
     }
 
-    /// <returns>How many nodes each group could do without.</returns>
+    /// <returns>The number of unneeded nodes in each group.</returns>
     private async Task<Dictionary<string, int>> ShrinkAsync(List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
     {
         IReadOnlyList<UnneededNode> unneeded = down.Plan(groups, view.Unschedulable(), view.Budgets.List(), now, out _);
@@ -179,7 +179,7 @@ internal sealed class ScalingLoop(
         return unneeded.GroupBy(static u => u.Group.Id).ToDictionary(static g => g.Key, static g => g.Count());
     }
 
-    /// <summary>Pods keep away from nodes that may go soon, if they can.</summary>
+    /// <summary>Keeps the deletion candidate taint (PreferNoSchedule) on exactly the unneeded nodes.</summary>
     private async Task MarkAsync(List<GroupState> groups, HashSet<string> unneeded, CancellationToken stopping)
     {
         KubeObject[] wrong = [.. groups.SelectMany(static g => g.Nodes)

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.Groups;
 
-/// <summary>A group of an <see cref="ExternalProvider"/>.</summary>
+/// <summary>A node group of an <see cref="ExternalProvider"/>.</summary>
 internal sealed class ExternalGroup(ExternalProvider provider, NodeGroup group) : INodeGroup
 {
     private KubeObject? _template;

@@ -8,13 +8,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.Groups;
 
-/// <summary>A program that has machines and speaks upstream's protocol for them.</summary>
+/// <summary>The client of a cloud provider that implements upstream's externalgrpc protocol.</summary>
 internal sealed class ExternalProvider : INodeProvider, IDisposable
 {
     private readonly GrpcChannel _channel;
     private readonly CloudProvider.CloudProviderClient _client;
     private readonly TimeSpan _timeout;
-    private readonly Dictionary<string, string> _groupOf = new(StringComparer.Ordinal); // by the node's uid: it never changes
+    // Cached by node UID: a node never changes its group.
+    private readonly Dictionary<string, string> _groupOf = new(StringComparer.Ordinal);
     private readonly Dictionary<string, ExternalGroup> _groups = new(StringComparer.Ordinal);
 
     public ExternalProvider(ProviderSettings settings)
@@ -53,7 +54,7 @@ internal sealed class ExternalProvider : INodeProvider, IDisposable
             id = found.NodeGroup?.Id ?? "";
             if (id.Length > 0)
             {
-                _groupOf.Add(node.Uid, id); // without a group it is asked for again: a provider may learn of a node later than the cluster
+                _groupOf.Add(node.Uid, id); // An empty result is not cached: the provider may learn of a node after the cluster does
             }
         }
 
@@ -62,7 +63,7 @@ internal sealed class ExternalProvider : INodeProvider, IDisposable
 
     public void Dispose() => _channel.Dispose();
 
-    /// <exception cref="ProviderException">There is no good answer.</exception>
+    /// <exception cref="ProviderException">The call failed or timed out. Unimplemented is passed on as an RpcException.</exception>
     internal async Task<T> CallAsync<T>(string method, Func<CloudProvider.CloudProviderClient, CallOptions, AsyncUnaryCall<T>> call,
         CancellationToken cancellation)
     {

@@ -1,9 +1,9 @@
 namespace Kapell.Autoscaler.Groups;
 
-/// <summary>Whether new nodes come that were asked for. A group whose nodes do not come is left alone for a time that doubles.</summary>
-/// <param name="first">The first of these times.</param>
-/// <param name="last">The longest.</param>
-/// <param name="forget">After so long without a failure the first counts again.</param>
+/// <summary>Tracks whether requested nodes register in time, and puts a group into exponential back-off if they do not.</summary>
+/// <param name="first">The initial back-off.</param>
+/// <param name="last">The maximum back-off.</param>
+/// <param name="forget">The time without a failure after which the back-off is reset.</param>
 internal sealed class GroupWatch(TimeSpan first, TimeSpan last, TimeSpan forget)
 {
     private readonly Dictionary<string, (int Missing, DateTimeOffset Since)> _awaited = new(StringComparer.Ordinal);
@@ -12,7 +12,7 @@ internal sealed class GroupWatch(TimeSpan first, TimeSpan last, TimeSpan forget)
     public bool IsBackedOff(string group, DateTimeOffset now) =>
         _failed.TryGetValue(group, out (DateTimeOffset At, TimeSpan Pause) failure) && now < failure.At + failure.Pause;
 
-    /// <summary>The group could not grow.</summary>
+    /// <summary>Records a failed scale-up, which starts or doubles the group's back-off.</summary>
     public void Fail(string group, DateTimeOffset now)
     {
         TimeSpan pause = _failed.TryGetValue(group, out (DateTimeOffset At, TimeSpan Pause) before) && now - before.At < forget
@@ -21,9 +21,10 @@ internal sealed class GroupWatch(TimeSpan first, TimeSpan last, TimeSpan forget)
         _awaited.Remove(group);
     }
 
-    /// <param name="missing">Nodes that the group should have and that are not there.</param>
-    /// <param name="patience">For the next of them.</param>
-    /// <returns>How many will not come any more.</returns>
+    /// <summary>Checks whether a group's scale-up has timed out.</summary>
+    /// <param name="missing">The number of requested nodes that have not registered.</param>
+    /// <param name="patience">How long to wait for the next node to register.</param>
+    /// <returns>The number of nodes that timed out.</returns>
     public int Look(string group, int missing, TimeSpan patience, DateTimeOffset now)
     {
         if (missing == 0)
@@ -34,7 +35,7 @@ internal sealed class GroupWatch(TimeSpan first, TimeSpan last, TimeSpan forget)
 
         if (!_awaited.TryGetValue(group, out (int Missing, DateTimeOffset Since) before) || missing < before.Missing)
         {
-            _awaited[group] = (missing, now); // each that comes shows that others may
+            _awaited[group] = (missing, now); // every node that registers restarts the timeout
             return 0;
         }
 

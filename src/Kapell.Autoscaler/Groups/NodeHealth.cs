@@ -5,7 +5,7 @@ namespace Kapell.Autoscaler.Groups;
 
 internal static class NodeHealth
 {
-    /// <summary>New, and not ready for pods. One that takes too long counts as a node that is not well.</summary>
+    /// <summary>True for a new node that is not yet ready for pods. After the provision time it is treated as unready instead.</summary>
     public static bool IsStarting(KubeObject node, TimeSpan patience, DateTimeOffset now) =>
         (!node.IsReady() || node.Spec.Items("taints")
             .Any(static t => t.Text("key").StartsWith("node.kubernetes.io/", StringComparison.Ordinal)

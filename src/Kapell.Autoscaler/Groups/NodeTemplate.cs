@@ -3,12 +3,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.Groups;
 
-/// <summary>Nodes that do not exist yet.</summary>
+/// <summary>Builds hypothetical nodes for the simulation of a scale-up.</summary>
 internal static class NodeTemplate
 {
     private const string Host = "kubernetes.io/hostname";
 
-    /// <summary>Taints that say how a node is at the moment, and not what its group is like (upstream: utils/taints).</summary>
+    /// <summary>Prefixes of taints that reflect a node's current state. They are left out of templates.</summary>
+    /// <remarks>Kubernetes: cluster-autoscaler/utils/taints</remarks>
     private static readonly string[] Passing =
     [
         NodeTaints.ToBeDeleted, NodeTaints.Candidate, "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/",
@@ -16,7 +17,7 @@ internal static class NodeTemplate
         "startup-taint.cluster-autoscaler.kubernetes.io/", "status-taint.cluster-autoscaler.kubernetes.io/",
     ];
 
-    /// <summary>A node like this one, under a name that no node has.</summary>
+    /// <summary>Copies a node under a synthetic name, without its transient taints.</summary>
     public static KubeObject Copy(KubeObject node, string group, int number)
     {
         string name = $"template-node-for-{group}-{number}";

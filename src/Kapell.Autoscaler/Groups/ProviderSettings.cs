@@ -7,11 +7,11 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.Autoscaler.Groups;
 
-/// <summary>The file of --cloud-config, as upstream's externalgrpc provider reads it.</summary>
+/// <summary>The --cloud-config file, in the format of upstream's externalgrpc provider.</summary>
 /// <param name="Address"><c>host:port</c>, or <c>unix:///PATH</c>.</param>
-/// <param name="Certificate">Null: the connection is not encrypted.</param>
-/// <param name="Authorities">Of the provider's certificate.</param>
-/// <param name="Timeout">For one answer.</param>
+/// <param name="Certificate">The client certificate; null for a connection without TLS.</param>
+/// <param name="Authorities">The CAs that verify the provider's certificate.</param>
+/// <param name="Timeout">The timeout of one gRPC call.</param>
 internal sealed record ProviderSettings(string Address, X509Certificate2? Certificate, X509Certificate2Collection? Authorities,
     TimeSpan Timeout)
 {
@@ -19,7 +19,7 @@ internal sealed record ProviderSettings(string Address, X509Certificate2? Certif
     private static readonly string[] Known = ["address", "key", "cert", "cacert", "grpc_timeout"];
     private static readonly TimeSpan TimeoutUsual = TimeSpan.FromSeconds(5);
 
-    /// <exception cref="FlagException">With what is wrong in the file.</exception>
+    /// <exception cref="FlagException">The file is unreadable or invalid.</exception>
     public static ProviderSettings Read(string path)
     {
         JsonObject file = Parse(path);

@@ -2,7 +2,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.ScaleDown;
 
-/// <summary>How many pods each PodDisruptionBudget lets go, less those that are planned to.</summary>
+/// <summary>The disruptions that each PodDisruptionBudget still allows, after subtracting planned evictions.</summary>
 internal sealed class BudgetsLeft
 {
     private readonly List<Budget> _budgets;
@@ -14,7 +14,7 @@ internal sealed class BudgetsLeft
 
     public bool Knows(KubeObject pod) => _budgets.Exists(b => b.Means(pod));
 
-    /// <summary>False when one of the pod's budgets has nothing left; then none is taken from.</summary>
+    /// <summary>Charges one disruption to every budget of the pod. Returns false and charges none if one is exhausted.</summary>
     public bool Take(KubeObject pod)
     {
         List<Budget> own = _budgets.FindAll(b => b.Means(pod));

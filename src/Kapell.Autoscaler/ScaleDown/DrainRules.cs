@@ -4,30 +4,31 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.ScaleDown;
 
-/// <summary>What a pod means for the end of its node.</summary>
+/// <summary>How a pod affects the removal of its node.</summary>
 internal enum DrainVerdict
 {
-    /// <summary>It ends with the node.</summary>
+    /// <summary>The pod is not evicted and ends with the node, like a DaemonSet pod.</summary>
     Stays,
 
-    /// <summary>It needs a place elsewhere.</summary>
+    /// <summary>The pod must be evicted and rescheduled.</summary>
     Moves,
 
-    /// <summary>The node must stay for it.</summary>
+    /// <summary>The pod prevents the removal of the node.</summary>
     Blocks,
 }
 
-/// <summary>Which pods keep their node alive (upstream: simulator/drainability/rules).</summary>
-/// <param name="KeepsLocalStorage">Pods with data on the node do.</param>
-/// <param name="KeepsSystemPods">Pods of kube-system without a budget do.</param>
-/// <param name="KeepsCustomPods">Pods of controllers that are not Kubernetes' own do.</param>
+/// <summary>Decides which pods block the removal of their node.</summary>
+/// <remarks>Kubernetes: cluster-autoscaler/simulator/drainability/rules</remarks>
+/// <param name="KeepsLocalStorage">True if pods with local storage block it.</param>
+/// <param name="KeepsSystemPods">True if kube-system pods without a disruption budget block it.</param>
+/// <param name="KeepsCustomPods">True if pods of custom controllers block it.</param>
 internal sealed record DrainRules(bool KeepsLocalStorage = true, bool KeepsSystemPods = true, bool KeepsCustomPods = true)
 {
     private const string Prefix = "cluster-autoscaler.kubernetes.io/";
     private static readonly TimeSpan LongAfterGrace = TimeSpan.FromSeconds(30);
     private static readonly string[] Replicated = ["ReplicationController", "ReplicaSet", "StatefulSet", "Job"];
 
-    /// <param name="budgets">What disruption budgets have left; the pod takes its share when it moves.</param>
+    /// <param name="budgets">The remaining disruption budgets. A pod that is to be evicted is charged to them.</param>
     public (DrainVerdict Verdict, string Why) Judge(KubeObject pod, BudgetsLeft budgets, DateTimeOffset now)
     {
         string owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static r => r.Bool("controller")).Text("kind");

@@ -8,7 +8,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.ScaleDown;
 
-/// <summary>Ends one node: marks it, sends its pods away, and gives the machine back (upstream: core/scaledown/actuation).</summary>
+/// <summary>Removes one node: taints it, drains it, and has the provider delete the machine.</summary>
+/// <remarks>Kubernetes: cluster-autoscaler/core/scaledown/actuation</remarks>
 internal sealed class NodeRemover(KubeClient client, Informer pods, Informer budgets, ScaleDownPlanner planner, RemovalSettings settings,
     EventRecorder events, TimeProvider time)
 {
@@ -17,10 +18,10 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
     private static readonly TimeSpan LookPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AfterGrace = TimeSpan.FromSeconds(30);
 
-    /// <summary>Before the informer runs.</summary>
+    /// <summary>Adds the index of pods by node. Call it before the informer starts.</summary>
     public static void Prepare(Informer pods) => pods.AddIndex(ByNode, static p => [p.Spec.Text("nodeName")]);
 
-    /// <returns>Why the node is still there; null when it is gone.</returns>
+    /// <returns>Why the removal failed; null if the node was removed.</returns>
     public async Task<string?> RemoveAsync(UnneededNode unneeded, CancellationToken stopping)
     {
         KubeObject node = unneeded.Node;
@@ -30,12 +31,12 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             events.Normal(node, "ScaleDown", "marked the node as toBeDeleted/unschedulable");
             await time.DelayAsync(settings.DelayAfterTaint, stopping);
 
-            // What came meanwhile counts, too.
+            // Check again: pods may have been scheduled to the node since the plan was made.
             (string? blocked, IReadOnlyList<KubeObject> moving) = planner.Examine(PodsOn(node.Name), new BudgetsLeft(budgets.List()),
                 time.GetUtcNow());
             if (blocked is null && moving.Count > 0 && unneeded.Moving.Count == 0)
             {
-                blocked = "new pods came to it";
+                blocked = "new pods were scheduled to the node";
             }
 
             if ((blocked ?? await DrainAsync(node.Name, moving, stopping)) is { } why)
@@ -64,7 +65,7 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             list => list.Any(t => t.Text("key") == key) ? null : [.. list.Select(static t => t?.DeepClone()), taint.DeepClone()], stopping);
     }
 
-    /// <summary>A node that is gone needs none taken away.</summary>
+    /// <summary>Removes a taint from a node, if the node still exists.</summary>
     public async Task UntaintAsync(ObjectKey node, string key, CancellationToken stopping)
     {
         try
@@ -75,13 +76,13 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone.
+            // A deleted node has no taint to remove.
         }
     }
 
     private IReadOnlyList<KubeObject> PodsOn(string node) => pods.Store.ByIndex(ByNode, node);
 
-    /// <param name="change">Null when the list is right as it is.</param>
+    /// <param name="change">Returns the new taints, or null if no change is needed.</param>
     private async Task ChangeTaintsAsync(ObjectKey key, Func<JsonArray, JsonArray?> change, CancellationToken stopping)
     {
         while (true)
@@ -102,12 +103,12 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             }
             catch (StatusException e) when (e.IsConflict)
             {
-                // Somebody else changed the node: with its new taints.
+                // The node was modified concurrently: retry with its current taints.
             }
         }
     }
 
-    /// <returns>Why it did not work; null when all are gone.</returns>
+    /// <returns>Why the drain failed; null if all evicted pods have terminated.</returns>
     private async Task<string?> DrainAsync(string node, IReadOnlyList<KubeObject> moving, CancellationToken stopping)
     {
         string?[] refused = await Task.WhenAll(moving.Select(p => EvictAsync(p, stopping)));
@@ -122,7 +123,7 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
         {
             if (time.GetUtcNow() > end)
             {
-                return "its pods do not end";
+                return "the evicted pods did not terminate in time";
             }
 
             await time.DelayAsync(LookPause, stopping);
@@ -151,16 +152,16 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             }
             catch (StatusException e) when (e.IsNotFound || e.IsConflict)
             {
-                return null; // Gone already, or another pod has its name.
+                return null; // The pod was already deleted, or recreated with another UID.
             }
             catch (StatusException e) when (time.GetUtcNow() + EvictionPause > end)
             {
                 events.Warning(pod, "ScaleDownFailed", "failed to delete pod for ScaleDown");
-                return $"pod {pod.Key} may not go: {e.Message}";
+                return $"pod {pod.Key} could not be evicted: {e.Message}";
             }
             catch (StatusException)
             {
-                await time.DelayAsync(EvictionPause, stopping); // its budget may have room again
+                await time.DelayAsync(EvictionPause, stopping); // the disruption budget may allow the eviction later
             }
         }
     }

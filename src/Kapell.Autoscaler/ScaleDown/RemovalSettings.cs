@@ -1,19 +1,20 @@
 namespace Kapell.Autoscaler.ScaleDown;
 
-/// <param name="DelayAfterTaint">So that a scheduler which has not seen the taint yet puts no more pods there.</param>
-/// <param name="EvictionTime">How long a pod may refuse to go.</param>
-/// <param name="GraceMax">How long the pods may take to end.</param>
+/// <summary>The timeouts and limits for removing nodes.</summary>
+/// <param name="DelayAfterTaint">The pause between tainting and draining, which lets schedulers see the taint.</param>
+/// <param name="EvictionTime">How long a refused eviction is retried.</param>
+/// <param name="GraceMax">The maximum termination grace period of evicted pods.</param>
 internal sealed record RemovalSettings(TimeSpan DelayAfterTaint, TimeSpan EvictionTime, TimeSpan GraceMax)
 {
-    /// <summary>After a node has ended, the next one waits for so long.</summary>
+    /// <summary>How long scale-down is suspended after a node was removed.</summary>
     public TimeSpan DelayAfterDelete { get; init; }
 
-    /// <summary>The same after one could not end.</summary>
+    /// <summary>How long scale-down is suspended after a removal failed.</summary>
     public TimeSpan DelayAfterFailure { get; init; }
 
-    /// <summary>Nodes that end at a time ...</summary>
+    /// <summary>The maximum number of nodes that are removed in parallel.</summary>
     public int NodesMax { get; init; } = 10;
 
-    /// <summary>... and of these, with pods that must move.</summary>
+    /// <summary>The maximum number of non-empty nodes that are drained in parallel.</summary>
     public int DrainsMax { get; init; } = 1;
 }

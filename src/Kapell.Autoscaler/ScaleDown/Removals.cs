@@ -3,15 +3,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.ScaleDown;
 
-/// <summary>The nodes that are being ended, beside the rounds.</summary>
-/// <param name="ended">Hears of each node how it went.</param>
+/// <summary>Runs node removals in the background of the scaling loop.</summary>
+/// <param name="ended">Called with the node's name and the result when a removal finishes.</param>
 internal sealed class Removals(NodeRemover remover, RemovalSettings settings, TimeProvider time, Action<string, string> ended)
 {
-    private readonly Lock _gate = new(); // around the fields below
+    private readonly Lock _gate = new(); // guards the fields below
     private readonly Dictionary<string, (Task Work, bool Drains)> _going = new(StringComparer.Ordinal);
     private DateTimeOffset _notBefore = DateTimeOffset.MinValue;
 
-    /// <summary>False when it must wait: as many as may be are going, or one has just gone.</summary>
+    /// <summary>Starts removing a node. Returns false if a parallelism limit or the delay after a removal prevents it.</summary>
     public bool Begin(UnneededNode node, DateTimeOffset now, CancellationToken stopping)
     {
         bool drains = node.Moving.Count > 0;
@@ -28,7 +28,7 @@ internal sealed class Removals(NodeRemover remover, RemovalSettings settings, Ti
         }
     }
 
-    /// <summary>An earlier run may have ended before its nodes did: they take pods again until they are found unneeded again.</summary>
+    /// <summary>Removes the ToBeDeleted taints that an interrupted run left behind, so that those nodes are schedulable again.</summary>
     public async Task TakeBackAsync(IEnumerable<KubeObject> nodes, CancellationToken stopping)
     {
         foreach (KubeObject node in nodes.Where(static n => NodeTaints.Has(n, NodeTaints.ToBeDeleted)))
@@ -58,11 +58,11 @@ internal sealed class Removals(NodeRemover remover, RemovalSettings settings, Ti
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // The next leader goes on.
+            // The autoscaler is stopping. The next leader removes the taint and evaluates the node again.
         }
         catch (Exception e)
         {
-            why = e.Message; // one node that cannot go keeps no other
+            why = e.Message; // one failed removal must not stop the others
         }
         finally
         {

@@ -6,17 +6,17 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Autoscaler.ScaleDown;
 
 /// <summary>A node whose pods all fit elsewhere.</summary>
-/// <param name="Moving">The pods that would go.</param>
+/// <param name="Moving">The pods that would be evicted.</param>
 internal sealed record UnneededNode(KubeObject Node, GroupState Group, IReadOnlyList<KubeObject> Moving);
 
-/// <summary>Finds the nodes that the cluster could do without, all at once.</summary>
-/// <param name="busyMax">Nodes with pods to move that are tried in one round.</param>
+/// <summary>Finds a set of nodes that can all be removed together.</summary>
+/// <param name="busyMax">The maximum number of non-empty candidates per group in one round.</param>
 internal sealed class ScaleDownPlanner(PlacementTrial trial, DrainRules rules, int busyMax)
 {
     private const string Disabled = "cluster-autoscaler.kubernetes.io/scale-down-disabled";
 
-    /// <param name="waiting">Pods without a node. Where they fit, they will be soon.</param>
-    /// <param name="kept">For each node that must stay although little is on it: why.</param>
+    /// <param name="waiting">Pending pods. A node that one of them would be placed on is not removed.</param>
+    /// <param name="kept">The reason for each underutilized node that cannot be removed.</param>
     public IReadOnlyList<UnneededNode> Plan(
         IReadOnlyList<GroupState> groups, IEnumerable<PodInfo> waiting, IEnumerable<KubeObject> budgets, DateTimeOffset now,
         out IReadOnlyDictionary<string, string> kept)
@@ -50,7 +50,7 @@ internal sealed class ScaleDownPlanner(PlacementTrial trial, DrainRules rules, i
         return found;
     }
 
-    /// <summary>Why pods on the node keep it, or null; and the pods that must go before it does.</summary>
+    /// <summary>Returns why the pods block the removal of their node (null if they do not), and which of them must be evicted.</summary>
     public (string? Blocked, IReadOnlyList<KubeObject> Moving) Examine(IEnumerable<KubeObject> pods, BudgetsLeft budgets,
         DateTimeOffset now)
     {
@@ -85,8 +85,8 @@ internal sealed class ScaleDownPlanner(PlacementTrial trial, DrainRules rules, i
             Share(info.Requested.Memory, info.Allocatable.Memory)) < group.Settings.Utilization;
     }
 
-    /// <summary>Moves the node's pods away, for the rest of this plan.</summary>
-    /// <returns>The pods; null when the node must stay, and then nothing has changed.</returns>
+    /// <summary>Simulates draining a node. On success the moved pods keep their new nodes for the rest of this plan.</summary>
+    /// <returns>The moved pods; null if the node cannot be drained, in which case the simulation is unchanged.</returns>
     private IReadOnlyList<KubeObject>? Free(KubeObject node, ref BudgetsLeft budgets, HashSet<string> receiving, DateTimeOffset now,
         Dictionary<string, string> reasons)
     {

@@ -1,6 +1,6 @@
 namespace Kapell.Autoscaler.ScaleDown;
 
-/// <summary>Since when nodes have not been needed. One round in which a node is needed begins its time again.</summary>
+/// <summary>Tracks since when each node has been unneeded. A single round in which a node is needed resets its timer.</summary>
 internal sealed class UnneededNodes
 {
     private readonly Dictionary<string, DateTimeOffset> _since = new(StringComparer.Ordinal);

@@ -4,10 +4,11 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Autoscaler.ScaleUp;
 
-/// <summary>The pods that daemon sets will put on a new node, which take some of its room.</summary>
+/// <summary>Builds the DaemonSet pods that would run on a new node and use part of its resources.</summary>
 internal static class DaemonPods
 {
-    /// <summary>Daemon set pods bear all of them (upstream: daemon/util AddOrUpdateDaemonPodTolerations).</summary>
+    /// <summary>The node.kubernetes.io taints that every DaemonSet pod tolerates.</summary>
+    /// <remarks>Kubernetes: pkg/controller/daemon/util AddOrUpdateDaemonPodTolerations</remarks>
     private static readonly string[] Borne = ["not-ready", "unreachable", "disk-pressure", "memory-pressure", "pid-pressure",
         "unschedulable"];
 
@@ -15,7 +16,7 @@ internal static class DaemonPods
     {
         foreach (KubeObject set in daemonSets.Where(static s => !s.IsDeleting))
         {
-            JsonObject template = JsonNode.Parse(set.Spec.Get("template").GetRawText())!.AsObject(); // validated
+            JsonObject template = JsonNode.Parse(set.Spec.Get("template").GetRawText())!.AsObject(); // validation guarantees a template
             JsonObject spec = template["spec"]!.AsObject();
             JsonArray tolerations = spec["tolerations"] as JsonArray ?? [];
             foreach (string key in Borne)

@@ -2,7 +2,8 @@ using Kapell.Base;
 
 namespace Kapell.Autoscaler.ScaleUp;
 
-/// <summary>Chooses among groups that could help (upstream: expander). Equals are drawn by lot.</summary>
+/// <summary>Chooses which node group to scale up. Ties are broken at random.</summary>
+/// <remarks>Kubernetes: cluster-autoscaler/expander</remarks>
 internal sealed class Expander(string strategy, Prng random)
 {
     public static readonly IReadOnlyList<string> Strategies = ["least-waste", "most-pods", "random"];

@@ -3,16 +3,16 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Autoscaler.ScaleUp;
 
-/// <summary>What one group could do for pods that wait.</summary>
-/// <param name="Nodes">How many new nodes.</param>
-/// <param name="Pods">Those that get a place on them.</param>
-/// <param name="Waste">The shares of the new CPU and memory that nobody asks for, added up.</param>
+/// <summary>A possible scale-up of one node group.</summary>
+/// <param name="Nodes">The number of nodes to add.</param>
+/// <param name="Pods">The pending pods that would fit on the new nodes.</param>
+/// <param name="Waste">The unrequested fraction of the new CPU plus that of the new memory.</param>
 internal sealed record ScaleUpOption(GroupState Group, int Nodes, IReadOnlyList<PodInfo> Pods, double Waste)
 {
-    /// <summary>As upstream's events show it.</summary>
+    /// <summary>Formats the option as upstream's events do.</summary>
     public override string ToString() => $"{{{Group.Id} {Group.Target}->{Group.Target + Nodes} (max: {Group.Group.MaxSize})}}";
 }
 
-/// <param name="Chosen">Null: no group can help.</param>
-/// <param name="Waiting">Pods that no group can help, and why.</param>
+/// <param name="Chosen">The scale-up to perform; null if no group can help.</param>
+/// <param name="Waiting">The pods that no scale-up would make schedulable, with the reasons.</param>
 internal sealed record ScaleUpPlan(ScaleUpOption? Chosen, IReadOnlyList<(PodInfo Pod, string Why)> Waiting);

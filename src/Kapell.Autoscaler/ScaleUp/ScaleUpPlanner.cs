@@ -5,13 +5,13 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Autoscaler.ScaleUp;
 
-/// <summary>Finds the group whose new nodes would take the pods that fit nowhere. Tries them with the scheduler's own filters.</summary>
-/// <param name="nodesMax">Of the whole cluster; 0 for any number.</param>
+/// <summary>Finds the node group whose new nodes would fit the unschedulable pods, using the scheduler's own filters.</summary>
+/// <param name="nodesMax">The maximum number of nodes in all groups together; 0 for no limit.</param>
 internal sealed class ScaleUpPlanner(PlacementTrial trial, Expander expander, int nodesMax)
 {
     private const int NodesAtOnceMax = 1000;
 
-    /// <param name="pods">Those that the scheduler refused.</param>
+    /// <param name="pods">The pods that the scheduler has marked Unschedulable.</param>
     public ScaleUpPlan Plan(IReadOnlyList<PodInfo> pods, IReadOnlyList<GroupState> groups, IReadOnlyList<KubeObject> daemonSets)
     {
         using PlacementTrial.Trial all = trial.Begin();
@@ -52,16 +52,16 @@ internal sealed class ScaleUpPlanner(PlacementTrial trial, Expander expander, in
     private static string? Skipped(GroupState group, int room) =>
         group.Target >= group.Group.MaxSize ? "max node group size reached"
         : group.IsBackedOff ? "in backoff after failed scale-up"
-        : group.Template is null ? "no node to go by" : room <= 0 ? "max total nodes in cluster reached" : null;
+        : group.Template is null ? "no node template available" : room <= 0 ? "max total nodes in cluster reached" : null;
 
-    /// <summary>Without those that fit on nodes that are there or on their way: the scheduler will find that out.</summary>
+    /// <summary>Returns the pods that fit neither on existing nor on upcoming nodes. The others need no scale-up.</summary>
     private List<PodInfo> Unplaced(IReadOnlyList<PodInfo> pods)
     {
         List<PodInfo> left = [];
         HashSet<string> hopeless = new(StringComparer.Ordinal);
         foreach (PodInfo pod in pods.OrderByDescending(static p => p.Priority))
         {
-            // Where one of a controller's pods finds no place, the next finds none either.
+            // Pods of one controller are treated as equivalent: if one does not fit, the rest are not tried.
             string maker = Maker(pod);
             if (hopeless.Contains(maker) || trial.Place(pod) is null)
             {
@@ -73,7 +73,7 @@ internal sealed class ScaleUpPlanner(PlacementTrial trial, Expander expander, in
         return left;
     }
 
-    /// <returns>Null when not one pod fits.</returns>
+    /// <returns>Null if no pod fits on a new node of the group.</returns>
     private ScaleUpOption? Fill(GroupState group, int room, List<PodInfo> pods, IReadOnlyList<KubeObject> daemonSets,
         Dictionary<string, List<string>> reasons)
     {
@@ -127,7 +127,7 @@ internal sealed class ScaleUpPlanner(PlacementTrial trial, Expander expander, in
         pod.Object.Metadata.Items("ownerReferences").FirstOrDefault(static r => r.Bool("controller")).Text("uid") is { Length: > 0 } uid
             ? uid : pod.Uid;
 
-    /// <summary>Each reason with the number of groups that it keeps from helping.</summary>
+    /// <summary>Formats each reason with the number of node groups that it rules out.</summary>
     private static string Explain(List<string> reasons) =>
         string.Join(", ", reasons.GroupBy(static r => r, StringComparer.Ordinal).Select(static g => $"{g.Count()} {g.Key}")
             .Order(StringComparer.Ordinal));

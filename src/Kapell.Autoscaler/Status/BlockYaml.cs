@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Autoscaler.Status;
 
-/// <summary>Objects and lists as YAML that people read. Text stands in quotes, so that no value is taken for something else.</summary>
+/// <summary>Writes JSON as block-style YAML. Strings are always quoted, so that none is parsed as another type.</summary>
 internal static class BlockYaml
 {
     public static string Write(JsonObject root)
@@ -20,7 +20,7 @@ internal static class BlockYaml
         {
             text.Append(indent).Append(name).Append(':');
             Value(text, value, indent);
-            indent = indent.Replace('-', ' '); // only the first field of an item stands behind its dash
+            indent = indent.Replace('-', ' '); // only the first field of a list item has the dash
         }
     }
 

@@ -6,16 +6,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.Status;
 
-/// <summary>What one round did.</summary>
+/// <summary>The result of one round of the scaling loop.</summary>
 /// <param name="ScaledUp">The groups that got new nodes.</param>
-/// <param name="Candidates">Nodes that are not needed, by group.</param>
+/// <param name="Candidates">The number of unneeded nodes, by group.</param>
 internal sealed record RoundResult(IReadOnlyList<GroupState> Groups, IReadOnlyCollection<string> ScaledUp,
     IReadOnlyDictionary<string, int> Candidates);
 
-/// <summary>
-/// The ConfigMap in which upstream's autoscaler says how it is, with its fields
-/// (clusterstate/api). A pure function, but for when what changed.
-/// </summary>
+/// <summary>Builds the status ConfigMap in upstream's format. Its only state is the last transition time of each condition.</summary>
+/// <remarks>Kubernetes: cluster-autoscaler/clusterstate/api</remarks>
 internal sealed class StatusReport
 {
     public const string LastUpdated = "cluster-autoscaler.kubernetes.io/last-updated";

@@ -4,8 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.Status;
 
-/// <summary>Keeps the ConfigMap with the autoscaler's state, and records events about it.</summary>
-/// <param name="place">Without a name: there is none.</param>
+/// <summary>Writes the status ConfigMap and records events on it.</summary>
+/// <param name="place">The ConfigMap's key. An empty name disables both the ConfigMap and the events.</param>
 internal sealed class StatusWriter(KubeClient client, ObjectKey place, EventRecorder events)
 {
     private readonly StatusReport _report = new();
