@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Controllers;
 
-/// <summary>kube-controller-manager: upstream's flags, one leader at a time, all controllers over shared caches.</summary>
+/// <summary>The kube-controller-manager command: it parses upstream's flags, elects a leader and runs the controllers.</summary>
 public static class ControllerManagerCommand
 {
     private const string UserAgent = $"kube-controller-manager/{KubernetesVersion.Plain} (linux/amd64) kubernetes/kapell";
@@ -17,7 +17,8 @@ public static class ControllerManagerCommand
     private static readonly TimeSpan RestartPauseMax = TimeSpan.FromMinutes(5);
 
     /// <summary>
-    /// Runs until <paramref name="stopping"/> or until leadership is lost (exit code 1, as upstream: the supervisor starts it again).
+    /// Runs until <paramref name="stopping"/> is cancelled or leadership is lost. As in upstream, lost leadership returns exit code 1, so
+    /// that the supervisor restarts the process.
     /// </summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
@@ -113,7 +114,7 @@ public static class ControllerManagerCommand
             tasks.Add(Task.Run(() => KeepRunningAsync(name, controller, time, log, all.Token), CancellationToken.None));
         }
 
-        // Caches and credentials are everybody's: without them all stop, and the lease is free for another process.
+        // All controllers depend on the informers and tokens: if one of these tasks ends, stop everything so another process can lead.
         await Task.WhenAny(tasks);
         await all.CancelAsync();
         try
@@ -125,7 +126,7 @@ public static class ControllerManagerCommand
         }
     }
 
-    /// <summary>Starts a controller again when it ends, while the others go on.</summary>
+    /// <summary>Restarts a controller with exponential back-off whenever it ends, without affecting the others.</summary>
     internal static async Task KeepRunningAsync(string name, IController controller, TimeProvider time, ILogger log,
         CancellationToken cancellation)
     {

@@ -30,14 +30,14 @@ internal sealed class ControllerManagerFlags
         Set.Group("Leader election");
         LeaderElect = Set.Bool("leader-elect", true, "Become the leader before working.");
         LeaderElectIdentity = Set.String("leader-elect-identity", "",
-            "Who we are in the lease; empty for host name and a random part. A fixed one takes its own lease again at once after a crash.");
+            "Holder identity in the Lease; empty for host name and a random suffix. A fixed one regains its lease at once after a crash.");
         Set.Choice("leader-elect-resource-lock", "leases", ["leases"], "The kind of lock; only leases exist.");
         LeaseName = Set.String("leader-elect-resource-name", "kube-controller-manager", "Name of the lease.");
         LeaseNamespace = Set.String("leader-elect-resource-namespace", "kube-system", "Namespace of the lease.");
-        LeaseDuration = Set.Duration("leader-elect-lease-duration", TimeSpan.FromSeconds(15), "How long others wait for a silent leader.");
+        LeaseDuration = Set.Duration("leader-elect-lease-duration", TimeSpan.FromSeconds(15), "Time until an unrenewed lease expires.");
         RenewDeadline = Set.Duration("leader-elect-renew-deadline", TimeSpan.FromSeconds(10),
-            "How long a leader tries to renew before it gives up.");
-        RetryPeriod = Set.Duration("leader-elect-retry-period", TimeSpan.FromSeconds(2), "Wait between tries.");
+            "How long the leader retries renewing the lease before it stops leading.");
+        RetryPeriod = Set.Duration("leader-elect-retry-period", TimeSpan.FromSeconds(2), "Pause between attempts on the lease.");
 
         Set.Group("Controllers");
         _deployments = Set.Int("concurrent-deployment-syncs", 5, "Deployments synced at once.");
@@ -53,15 +53,15 @@ internal sealed class ControllerManagerFlags
         _ttl = Set.Int("concurrent-ttl-after-finished-syncs", 5, "TTL-after-finished workers.");
         _tokens = Set.Int("concurrent-serviceaccount-token-syncs", 5, "Service account token secrets synced at once.");
         _podGc = Set.Int("terminated-pod-gc-threshold", 12500, "Terminated pods kept before the oldest are deleted; 0 keeps all.");
-        _monitorPeriod = Set.Duration("node-monitor-period", TimeSpan.FromSeconds(5), "How often node health is looked at.");
+        _monitorPeriod = Set.Duration("node-monitor-period", TimeSpan.FromSeconds(5), "How often node health is checked.");
         _monitorGrace = Set.Duration("node-monitor-grace-period", TimeSpan.FromSeconds(50),
-            "How long a node may be silent before it counts as unhealthy.");
-        _startupGrace = Set.Duration("node-startup-grace-period", TimeSpan.FromMinutes(1), "The same for a node that has never reported.");
+            "How long a node may miss heartbeats before it is marked unhealthy.");
+        _startupGrace = Set.Duration("node-startup-grace-period", TimeSpan.FromMinutes(1), "Grace period for a node that never reported.");
         _allocateCidrs = Set.Bool("allocate-node-cidrs", false, "Give each node a range of --cluster-cidr for its pods.");
         _clusterCidr = Set.String("cluster-cidr", "", "The range of pod addresses.");
         _maskSize = Set.Int("node-cidr-mask-size", 24, "Prefix length of a node's IPv4 range; also --node-cidr-mask-size-ipv4.");
         Set.Alias("node-cidr-mask-size-ipv4", "node-cidr-mask-size");
-        _rootCaFile = Set.String("root-ca-file", "", "Authority published to every namespace as kube-root-ca.crt.");
+        _rootCaFile = Set.String("root-ca-file", "", "CA certificate published to every namespace as kube-root-ca.crt.");
         _privateKeyFile = Set.String("service-account-private-key-file", "",
             "Private RSA or ECDSA key that signs service account token secrets.");
         ServiceAccountCredentials = Set.Bool("use-service-account-credentials", false,
@@ -99,7 +99,7 @@ internal sealed class ControllerManagerFlags
 
     public FlagValue<TimeSpan> RetryPeriod { get; }
 
-    /// <summary>Refuses what cannot work.</summary>
+    /// <summary>Validates the flags and their combinations.</summary>
     public void Check()
     {
         if (Connection.Kubeconfig.Value.Length == 0 && !Connection.NeedsNoKubeconfig)
@@ -154,7 +154,7 @@ internal sealed class ControllerManagerFlags
         RootCa = _rootCaFile.Value.Length > 0 ? File.ReadAllText(_rootCaFile.Value) : "",
     });
 
-    /// <summary>Null stands for text that is no range.</summary>
+    /// <summary>Parses --service-cluster-ip-range. An invalid CIDR yields a null entry.</summary>
     private IPNetwork?[] ServiceCidrs() =>
         [.. _serviceCidr.Value.Split(',', StringSplitOptions.RemoveEmptyEntries)
             .Select(static r => IPNetwork.TryParse(r, out IPNetwork range) ? range : (IPNetwork?)null)];

@@ -8,7 +8,9 @@ internal static class ControllerManagerPages
 {
     private const string Group = "kubecontrollermanager.config.k8s.io";
 
-    /// <summary>The main settings under upstream's names. No file has this form, and <c>/flagz</c> shows the rest.</summary>
+    /// <summary>
+    /// Maps the main fields of upstream's configuration to flags, for <c>/configz</c> only. <c>/flagz</c> shows all flags.
+    /// </summary>
     private static readonly SettingsFile Settings = new(Group + "/v1alpha1", "KubeControllerManagerConfiguration",
         new Dictionary<string, string>
         {

@@ -7,10 +7,8 @@ using Kapell.Controllers.ServiceAccounts;
 
 namespace Kapell.Controllers;
 
-/// <summary>
-/// Every controller by upstream's name (cmd/kube-controller-manager/names), in starting order.
-/// Upstream's end in "-controller", ours do not.
-/// </summary>
+/// <summary>All controllers in starting order. Upstream's names end in "-controller"; the names of Kapell's own do not.</summary>
+/// <remarks>Kubernetes: cmd/kube-controller-manager/names</remarks>
 internal static class ControllerRegistry
 {
     public static readonly IReadOnlyList<(string Name, string Alias, Func<ControllerContext, IController?> Create)> All =
@@ -59,11 +57,15 @@ internal static class ControllerRegistry
         ("deployment-controller", "deployment", DeploymentController.Create),
     ];
 
-    /// <summary>For clusters that new nodes join with tokens: <c>*</c> does not mean them.</summary>
+    /// <summary>
+    /// The controllers that <c>--controllers=*</c> does not enable. They are needed only when nodes join with bootstrap tokens.
+    /// </summary>
     private static readonly string[] OffByDefault = ["bootstrap-signer-controller", "token-cleaner-controller",
         Certificates.KubeletServingApprover.ControllerName];
 
-    /// <summary>Upstream's controllers whose work the API server does here, or that nothing needs. Naming them changes nothing.</summary>
+    /// <summary>
+    /// Upstream controllers whose work Kapell's API server does, or that are not needed. Their names are accepted without effect.
+    /// </summary>
     private static readonly string[] NotNeeded =
     [
         "clusterrole-aggregation-controller", "clusterrole-aggregation", "service-cidr-controller", "ttl-controller", "ttl",
@@ -72,7 +74,7 @@ internal static class ControllerRegistry
         "service-lb-controller", "service",
     ];
 
-    /// <summary>Upstream's other controllers. They may be switched off, but not on.</summary>
+    /// <summary>Upstream controllers that Kapell lacks. Disabling one is accepted; enabling one is an error.</summary>
     private static readonly string[] Missing =
     [
         "device-taint-eviction-controller", "kube-apiserver-serving-clustertrustbundle-publisher-controller",
@@ -81,7 +83,7 @@ internal static class ControllerRegistry
     ];
 
     /// <summary>Checks the names in --controllers.</summary>
-    /// <exception cref="FlagException">A name is unknown, or asks for a controller that is missing.</exception>
+    /// <exception cref="FlagException">A name is unknown, or enables a controller that Kapell lacks.</exception>
     public static void Check(IReadOnlyList<string> wanted)
     {
         if (wanted.FirstOrDefault(Missing.Contains) is { } missing)
@@ -98,7 +100,9 @@ internal static class ControllerRegistry
         }
     }
 
-    /// <summary>What --controllers means: <c>*</c> all, <c>foo</c> on, <c>-foo</c> off; names or old aliases.</summary>
+    /// <summary>
+    /// Evaluates --controllers: <c>*</c> enables the defaults, <c>foo</c> enables and <c>-foo</c> disables one. Old aliases work too.
+    /// </summary>
     public static bool IsEnabled(IReadOnlyList<string> wanted, string name, string alias)
     {
         if (wanted.Contains("-" + name) || wanted.Contains("-" + alias))

@@ -11,7 +11,9 @@ internal static class ControllerTuningFlags
     private const int WorkersMax = 10_000;
     private static readonly ControllerOptions Usual = new();
 
-    /// <returns>Adds the parsed values to options; throws <see cref="FlagException"/> for one out of range.</returns>
+    /// <returns>
+    /// A function that applies the parsed values to options and throws <see cref="FlagException"/> if one is out of range.
+    /// </returns>
     public static Func<ControllerOptions, ControllerOptions> Add(FlagSet flags)
     {
         Func<int> replication = Count(flags, "concurrent-rc-syncs", Usual.ConcurrentRcSyncs, WorkersMax,
@@ -19,7 +21,7 @@ internal static class ControllerTuningFlags
         Func<int> ephemeral = Count(flags, "concurrent-ephemeralvolume-syncs", Usual.ConcurrentEphemeralVolumeSyncs, WorkersMax,
             "Pods whose ephemeral volumes get their claims at once.");
         Func<int> mask = Count(flags, "node-cidr-mask-size-ipv6", Usual.NodeCidrMaskSizeIpv6, 128, "Prefix length of a node's IPv6 range.");
-        Func<TimeSpan> quotas = Period(flags, "resource-quota-sync-period", Usual.QuotaSyncPeriod, "How often each quota is counted anew.");
+        Func<TimeSpan> quotas = Period(flags, "resource-quota-sync-period", Usual.QuotaSyncPeriod, "How often quota usage is recomputed.");
         FlagValue<bool> garbage = flags.Bool("enable-garbage-collector", true, "Delete objects whose owners are gone.");
         FlagValue<bool> provisions = flags.Bool("enable-dynamic-provisioning", true,
             "Ask provisioners for volumes when no existing one fits a claim.");
@@ -43,7 +45,7 @@ internal static class ControllerTuningFlags
             "Endpoints mirrored at once.");
         FlagValue<TimeSpan> endpoints = flags.Duration("endpoint-updates-batch-period", TimeSpan.Zero,
             "How long changes of pods are collected before Endpoints are written.");
-        FlagValue<TimeSpan> slices = flags.Duration("endpointslice-updates-batch-period", TimeSpan.Zero, "The same for EndpointSlices.");
+        FlagValue<TimeSpan> slices = flags.Duration("endpointslice-updates-batch-period", TimeSpan.Zero, "Batch period of EndpointSlices.");
         FlagValue<TimeSpan> mirroring = flags.Duration("mirroring-endpointslice-updates-batch-period", TimeSpan.Zero,
             "How long changes of Endpoints are collected before they are mirrored.");
         return options => options with
@@ -60,7 +62,7 @@ internal static class ControllerTuningFlags
         Func<int> workers = Count(flags, $"concurrent-{Hpa}syncs", usual.Workers, WorkersMax, "Autoscalers synced at once.");
         Func<TimeSpan> period = Period(flags, Hpa + "sync-period", usual.SyncPeriod, "How often each autoscaler reads its metrics.");
         FlagValue<TimeSpan> window = flags.Duration(Hpa + "downscale-stabilization", usual.DownscaleWindow,
-            "The highest recommendation of this time counts when scaling down, unless the autoscaler's behavior names a window.");
+            "Stabilization window for scaling down, unless the autoscaler's behavior sets one.");
         Func<double> tolerance = Share(flags, Hpa + "tolerance", usual.Tolerance,
             "How far a metric's ratio to its target may be from 1 before replicas change.");
         FlagValue<TimeSpan> cpu = flags.Duration(Hpa + "cpu-initialization-period", usual.CpuInitialization,
@@ -78,9 +80,9 @@ internal static class ControllerTuningFlags
     {
         EvictionRates usual = Usual.Evictions;
         flags.Group("Eviction from failed nodes");
-        Func<double> normal = Share(flags, "node-eviction-rate", usual.Normal, "Nodes a second whose pods are evicted in a healthy zone.");
+        Func<double> normal = Share(flags, "node-eviction-rate", usual.Normal, "Nodes per second to evict pods from in a healthy zone.");
         Func<double> secondary = Share(flags, "secondary-node-eviction-rate", usual.Secondary,
-            "The same in a large unhealthy zone; in a small one nothing is evicted.");
+            "Nodes per second to evict pods from in a large unhealthy zone; in a small one nothing is evicted.");
         Func<double> unhealthy = Share(flags, "unhealthy-zone-threshold", usual.UnhealthyShare,
             "A zone is unhealthy when this share of its nodes, and at least three, are not ready.");
         FlagValue<int> large = flags.Int("large-cluster-size-threshold", usual.LargeZone, "A zone with more nodes than this is large.");

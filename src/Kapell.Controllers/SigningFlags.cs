@@ -3,7 +3,7 @@ using Kapell.Controllers.Running;
 
 namespace Kapell.Controllers;
 
-/// <summary>The flags <c>--cluster-signing-*</c>: one authority for all of the cluster's signers, or one for each.</summary>
+/// <summary>The flags <c>--cluster-signing-*</c>: one CA for all built-in signers, or one for each.</summary>
 internal sealed class SigningFlags
 {
     private static readonly (string Flag, string Signer)[] Names =
@@ -19,30 +19,30 @@ internal sealed class SigningFlags
     public SigningFlags(FlagSet flags)
     {
         Pair Declare(string prefix, string signers) => new(prefix,
-            flags.String(prefix + "-cert-file", "", $"Authority that signs the requests to {signers}; with the next flag."),
-            flags.String(prefix + "-key-file", "", "Private RSA or ECDSA key of that authority."));
+            flags.String(prefix + "-cert-file", "", $"CA certificate that signs requests to {signers}; needs the key file too."),
+            flags.String(prefix + "-key-file", "", "Private RSA or ECDSA key of that CA."));
         flags.Group("Signing of certificates");
         _all = Declare("cluster-signing", "the cluster's own signers");
-        _duration = flags.Duration("cluster-signing-duration", TimeSpan.FromDays(365), "The longest life of a certificate signed so.");
+        _duration = flags.Duration("cluster-signing-duration", TimeSpan.FromDays(365), "Maximum lifetime of signed certificates.");
         _bySigner = Names.ToDictionary(static n => n.Signer, n => Declare("cluster-signing-" + n.Flag, n.Signer));
     }
 
-    /// <exception cref="FlagException">A pair is incomplete, or stands beside the pair for all signers.</exception>
+    /// <exception cref="FlagException">A certificate and key pair is incomplete, or is combined with the pair for all signers.</exception>
     public void Check()
     {
         if (_bySigner.Values.Prepend(_all).FirstOrDefault(static p => p.IsGiven != p.Cert.Value.Length > 0) is { } half)
         {
-            throw new FlagException($"--{half.Prefix}-cert-file and --{half.Prefix}-key-file are only good together");
+            throw new FlagException($"--{half.Prefix}-cert-file and --{half.Prefix}-key-file must be given together");
         }
 
         if (_all.IsGiven && _bySigner.Values.FirstOrDefault(static p => p.IsGiven) is { } own)
         {
             throw new FlagException(
-                $"--cluster-signing-cert-file is for all signers and cannot stand beside --{own.Prefix}-cert-file; give each its own pair");
+                $"--cluster-signing-cert-file is for all signers and cannot be used with --{own.Prefix}-cert-file; give each its own pair");
         }
     }
 
-    /// <summary>Loads the authority of each signer that has one; null when none has.</summary>
+    /// <summary>Returns a function that loads the CA of each configured signer; null if none is configured.</summary>
     public Func<Prng, IReadOnlyDictionary<string, ClusterSigner>>? Signers()
     {
         if (!_all.IsGiven && !_bySigner.Values.Any(static p => p.IsGiven))

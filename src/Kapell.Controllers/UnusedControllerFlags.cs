@@ -44,7 +44,7 @@ internal static class UnusedControllerFlags
         flags.Refused("pv-recycler-pod-template-filepath-hostpath", "", NoRecycler + "; use a provisioner");
     }
 
-    /// <exception cref="FlagException">A built-in cloud provider is named; upstream has none any more either.</exception>
+    /// <exception cref="FlagException">An in-tree cloud provider is named. Upstream has removed them too.</exception>
     public static void Check(FlagSet flags)
     {
         if (flags.ValueOf("cloud-provider") is not ("" or "external") and string provider)

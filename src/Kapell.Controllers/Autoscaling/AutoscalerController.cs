@@ -11,9 +11,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Autoscaling;
 
-/// <summary>
-/// Scales workloads as their metrics ask (pkg/controller/podautoscaler). The workload needs only a <c>scale</c> subresource.
-/// </summary>
+/// <summary>The HorizontalPodAutoscaler controller. It scales any workload that has a <c>scale</c> subresource.</summary>
+/// <remarks>Kubernetes: pkg/controller/podautoscaler</remarks>
 internal sealed class AutoscalerController : IReconciler<ObjectKey>
 {
     private static readonly GroupVersionResource Autoscalers = new("autoscaling", "v2", "horizontalpodautoscalers");
@@ -75,7 +74,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (!e.IsConflict)
         {
-            await WriteAsync(); // AbleToScale names the refusal.
+            await WriteAsync(); // The AbleToScale condition reports the error.
             throw;
         }
 
@@ -126,7 +125,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             : await FromMetricsAsync(autoscaler, status, scale, history, min, max, cancellation);
         if (wanted < 0)
         {
-            return; // The conditions say why.
+            return; // The ScalingActive condition holds the reason.
         }
 
         if (wanted != current)
@@ -138,7 +137,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         status["desiredReplicas"] = wanted;
     }
 
-    /// <returns>The replicas, or -1 when no metric says anything.</returns>
+    /// <returns>The desired replica count, or -1 if it cannot be computed from the metrics.</returns>
     private async Task<(long Replicas, string Why)> FromMetricsAsync(
         KubeObject autoscaler, JsonObject status, KubeObject scale, ScalingHistory history, long min, long max,
         CancellationToken cancellation)
@@ -176,7 +175,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         status["currentMetrics"] = values.Count > 0 ? values : null;
         if (fault is { } first && (values.Count == 0 || most < current))
         {
-            // With a metric missing nobody knows whether fewer pods would do.
+            // Never scale down while a metric is unavailable: that metric might need more replicas.
             _events.Warning(autoscaler, first.Reason, first.Message);
             Say(status, "ScalingActive", "False", first.Reason, "the HPA was unable to compute the replica count: " + first.Message);
             return (-1, "");

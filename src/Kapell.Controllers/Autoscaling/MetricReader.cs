@@ -8,8 +8,8 @@ namespace Kapell.Controllers.Autoscaling;
 /// <summary>Reads the three metrics APIs: resources, custom metrics, external metrics.</summary>
 internal sealed class MetricReader(KubeClient client)
 {
-    /// <summary>What the pods use of a resource.</summary>
-    /// <param name="container">Only this one; empty: all of a pod's.</param>
+    /// <summary>Returns each pod's usage of a resource.</summary>
+    /// <param name="container">The container to measure; empty for the sum of all containers.</param>
     public async Task<Dictionary<string, PodMetric>> ResourceAsync(string ns, string selector, string resource, string container,
         CancellationToken cancellation)
     {
@@ -30,7 +30,7 @@ internal sealed class MetricReader(KubeClient client)
         return metrics.Count > 0 ? metrics : throw new MetricException("no metrics returned from resource metrics API");
     }
 
-    /// <summary>A metric that each pod has.</summary>
+    /// <summary>Returns each pod's value of a custom metric.</summary>
     public async Task<Dictionary<string, PodMetric>> PodsAsync(string ns, string selector, string metric, string metricSelector,
         CancellationToken cancellation)
     {
@@ -49,8 +49,8 @@ internal sealed class MetricReader(KubeClient client)
         return metrics.Count > 0 ? metrics : throw new MetricException("no metrics returned from custom metrics API");
     }
 
-    /// <summary>A metric of another object, such as an ingress.</summary>
-    /// <param name="resource">Its plural name, with its group if it has one.</param>
+    /// <summary>Returns a custom metric of a single object, such as an Ingress.</summary>
+    /// <param name="resource">The object's plural resource name, with its group if it has one.</param>
     public async Task<long> ObjectAsync(string ns, string resource, string name, string metric, string metricSelector,
         CancellationToken cancellation)
     {
@@ -62,7 +62,7 @@ internal sealed class MetricReader(KubeClient client)
             ?? throw new MetricException("no metrics returned from custom metrics API");
     }
 
-    /// <summary>A metric from outside the cluster; several values are added up.</summary>
+    /// <summary>Returns the sum of an external metric's values.</summary>
     public async Task<long> ExternalAsync(string ns, string metric, string metricSelector, CancellationToken cancellation)
     {
         KubeObject list = await ReadAsync(

@@ -7,18 +7,20 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Autoscaling;
 
-/// <param name="Current">Replicas that the workload should have now.</param>
-/// <param name="Running">Replicas that it has.</param>
+/// <summary>The inputs for evaluating one metric of an autoscaler.</summary>
+/// <param name="Current">The scale target's spec.replicas.</param>
+/// <param name="Running">The scale target's status.replicas.</param>
 internal sealed record MetricQuestion(string Namespace, string Selector, IReadOnlyList<KubeObject> Pods, long Current, long Running,
     Tolerance Tolerance, DateTimeOffset Now, AutoscalingOptions Options);
 
-/// <param name="Status">For <c>status.currentMetrics</c>.</param>
+/// <summary>The replica count that one metric proposes.</summary>
+/// <param name="Status">The metric's entry for <c>status.currentMetrics</c>.</param>
 internal sealed record MetricAnswer(long Replicas, string Name, JsonObject Status);
 
-/// <summary>Turns each kind of metric of an autoscaler into replicas.</summary>
+/// <summary>Computes a replica count from each type of HorizontalPodAutoscaler metric.</summary>
 internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
 {
-    /// <exception cref="MetricException">The metric cannot be had now.</exception>
+    /// <exception cref="MetricException">The metric is currently unavailable.</exception>
     public Task<MetricAnswer> AskAsync(JsonElement metric, MetricQuestion question, CancellationToken cancellation) =>
         metric.Text("type") switch
     {
@@ -66,7 +68,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
             new JsonObject { ["type"] = char.ToUpperInvariant(field[0]) + field[1..], [field] = status });
     }
 
-    /// <summary>A percentage needs the requests of every container.</summary>
+    /// <summary>Sums each pod's requests. A utilization target needs a request on every container.</summary>
     private static Dictionary<string, long> Requests(IReadOnlyList<KubeObject> pods, string resource, string only)
     {
         Dictionary<string, long> requests = new(StringComparer.Ordinal);

@@ -5,16 +5,16 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Autoscaling;
 
-/// <summary>How many replicas a metric asks for, and what its value is now.</summary>
-/// <param name="MilliValue">The average over the pods, in thousandths.</param>
-/// <param name="Percent">The average as a part of what the pods request; null for a target in numbers.</param>
+/// <summary>The replica count that a metric proposes, and the metric's current value.</summary>
+/// <param name="MilliValue">The average over the pods, in milli-units.</param>
+/// <param name="Percent">The utilization in percent of the pods' requests; null for an averageValue target.</param>
 internal readonly record struct Proposal(long Replicas, long MilliValue, long? Percent);
 
 /// <summary>How far the ratio of a metric to its target may be from 1 before the number of replicas changes.</summary>
 internal readonly record struct Tolerance(double Down, double Up)
 {
-    /// <param name="behavior">The autoscaler's; may be absent.</param>
-    /// <param name="usual">For a direction about which the behavior says nothing.</param>
+    /// <param name="behavior">The autoscaler's spec.behavior; may be undefined.</param>
+    /// <param name="usual">The default for a direction that has no tolerance in the behavior.</param>
     public static Tolerance Of(System.Text.Json.JsonElement behavior, double usual) =>
         new(Read(behavior.Get("scaleDown"), usual), Read(behavior.Get("scaleUp"), usual));
 
@@ -24,12 +24,13 @@ internal readonly record struct Tolerance(double Down, double Up)
         rules.Has("tolerance") ? MetricReader.Milli(rules.Text("tolerance")) / 1000.0 : usual;
 }
 
-/// <summary>Works out replicas from the pods' numbers (pkg/controller/podautoscaler/replica_calculator.go). Pure.</summary>
+/// <summary>Computes the desired replica count from per-pod metrics. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/podautoscaler/replica_calculator.go</remarks>
 internal static class ReplicaProposal
 {
-    /// <param name="target">Thousandths for each pod, or percent of the requests when these are given.</param>
-    /// <param name="requests">What each pod requests, in thousandths.</param>
-    /// <exception cref="MetricException">No pod has a number.</exception>
+    /// <param name="target">The target per pod in milli-units, or in percent of the requests if those are given.</param>
+    /// <param name="requests">Each pod's request in milli-units.</param>
+    /// <exception cref="MetricException">No ready pod has a metric value.</exception>
     public static Proposal For(
         long current, IReadOnlyList<KubeObject> pods, IReadOnlyDictionary<string, PodMetric> metrics, long target,
         IReadOnlyDictionary<string, long>? requests, bool isCpu,
@@ -69,7 +70,7 @@ internal static class ReplicaProposal
             return new Proposal(tolerance.Allows(ratio) ? current : (long)Math.Ceiling(ratio * counted.Count), average, percent);
         }
 
-        // Pods without a number are taken for what changes the least: idle when there are to be more pods, busy when there are to be fewer.
+        // Be conservative about pods without metrics: assume they are idle when scaling up, and fully used when scaling down.
         if (ratio != 1)
         {
             foreach (string name in missing)
@@ -90,15 +91,15 @@ internal static class ReplicaProposal
         return new Proposal(tolerance.Allows(again) || turns ? current : replicas, average, percent);
     }
 
-    /// <summary>For a number of the whole workload, such as the length of a queue.</summary>
-    /// <param name="readyPods">How many pods do the work now.</param>
+    /// <summary>Computes replicas for a Value target on a workload-wide metric, such as a queue length.</summary>
+    /// <param name="readyPods">The number of running and ready pods.</param>
     public static long ForTotal(long current, long readyPods, long value, long target, Tolerance tolerance)
     {
         double ratio = (double)value / Math.Max(1, target);
         return current == 0 ? (long)Math.Ceiling(ratio) : tolerance.Allows(ratio) ? current : (long)Math.Ceiling(ratio * readyPods);
     }
 
-    /// <summary>For a number that is shared out among the pods.</summary>
+    /// <summary>Computes replicas for an AverageValue target on a workload-wide metric.</summary>
     public static long ForShare(long current, long value, long targetEach, Tolerance tolerance) =>
         current > 0 && tolerance.Allows((double)value / Math.Max(1, targetEach * current)) ? current
             : (long)Math.Ceiling((double)value / Math.Max(1, targetEach));
@@ -124,7 +125,7 @@ internal static class ReplicaProposal
         return ((double)percent / Math.Max(1, target), used / known.Length, percent);
     }
 
-    /// <summary>What a pod needs to start says nothing about its work.</summary>
+    /// <summary>True if the pod's CPU sample may still include its startup, and so must be ignored.</summary>
     private static bool IsStarting(KubeObject pod, PodMetric metric, DateTimeOffset now, AutoscalingOptions options)
     {
         System.Text.Json.JsonElement ready = pod.Condition("Ready");

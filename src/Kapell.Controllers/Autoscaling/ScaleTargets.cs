@@ -7,7 +7,7 @@ namespace Kapell.Controllers.Autoscaling;
 
 internal sealed record ScaleTarget(GroupVersionResource Resource, string Name);
 
-/// <summary>Finds the resource that a reference by kind means; custom resources too.</summary>
+/// <summary>Maps an object reference's kind to its API resource through discovery, including custom resources.</summary>
 internal sealed class ScaleTargets(KubeClient client, TimeProvider time)
 {
     private static readonly TimeSpan Fresh = TimeSpan.FromMinutes(1);

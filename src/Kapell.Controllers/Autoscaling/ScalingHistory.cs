@@ -3,14 +3,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Autoscaling;
 
-/// <summary>Why the number of replicas is another one than the metrics ask for.</summary>
+/// <summary>The replica count after stabilization and limits, with the reasons for the status conditions.</summary>
 internal readonly record struct Limited(long Replicas, string Reason, string Message, bool IsStabilized, string StabilizedReason,
     string StabilizedMessage);
 
 /// <summary>
-/// What one autoscaler wanted and did lately, and the limits that its <c>behavior</c> draws from that
-/// (pkg/controller/podautoscaler/horizontal.go: normalizeDesiredReplicasWithBehaviors).
+/// One autoscaler's recent recommendations and scale events, from which the stabilization and rate limits of its <c>behavior</c> are
+/// computed.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/podautoscaler/horizontal.go normalizeDesiredReplicasWithBehaviors</remarks>
 /// <param name="initial">The first recommendation, so that a controller that has just started does not scale down at once.</param>
 internal sealed class ScalingHistory(long initial, DateTimeOffset since)
 {
@@ -19,7 +20,7 @@ internal sealed class ScalingHistory(long initial, DateTimeOffset since)
     private readonly List<(DateTimeOffset At, long Replicas)> _wanted = [(since, initial)];
     private readonly List<(DateTimeOffset At, long Change)> _changes = [];
 
-    /// <summary>The stabilization window for scaling down, where the behavior names none.</summary>
+    /// <summary>The default stabilization window for scaling down.</summary>
     public TimeSpan DownWindow { get; init; } = TimeSpan.FromMinutes(5);
 
     public Limited Limit(JsonElement behavior, long current, long wanted, long min, long max, DateTimeOffset now)
@@ -89,7 +90,7 @@ internal sealed class ScalingHistory(long initial, DateTimeOffset since)
             return p.Type == "Pods" ? before + (isUp ? p.Value : -p.Value)
                 : isUp ? (long)Math.Ceiling(before * (1 + (p.Value / 100.0))) : (long)(before * (1 - (p.Value / 100.0)));
         })];
-        // The policy that allows the most counts, unless the rules want the one that allows the least.
+        // The policy that allows the largest change wins, unless selectPolicy is Min.
         return isUp == (select != "Min") ? bounds.Max() : bounds.Min();
     }
 }

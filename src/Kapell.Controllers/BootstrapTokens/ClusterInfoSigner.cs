@@ -9,9 +9,9 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.BootstrapTokens;
 
 /// <summary>
-/// Signs the public description of the cluster with every join token. So a new node that has one knows that the description is genuine,
-/// before it knows any certificate (pkg/controller/bootstrap).
+/// Signs the cluster-info ConfigMap with every bootstrap token, so that a joining node can verify it before it trusts any certificate.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/bootstrap</remarks>
 internal sealed class ClusterInfoSigner : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
@@ -50,7 +50,7 @@ internal sealed class ClusterInfoSigner : IReconciler<ObjectKey>
         return ReconcileResult.Done;
     }
 
-    /// <returns>Null when the signatures are as they should be.</returns>
+    /// <returns>The ConfigMap with updated signatures; null if they are up to date.</returns>
     internal static JsonObject? Signed(KubeObject info, IEnumerable<BootstrapToken> tokens, DateTimeOffset now)
     {
         string content = info.Root.Get("data").Text(ClusterInfo.Content);

@@ -7,14 +7,15 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.BootstrapTokens;
 
-/// <summary>Deletes join tokens when their time is over (pkg/controller/bootstrap/tokencleaner.go).</summary>
+/// <summary>Deletes expired bootstrap tokens.</summary>
+/// <remarks>Kubernetes: pkg/controller/bootstrap/tokencleaner.go</remarks>
 internal sealed class TokenCleaner : IReconciler<ObjectKey>
 {
-    /// <summary>The secrets that are join tokens.</summary>
+    /// <summary>Selects the Secrets that are bootstrap tokens.</summary>
     public static readonly InformerOptions Tokens = new() { Namespace = BootstrapToken.Namespace,
         FieldSelector = "type=" + BootstrapToken.SecretType };
 
-    // Longer waits are cut in pieces: a timer has an end.
+    // Timers have a maximum duration, so longer waits are split.
     private static readonly TimeSpan WaitMax = TimeSpan.FromDays(1);
     private readonly KubeClient _client;
     private readonly Informer _tokens;
@@ -56,7 +57,7 @@ internal sealed class TokenCleaner : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Gone, or made anew.
+            // The Secret was already deleted or recreated.
         }
 
         return ReconcileResult.Done;

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Certificates;
 
-/// <summary>Lets a request through to its signer.</summary>
+/// <summary>Approves a CertificateSigningRequest through its approval subresource.</summary>
 internal static class CertificateApproval
 {
     public static async Task ApproveAsync(this KubeClient client, KubeObject csr, string message, DateTimeOffset now,

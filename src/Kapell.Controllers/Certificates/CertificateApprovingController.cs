@@ -9,9 +9,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Certificates;
 
-/// <summary>
-/// Approves the client certificates that kubelets ask for, when RBAC lets them have one (pkg/controller/certificates/approver).
-/// </summary>
+/// <summary>Auto-approves requests for kubelet client certificates if a SubjectAccessReview allows them.</summary>
+/// <remarks>Kubernetes: pkg/controller/certificates/approver</remarks>
 internal sealed class CertificateApprovingController : IReconciler<ObjectKey>
 {
     private static readonly GroupVersionResource Reviews = new("authorization.k8s.io", "v1", "subjectaccessreviews");

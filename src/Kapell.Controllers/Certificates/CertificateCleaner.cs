@@ -11,8 +11,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Controllers.Certificates;
 
 /// <summary>
-/// Deletes signing requests that are over: decided for an hour, or never decided in a day (pkg/controller/certificates/cleaner).
+/// Deletes CertificateSigningRequests an hour after they were issued, denied or failed, after a day if they are still pending, or when
+/// their certificate has expired.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/certificates/cleaner</remarks>
 internal sealed class CertificateCleaner(ControllerContext context) : IController
 {
     private static readonly TimeSpan Period = TimeSpan.FromHours(1);
@@ -68,7 +70,7 @@ internal sealed class CertificateCleaner(ControllerContext context) : IControlle
         }
         catch (CryptographicException)
         {
-            // Another signer's own form: its age decides.
+            // Not a parsable certificate, perhaps a custom signer's format: only the request's age can expire it.
             return false;
         }
     }

@@ -11,9 +11,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Certificates;
 
-/// <summary>
-/// Signs approved requests to the cluster's own signers (pkg/controller/certificates/signer). Requests to others wait for them.
-/// </summary>
+/// <summary>Signs approved requests for the built-in signers. Requests for other signers are left alone.</summary>
+/// <remarks>Kubernetes: pkg/controller/certificates/signer</remarks>
 internal sealed class CertificateSigningController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;

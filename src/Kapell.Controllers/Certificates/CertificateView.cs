@@ -16,13 +16,13 @@ internal static class CertificateView
 
     public static bool HasCondition(this KubeObject csr, string type) => csr.Conditions().Any(c => c.Text("type") == type);
 
-    /// <summary>Nobody has approved, denied or signed it.</summary>
+    /// <summary>True if the request is not approved, denied or signed.</summary>
     public static bool IsUndecided(this KubeObject csr) =>
         csr.Certificate().Length == 0 && !csr.HasCondition("Approved") && !csr.HasCondition("Denied");
 
     public static IEnumerable<JsonElement> Conditions(this KubeObject csr) => csr.Status.Items("conditions");
 
-    /// <summary>Null when it cannot be read; the API server lets no such request in.</summary>
+    /// <summary>Parses spec.request. Returns null if it is invalid, which the API server's validation prevents.</summary>
     public static SigningRequest? Request(this KubeObject csr) =>
         SigningRequest.TryRead(Decoded(csr.Spec.Text("request")), out SigningRequest? request, out _) ? request : null;
 

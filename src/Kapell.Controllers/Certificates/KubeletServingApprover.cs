@@ -11,15 +11,15 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Certificates;
 
 /// <summary>
-/// Approves the serving certificates that kubelets ask for, when all names in them are the node's own. Upstream leaves this to people. What
-/// it does not approve stays pending, and an event says why.
+/// Approves a kubelet's serving certificate request if all names in it belong to its node. Upstream leaves this to administrators. Other
+/// requests stay pending, with an event that gives the reason.
 /// </summary>
 internal sealed class KubeletServingApprover : IReconciler<ObjectKey>
 {
     public const string ControllerName = "kubelet-serving-approver";
     private static readonly TimeSpan RightsPeriod = TimeSpan.FromSeconds(30);
     private static readonly ObjectKey ApiServerService = new("default", "kubernetes");
-    private readonly ConcurrentDictionary<ObjectKey, string> _pending = []; // what its event said
+    private readonly ConcurrentDictionary<ObjectKey, string> _pending = []; // the reason in each pending request's last event
     private readonly KubeClient _client;
     private readonly EventRecorder _events;
     private readonly Informer _requests;
@@ -44,7 +44,7 @@ internal sealed class KubeletServingApprover : IReconciler<ObjectKey>
         _requests.AddHandler(InformerHandler.ForAll(r => queue.Add(r.Key)));
         _nodes.AddHandler(InformerHandler.ForAll(_ =>
         {
-            // The node may have registered, or got its address, after it asked.
+            // A node may register or get its address after its request, so recheck the pending requests.
             foreach (ObjectKey waiting in _pending.Keys)
             {
                 queue.Add(waiting);
@@ -71,7 +71,7 @@ internal sealed class KubeletServingApprover : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        _pending.TryAdd(key, ""); // before the nodes are read: one that changes meanwhile is looked at again
+        _pending.TryAdd(key, ""); // before the nodes are read, so that a concurrent node change requeues the request
         ReconcileResult result = ReconcileResult.Done;
         string? fault = new ServingNames(_nodes.List(), _services, ApiServers(), await ServedAsync(cancellation), OwnerOf).FaultOf(csr,
             request);
@@ -85,7 +85,7 @@ internal sealed class KubeletServingApprover : IReconciler<ObjectKey>
             catch (StatusException e) when (e.Code == 403)
             {
                 fault = e.Message;
-                result = ReconcileResult.After(RightsPeriod); // somebody may give this controller the right to
+                result = ReconcileResult.After(RightsPeriod); // the approve permission may be granted later
             }
         }
 
@@ -106,11 +106,11 @@ internal sealed class KubeletServingApprover : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            return new HashSet<string>(); // an API server of upstream's does not write it
+            return new HashSet<string>(); // upstream's API server does not write this ConfigMap
         }
     }
 
-    /// <summary>The service or pod that clients reach under a name or an address.</summary>
+    /// <summary>Describes the Service or pod that uses this name or address; null if it is unused.</summary>
     private string? OwnerOf(string nameOrAddress)
     {
         KubeObject? service = _serviceObjects.List()

@@ -5,21 +5,21 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Certificates;
 
 /// <summary>
-/// Whether the names in a kubelet's request for a serving certificate are its node's own. Everybody who trusts the cluster's authority
-/// would believe whoever has the certificate, so a node must not get the names of another one, of a service or of the API server.
+/// Checks that the names in a kubelet's serving certificate request belong to its node. Every client of the cluster CA would trust the
+/// certificate, so a node must not get the names of another node, a Service or the API server.
 /// </summary>
 /// <param name="nodes">All nodes.</param>
-/// <param name="services">Where the addresses of services are.</param>
+/// <param name="services">The Service CIDRs.</param>
 /// <param name="apiServers">The addresses behind the service <c>kubernetes</c>.</param>
-/// <param name="served">Names and addresses that API servers' certificates have or had: <see cref="ServedNames"/>.</param>
-/// <param name="taken">Says whose an address or a name is; null for nobody's. Services and pods.</param>
+/// <param name="served">The current and past names and addresses of the API servers' certificates: <see cref="ServedNames"/>.</param>
+/// <param name="taken">Describes the Service or pod that uses a name or address; null if it is unused.</param>
 internal sealed class ServingNames(
     IReadOnlyList<KubeObject> nodes, IReadOnlyList<IPNetwork> services, IReadOnlySet<IPAddress> apiServers, IReadOnlySet<string> served,
     Func<string, string?> taken)
 {
     private const string UserPrefix = "system:node:";
 
-    /// <returns>Why nobody should approve the request without a look at it; null when all is well.</returns>
+    /// <returns>Why the request needs manual review; null if it can be approved automatically.</returns>
     public string? FaultOf(KubeObject csr, SigningRequest request)
     {
         if (Signers.FaultOf(Signers.KubeletServing, request, csr.Usages()) is { } fault)
@@ -33,7 +33,7 @@ internal sealed class ServingNames(
             return $"{user} asks for the certificate of {request.Subject.CommonName}";
         }
 
-        string name = user[UserPrefix.Length..]; // the signer's rules ask for the prefix
+        string name = user[UserPrefix.Length..]; // the signer's rules have verified the prefix
         if (nodes.FirstOrDefault(n => n.Name == name) is not { } node)
         {
             return $"there is no node {name}";
@@ -48,7 +48,7 @@ internal sealed class ServingNames(
             : request.Addresses.Select(a => FaultOf(Plain(a), node, own)).FirstOrDefault(static f => f is not null);
     }
 
-    /// <summary>An IPv4 address may be written as one of IPv6.</summary>
+    /// <summary>Normalizes an IPv4-mapped IPv6 address to IPv4.</summary>
     public static IPAddress Plain(IPAddress address) => address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
 
     private string? FaultOf(IPAddress address, KubeObject node, HashSet<IPAddress> own) =>
@@ -71,7 +71,7 @@ internal sealed class ServingNames(
         node.Spec.Items("podCIDRs").Select(static r => IPNetwork.TryParse(r.ToString(), out IPNetwork range) ? range : default)
             .Where(static r => r != default);
 
-    // Programs reach the API server by such names, and a node may have any name.
+    // A node can have any name, including one under which clients reach the API server or a Service.
     private static bool IsOfServices(string name) =>
         name is "localhost" or "kubernetes" || name.StartsWith("kubernetes.", StringComparison.Ordinal)
             || $"{name}.".Contains(".svc.", StringComparison.Ordinal);

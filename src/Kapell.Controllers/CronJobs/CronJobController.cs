@@ -12,9 +12,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.CronJobs;
 
-/// <summary>
-/// Makes a Job when its time has come (pkg/controller/cronjob). A job's name holds its scheduled minute, so a time never makes two jobs.
-/// </summary>
+/// <summary>Creates the Jobs of CronJobs on schedule. A Job's name contains its scheduled minute, so no time is run twice.</summary>
+/// <remarks>Kubernetes: pkg/controller/cronjob</remarks>
 internal sealed class CronJobController : IReconciler<ObjectKey>
 {
     private static readonly TimeSpan CacheWait = TimeSpan.FromSeconds(1);
@@ -66,7 +65,7 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
 
         if (_written.IsBehind(cron))
         {
-            return ReconcileResult.After(CacheWait); // its events would be told twice; the watch brings it sooner
+            return ReconcileResult.After(CacheWait); // a stale cache would repeat events; the watch usually requeues sooner
         }
 
         JsonObject status = cron.Status.Object();
@@ -130,11 +129,11 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         }
     }
 
-    // The job of the last scheduled time is ours, even when the status that says so has not come back yet.
+    // Recognizes a Job that this controller created but that the cached status does not list yet.
     private static bool JustMade(KubeObject cron, KubeObject job) =>
         job.Annotations.ContainsKey(CronJobPlan.ScheduledAt) && job.Name.StartsWith(cron.Name, StringComparison.Ordinal);
 
-    /// <summary>Makes the job that is due, if one is; answers how long until the next time.</summary>
+    /// <summary>Creates the Job that is due, if any. Returns the delay until the next scheduled time.</summary>
     private async Task<TimeSpan?> ScheduleAsync(KubeObject cron, JsonObject status, CancellationToken cancellation)
     {
         if (cron.Spec.Bool("suspend") || ZoneOf(cron) is not { } zone)
@@ -214,7 +213,7 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Made before, and the status that says so was lost; or a stranger's, which we leave alone.
+            // Either an earlier sync created the Job and its status update was lost, or the Job is unrelated and is left alone.
             KubeObject? there = await GetJobAsync(new ObjectKey(cron.Namespace, CronJobPlan.JobName(cron, at)), cancellation);
             if (there is null || !Owners.IsControlledBy(there, cron) || JobView.FinishedCondition(there) is not null)
             {
@@ -287,7 +286,7 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Gone already.
+            // The Job was already deleted or recreated.
         }
     }
 

@@ -7,17 +7,18 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.CronJobs;
 
-/// <summary>A time that is due, and whether so many were missed that somebody should know.</summary>
+/// <summary>The scheduled time that is due, if any, and whether so many were missed that a warning is needed.</summary>
 internal readonly record struct DueTime(DateTimeOffset? At, bool ManyMissed);
 
-/// <summary>When a cron job runs, and what its jobs look like (pkg/controller/cronjob/utils.go). Pure.</summary>
+/// <summary>Computes a CronJob's due times and builds its Jobs. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/cronjob/utils.go</remarks>
 internal static class CronJobPlan
 {
     public const string ScheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp";
     private const int MissedMany = 100;
 
-    /// <summary>The newest scheduled time that has come since the last one that was seen to.</summary>
-    /// <exception cref="FormatException">Two times are less than a second apart.</exception>
+    /// <summary>Returns the most recent scheduled time since status.lastScheduleTime.</summary>
+    /// <exception cref="FormatException">Two scheduled times are less than a second apart.</exception>
     public static DueTime Due(KubeObject cron, CronSchedule schedule, Zone zone, DateTimeOffset now)
     {
         DateTimeOffset earliest = Times.TryParse(cron.Status.Text("lastScheduleTime"), out DateTimeOffset last) ? last : cron.Created();
@@ -70,7 +71,7 @@ internal static class CronJobPlan
             ["spec"] = template.Get("spec").Object() };
     }
 
-    /// <summary>Finished jobs beyond the history limits, oldest first.</summary>
+    /// <summary>Returns the finished Jobs that exceed the history limits, oldest first.</summary>
     public static IReadOnlyList<KubeObject> Surplus(KubeObject cron, IReadOnlyList<KubeObject> jobs)
     {
         List<KubeObject> surplus = [];
@@ -88,7 +89,7 @@ internal static class CronJobPlan
         return surplus;
     }
 
-    // Looks back from now, twice as far each time: after a long silence this must not walk through every missed minute.
+    // Searches backwards from now with doubling steps, so that a long outage does not iterate over every missed time.
     private static DateTimeOffset Newest(CronSchedule schedule, Zone zone, DateTimeOffset first, DateTimeOffset now, double between)
     {
         for (double back = between; now.AddSeconds(-back) > first; back *= 2)

@@ -6,16 +6,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.DaemonSets;
 
-/// <summary>What one pass over a daemon set should do.</summary>
+/// <summary>The pods that one sync of a DaemonSet creates and deletes.</summary>
 internal sealed record DaemonChanges(IReadOnlyList<string> CreateOn, IReadOnlyList<KubeObject> Delete)
 {
     public bool IsEmpty => CreateOn.Count == 0 && Delete.Count == 0;
 }
 
-/// <summary>The arithmetic of daemon sets: nodes and pods in, changes and status out (daemon_controller.go, update.go). Pure.</summary>
+/// <summary>Computes a DaemonSet's pod changes and status from its nodes and pods. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/daemon/daemon_controller.go, update.go</remarks>
 internal static class DaemonPlan
 {
-    /// <param name="mayReplace">Whether a failed pod may be deleted now: its node's back-off is over.</param>
+    /// <param name="mayReplace">Returns true if a failed pod may be deleted now, because its node's back-off has expired.</param>
     public static DaemonChanges Changes(
         KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods, string hash, DateTimeOffset now,
         Func<KubeObject, bool> mayReplace)
@@ -37,22 +38,23 @@ internal static class DaemonPlan
             delete.AddRange(here.Where(p => p.IsFinished() && !p.IsDeleting && (p.Phase() == "Succeeded" || mayReplace(p))));
             KubeObject[] running = [.. here.Where(p => p.IsActive()).OrderBy(p => p.NodeName().Length == 0).ThenBy(p => p.Created())];
             delete.AddRange(surge ? SurplusWithSurge(set, running, hash, now) : running.Skip(1));
-            // While an old pod is still going its ports and names are taken: the new one waits for it to be gone.
+            // A terminating pod still holds its host ports and names, so its replacement waits until it is removed.
             if (shouldRun && here.Length == 0)
             {
                 create.Add(node.Name);
             }
         }
 
-        // Bound for nodes that are gone (getUnscheduledPodsWithoutNode).
+        // Delete unscheduled pods whose target node no longer exists.
+        // Kubernetes: pkg/controller/daemon/daemon_controller.go getUnscheduledPodsWithoutNode
         HashSet<string> names = [.. nodes.Select(n => n.Name)];
         delete.AddRange(pods.Where(p => p.NodeName().Length == 0 && !p.IsDeleting && !names.Contains(DaemonPods.TargetNode(p))));
         return new DaemonChanges(create, delete);
     }
 
     /// <summary>
-    /// What a rolling update may do now. Without surge: old pods that do not work are deleted at once, others as far as maxUnavailable
-    /// allows. With surge: new pods beside old ones as far as maxSurge allows; an old one goes when its new one is available.
+    /// Computes the next step of a rolling update. Without surge, unavailable old pods are deleted at once and available ones within
+    /// maxUnavailable. With surge, new pods are created within maxSurge, and an old pod is deleted once its replacement is available.
     /// </summary>
     public static DaemonChanges Roll(KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods, string hash,
         DateTimeOffset now)
@@ -166,7 +168,8 @@ internal static class DaemonPlan
         return new DaemonChanges([.. atOnce, .. candidates.Take((int)Math.Max(0, max - surging))], delete);
     }
 
-    // With surge a node may hold one old and one new pod; more of either kind are too many, and an old one that does not work is of no use.
+    // With surge a node may run one old and one new pod. Further pods are deleted, and so is the old one if it is unready or the new one is
+    // available.
     private static List<KubeObject> SurplusWithSurge(KubeObject set, KubeObject[] running, string hash, DateTimeOffset now)
     {
         long minReady = set.Spec.Long("minReadySeconds");

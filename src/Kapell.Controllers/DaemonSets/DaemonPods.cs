@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.DaemonSets;
 
-/// <summary>Where a daemon set's pods belong and what they look like (daemon_controller.go, daemon/util). Pure.</summary>
+/// <summary>Builds a DaemonSet's pods and decides which nodes should run them. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/daemon/daemon_controller.go, pkg/controller/daemon/util</remarks>
 internal static class DaemonPods
 {
     public const string HashLabel = "controller-revision-hash";
@@ -21,7 +22,7 @@ internal static class DaemonPods
         ("node.kubernetes.io/unschedulable", "NoSchedule"),
     ];
 
-    /// <summary>Whether a pod should be made on the node, and whether one that is there may stay.</summary>
+    /// <summary>Returns whether a pod should be created on the node, and whether an existing one may keep running.</summary>
     public static (bool ShouldRun, bool MayStay) Fits(KubeObject set, KubeObject node)
     {
         JsonElement spec = set.Spec.Get("template", "spec");
@@ -52,7 +53,8 @@ internal static class DaemonPods
         return (schedule, stay);
     }
 
-    /// <summary>The node a pod of the set is on or bound for (GetTargetNodeName).</summary>
+    /// <summary>Returns the node that a pod is bound to, or that its node affinity pins it to.</summary>
+    /// <remarks>Kubernetes: pkg/controller/daemon/util GetTargetNodeName</remarks>
     public static string TargetNode(KubeObject pod)
     {
         if (pod.NodeName().Length > 0)
@@ -81,7 +83,8 @@ internal static class DaemonPods
         };
         if (required["nodeSelectorTerms"] is JsonArray { Count: > 0 } terms)
         {
-            // Terms are alternatives: the node is demanded in each (ReplaceDaemonSetPodNodeNameNodeAffinity).
+            // Terms are ORed, so each must require the node's name.
+            // Kubernetes: pkg/controller/daemon/util ReplaceDaemonSetPodNodeNameNodeAffinity
             foreach (JsonObject term in terms.OfType<JsonObject>())
             {
                 term["matchFields"] = pin["matchFields"]!.DeepClone(); // set above
@@ -141,7 +144,7 @@ internal static class DaemonPods
         };
     }
 
-    // 0 also stands for "cannot be compared", which meets neither Gt nor Lt.
+    // Returns 0 for values that are not integers, so Gt and Lt both fail.
     private static int Compare(string? value, string[] values) =>
         values.Length == 1 && long.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long a)
             && long.TryParse(values[0], NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long b) ? a.CompareTo(b) : 0;

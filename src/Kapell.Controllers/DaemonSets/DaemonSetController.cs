@@ -11,8 +11,9 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.DaemonSets;
 
 /// <summary>
-/// One pod of a DaemonSet on every node that fits (pkg/controller/daemon). Updates roll by the hash of the newest ControllerRevision.
+/// Runs one pod of a DaemonSet on every eligible node. Rolling updates compare the pods with the hash of the newest ControllerRevision.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/daemon</remarks>
 internal sealed class DaemonSetController : IReconciler<ObjectKey>
 {
     private const int BurstReplicas = 250;
@@ -79,7 +80,7 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         }
 
         IReadOnlyList<KubeObject> nodes = [.. _nodes.List().OrderBy(n => n.Name, StringComparer.Ordinal)];
-        bool mayChange = _expectations.Satisfied(key); // before the pods are listed, which may lack one that is seen meanwhile
+        bool mayChange = _expectations.Satisfied(key); // read before listing, or the list could lack an observed pod
         List<KubeObject> pods = await _claims.ClaimAsync(set, selector, p => !p.IsFinished(), cancellation);
         if (set.IsDeleting)
         {
@@ -117,7 +118,8 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
             ? ReconcileResult.After(BoundedTime.Seconds(minReady)) : ReconcileResult.Done;
     }
 
-    // A pod that fails at once, on a node that refuses it, must not be made again and again without a pause (failedPodsBackoff).
+    // Back off before replacing a failed pod, or a node that rejects the pod would cause a hot loop.
+    // Kubernetes: pkg/controller/daemon/daemon_controller.go failedPodsBackoff
     private bool MayReplace(KubeObject set, KubeObject pod)
     {
         string key = $"{set.Uid}/{pod.NodeName()}";

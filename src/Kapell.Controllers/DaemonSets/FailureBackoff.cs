@@ -1,17 +1,18 @@
 namespace Kapell.Controllers.DaemonSets;
 
 /// <summary>
-/// How long a failed pod's successor must wait, by set and node: nothing for the first, then 1 s doubling to 15 minutes; forgotten after
-/// half an hour without a failure (daemon_controller.go: failedPodsBackoff). Safe for concurrent use.
+/// The back-off for replacing failed daemon pods, per DaemonSet and node: none at first, then 1 s, doubling up to 15 minutes. It is reset
+/// after 30 minutes without a failure. Thread-safe.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/daemon/daemon_controller.go failedPodsBackoff</remarks>
 internal sealed class FailureBackoff(TimeProvider time)
 {
     private static readonly TimeSpan First = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Max = TimeSpan.FromMinutes(15);
-    private readonly Lock _gate = new(); // around the map
+    private readonly Lock _gate = new(); // guards the map
     private readonly Dictionary<string, Entry> _entries = new(StringComparer.Ordinal);
 
-    /// <summary>The wait that is left before this pod may be replaced; zero counts as one more failure.</summary>
+    /// <summary>Returns the remaining back-off for this pod. When it returns zero, the pod's failure is recorded, once per pod.</summary>
     public TimeSpan Next(string key, string podUid)
     {
         DateTimeOffset now = time.GetUtcNow();

@@ -7,9 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Deployments;
 
-/// <summary>
-/// Rolls a Deployment's template out over ReplicaSets (pkg/controller/deployment). This part decides when; <see cref="Rollout"/> does it.
-/// </summary>
+/// <summary>Watches Deployments and their ReplicaSets and decides when to sync; <see cref="Rollout"/> performs each step.</summary>
+/// <remarks>Kubernetes: pkg/controller/deployment</remarks>
 internal sealed class DeploymentController : IReconciler<ObjectKey>
 {
     private readonly Informer _deployments;
@@ -95,7 +94,8 @@ internal sealed class DeploymentController : IReconciler<ObjectKey>
         }
     }
 
-    // Recreate waits for old pods to be gone, which no replica set's event tells (deployment_controller.go: deletePod).
+    // The Recreate strategy waits until the old pods are deleted, which causes no ReplicaSet event.
+    // Kubernetes: pkg/controller/deployment/deployment_controller.go deletePod
     private void PodDeleted(KubeObject pod)
     {
         if (Owners.ControllerOf(pod) is { Kind: "ReplicaSet" } r && _replicaSets.Get(new ObjectKey(pod.Namespace, r.Name)) is { } set

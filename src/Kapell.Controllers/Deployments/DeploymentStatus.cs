@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Deployments;
 
-/// <summary>The status of a deployment and its progress (sync.go calculateStatus, progress.go). Pure: sets in, status out.</summary>
+/// <summary>Computes a Deployment's status and progress from its ReplicaSets. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/deployment/sync.go calculateStatus, progress.go</remarks>
 internal static class DeploymentStatus
 {
     public const string NewSetAvailable = "NewReplicaSetAvailable";
@@ -14,7 +15,7 @@ internal static class DeploymentStatus
 
     public static bool HasDeadline(KubeObject d) => d.Spec.Long("progressDeadlineSeconds", NoDeadline) != NoDeadline;
 
-    /// <summary>Numbers and the Available condition.</summary>
+    /// <summary>Computes the replica counts and the Available condition.</summary>
     public static JsonObject Calculate(KubeObject d, IReadOnlyList<KubeObject> all, KubeObject? fresh, DateTimeOffset now)
     {
         RolloutBounds bounds = RolloutBounds.Of(d);
@@ -39,7 +40,8 @@ internal static class DeploymentStatus
         return status;
     }
 
-    /// <summary>Numbers, Available, Progressing and ReplicaFailure (syncRolloutStatus).</summary>
+    /// <summary>Computes the replica counts and the conditions Available, Progressing and ReplicaFailure.</summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/progress.go syncRolloutStatus</remarks>
     public static JsonObject WithProgress(KubeObject d, IReadOnlyList<KubeObject> all, KubeObject? fresh, DateTimeOffset now)
     {
         JsonObject status = Calculate(d, all, fresh, now);
@@ -77,7 +79,8 @@ internal static class DeploymentStatus
             && Num(status, "observedGeneration") >= d.Generation;
     }
 
-    /// <summary>When to look again at a rollout that stands still (requeueStuckDeployment), or null.</summary>
+    /// <summary>Returns the delay until the progress deadline must be checked, or null.</summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/progress.go requeueStuckDeployment</remarks>
     public static TimeSpan? Recheck(KubeObject d, JsonObject status, DateTimeOffset now)
     {
         JsonObject? progressing = Conditions.Find(status, "Progressing");

@@ -7,10 +7,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Deployments;
 
-/// <summary>Every write of the deployment controller to a replica set.</summary>
+/// <summary>Performs the deployment controller's writes to ReplicaSets.</summary>
 internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
 {
-    /// <summary>Scales, and keeps the annotations that remember for which size (scaleReplicaSet). Answers the set as it now is.</summary>
+    /// <summary>
+    /// Scales a ReplicaSet and updates its desired-replicas and max-replicas annotations. Returns the updated ReplicaSet.
+    /// </summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/sync.go scaleReplicaSet</remarks>
     public async Task<KubeObject> ScaleAsync(KubeObject d, KubeObject set, long size, bool tell, CancellationToken cancellation)
     {
         RolloutBounds bounds = RolloutBounds.Of(d);
@@ -37,7 +40,7 @@ internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
         return written;
     }
 
-    /// <summary>Brings annotations and minReadySeconds of the new set up to date; answers the same object when nothing changed.</summary>
+    /// <summary>Updates the annotations and minReadySeconds of the new ReplicaSet. Returns the same object if nothing changed.</summary>
     public async Task<KubeObject> RefreshAsync(KubeObject d, KubeObject set, long newRevision, CancellationToken cancellation)
     {
         Dictionary<string, string> annotations = Revisions.NewSetAnnotations(d, set.Annotations, newRevision, exists: true,
@@ -66,11 +69,11 @@ internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Already gone, or another of that name now.
+            // The ReplicaSet was already deleted or recreated.
         }
     }
 
-    /// <summary>The document of a new set for the deployment's present template.</summary>
+    /// <summary>Builds a new ReplicaSet for the Deployment's current template.</summary>
     public static JsonObject Make(KubeObject d, long newRevision, long allReplicas)
     {
         RolloutBounds bounds = RolloutBounds.Of(d);
@@ -95,7 +98,7 @@ internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
             {
                 ["name"] = d.Name + "-" + hash,
                 ["namespace"] = d.Namespace,
-                ["labels"] = template["metadata"]!["labels"]!.DeepClone(), // both were made above
+                ["labels"] = template["metadata"]!["labels"]!.DeepClone(), // metadata and labels were created above
                 ["annotations"] = Documents.Map(
                     Revisions.NewSetAnnotations(d, new Dictionary<string, string>(), newRevision, exists: false, bounds)),
                 ["ownerReferences"] = new JsonArray(Owners.ControllerReference(d)),

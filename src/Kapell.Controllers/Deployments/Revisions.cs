@@ -6,7 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Deployments;
 
-/// <summary>Revisions: which replica set is the new one, and what its annotations say (deployment_util.go). Pure.</summary>
+/// <summary>Identifies a Deployment's new ReplicaSet and computes its revision annotations. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go</remarks>
 internal static class Revisions
 {
     public const string Revision = "deployment.kubernetes.io/revision";
@@ -27,7 +28,8 @@ internal static class Revisions
         o.Annotations.TryGetValue(annotation, out string? text)
             && long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long n) ? n : 0;
 
-    /// <summary>The oldest set whose template is the deployment's, hash label apart (FindNewReplicaSet).</summary>
+    /// <summary>Returns the oldest ReplicaSet whose template equals the Deployment's, ignoring the hash label.</summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go FindNewReplicaSet</remarks>
     public static KubeObject? FindNew(KubeObject deployment, IEnumerable<KubeObject> sets)
     {
         JsonNode? wanted = WithoutHash(deployment.Spec.Get("template"));
@@ -38,7 +40,7 @@ internal static class Revisions
     public static bool SameTemplate(KubeObject deployment, KubeObject set) =>
         JsonNode.DeepEquals(WithoutHash(deployment.Spec.Get("template")), WithoutHash(set.Spec.Get("template")));
 
-    /// <summary>The template in canonical form without the hash label: what is compared and what is hashed.</summary>
+    /// <summary>Returns the template in canonical form without the hash label, for comparing and hashing.</summary>
     public static JsonNode? WithoutHash(JsonElement template)
     {
         JsonObject json = template.Object();
@@ -63,9 +65,10 @@ internal static class Revisions
     }
 
     /// <summary>
-    /// The annotations the new set should have (SetNewReplicaSetAnnotations): the deployment's own, the revision (never lowered), and
-    /// when an old set becomes new again the revisions it had.
+    /// Computes the new ReplicaSet's annotations: the Deployment's own, the revision (never lowered) and, after a rollback, the revision
+    /// history.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go SetNewReplicaSetAnnotations</remarks>
     public static Dictionary<string, string> NewSetAnnotations(
         KubeObject deployment, IReadOnlyDictionary<string, string> current, long newRevision, bool exists, RolloutBounds bounds)
     {

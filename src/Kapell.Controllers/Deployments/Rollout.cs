@@ -9,14 +9,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Deployments;
 
-/// <summary>
-/// One pass over one deployment: at most one step of a rollout, and the status that tells of it (sync.go, rolling.go, recreate.go).
-/// </summary>
+/// <summary>Syncs one Deployment: performs at most one rollout step and updates the status.</summary>
+/// <remarks>Kubernetes: pkg/controller/deployment/sync.go, rolling.go, recreate.go</remarks>
 internal sealed class Rollout(KubeClient client, EventRecorder events, Informer pods, TimeProvider time)
 {
     private readonly ReplicaSetWriter _writer = new(client, events);
 
-    /// <summary>The sets of one deployment during one pass; kept current as they are written.</summary>
+    /// <summary>A Deployment and its ReplicaSets during one sync, updated after each write.</summary>
     private sealed class Pass(KubeObject deployment, List<KubeObject> old, KubeObject? fresh)
     {
         public KubeObject Deployment { get; set; } = deployment;
@@ -41,7 +40,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         }
     }
 
-    /// <summary>An empty selector would own every pod of the namespace: such a deployment is only told off.</summary>
+    /// <summary>Records a warning for a Deployment with an empty selector, which would select every pod in the namespace.</summary>
     public async Task RefuseAllAsync(KubeObject d, CancellationToken cancellation)
     {
         events.Warning(d, "SelectingAll", "This deployment is selecting all pods. A non-empty selector is required.");
@@ -53,7 +52,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         }
     }
 
-    /// <summary>Answers when to look again though nothing happens, or null.</summary>
+    /// <summary>Syncs the Deployment. Returns the delay after which it must be requeued, or null.</summary>
     public async Task<TimeSpan?> SyncAsync(KubeObject d, List<KubeObject> sets, CancellationToken cancellation)
     {
         KubeObject? fresh = Revisions.FindNew(d, sets);
@@ -142,7 +141,8 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         pass.Old.Any(s => s.Status.Long("replicas") > 0
             || pods.Store.ByIndex(Owners.ControllerIndexName, s.Uid).Any(p => !p.IsFinished()));
 
-    /// <summary>Finds the set of the present template, brings it up to date, or makes it (getNewReplicaSet).</summary>
+    /// <summary>Finds and updates the ReplicaSet of the current template, or creates it.</summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/sync.go getNewReplicaSet</remarks>
     private async Task EnsureNewAsync(Pass pass, bool create, CancellationToken cancellation)
     {
         KubeObject d = pass.Deployment;
@@ -166,7 +166,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         }
 
         JsonObject wanted = ReplicaSetWriter.Make(d, revision, pass.Old.Sum(s => s.Spec.Long("replicas", 1)));
-        string name = wanted["metadata"]!["name"]!.GetValue<string>(); // made by Make
+        string name = wanted["metadata"]!["name"]!.GetValue<string>(); // Make always sets the name
         bool isNew = true;
         try
         {
@@ -175,7 +175,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         catch (StatusException e) when (e.IsAlreadyExists)
         {
             pass.New = await ResolveCollisionAsync(pass, name, e, cancellation);
-            isNew = false; // An earlier pass made it and said so.
+            isNew = false; // An earlier sync created the ReplicaSet and recorded the event.
         }
         catch (StatusException e) when (!PodControl.IsNamespaceTerminating(e))
         {
@@ -202,8 +202,8 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         }
     }
 
-    // The name is taken: by our own set that the cache does not show yet, or by a hash
-    // collision, which a count in the hash avoids next time.
+    // The name exists: either the cache does not show our own ReplicaSet yet, or the hash collided. After a collision, a higher
+    // collisionCount changes the hash for the next attempt.
     private async Task<KubeObject> ResolveCollisionAsync(Pass pass, string name, StatusException conflict, CancellationToken cancellation)
     {
         KubeObject d = pass.Deployment;
@@ -325,7 +325,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
             return;
         }
 
-        // Through the status endpoint, as upstream: it may change annotations, and the controller's role has no right to change the rest.
+        // Write the annotation through the status subresource, as upstream does: the controller's role cannot update the Deployment itself.
         JsonObject json = pass.Deployment.ToNode();
         json.Child("metadata").Child("annotations")[Revisions.Revision] = text;
         pass.Deployment = await client.UpdateStatusAsync(Resources.Deployments, pass.Deployment.Key, json, cancellation);

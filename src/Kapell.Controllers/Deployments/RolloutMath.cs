@@ -4,12 +4,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Deployments;
 
-/// <summary>A replica set as rollout arithmetic sees it.</summary>
+/// <summary>The fields of a ReplicaSet that the rollout calculations use.</summary>
 internal readonly record struct SetSize(string Name, long Replicas, long Available, DateTimeOffset Created, long MaxReplicasAnnotation);
 
-/// <summary>
-/// How far a rolling update may go (deployment_util.go: ResolveFenceposts): both bounds resolved against the wanted number.
-/// </summary>
+/// <summary>The limits of a rolling update: maxSurge and maxUnavailable, resolved against spec.replicas.</summary>
+/// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go ResolveFenceposts</remarks>
 internal readonly record struct RolloutBounds(long Replicas, long MaxSurge, long MaxUnavailable)
 {
     public long MaxTotal => Replicas + MaxSurge;
@@ -29,7 +28,7 @@ internal readonly record struct RolloutBounds(long Replicas, long MaxSurge, long
         long unavailable = IntOrPercent.Scale(strategy.Get("rollingUpdate").Get("maxUnavailable"), replicas, roundUp: false, absent: 0);
         if (surge == 0 && unavailable == 0)
         {
-            // Validation never lets both be 0, but percentages can round to it: one must go down, or nothing ever moves.
+            // Validation forbids both being 0, but percentages can round to 0. Allow one unavailable pod, or the rollout would stall.
             unavailable = 1;
         }
 
@@ -37,10 +36,12 @@ internal readonly record struct RolloutBounds(long Replicas, long MaxSurge, long
     }
 }
 
-/// <summary>The arithmetic of rollouts and scaling: functions over numbers (pkg/controller/deployment: rolling.go, sync.go).</summary>
+/// <summary>The replica calculations for rollouts and scaling. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/deployment/rolling.go, sync.go</remarks>
 internal static class RolloutMath
 {
-    /// <summary>How many the new set may have now (NewRSNewReplicas).</summary>
+    /// <summary>Returns the replica count that the new ReplicaSet may have now.</summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go NewRSNewReplicas</remarks>
     public static long NewReplicas(RolloutBounds bounds, bool recreate, long newReplicas, long allReplicas)
     {
         if (recreate)
@@ -57,9 +58,10 @@ internal static class RolloutMath
     }
 
     /// <summary>
-    /// What old sets go down to (reconcileOldReplicaSets): first their pods that do not work, which costs nobody anything, then as many
-    /// working ones as availability allows. Only sets that change are in the answer.
+    /// Computes the scale-down of old ReplicaSets: unavailable pods first, which costs no availability, then as many available ones as
+    /// maxUnavailable allows. Returns only the ReplicaSets that change.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/rolling.go reconcileOldReplicaSets</remarks>
     public static List<(string Name, long Replicas)> ScaleDownOld(RolloutBounds bounds, IReadOnlyList<SetSize> old, SetSize? fresh)
     {
         long total = old.Sum(s => s.Replicas) + (fresh?.Replicas ?? 0);
@@ -94,9 +96,10 @@ internal static class RolloutMath
     }
 
     /// <summary>
-    /// Spreads a change of size over all active sets of a half-done rollout in proportion to what they have (sync.go: scale); what
-    /// rounding leaves goes to the largest.
+    /// Proportional scaling: distributes a change of replicas over the active ReplicaSets of an unfinished rollout by their size. The
+    /// rounding remainder goes to the largest.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/sync.go scale</remarks>
     public static List<(string Name, long Replicas)> Proportional(RolloutBounds bounds, IReadOnlyList<SetSize> active, long statusReplicas)
     {
         long allowed = bounds.Replicas > 0 ? bounds.MaxTotal : 0;

@@ -6,15 +6,16 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Disruptions;
 
-/// <summary>How many pods a budget's workloads should have and how many of them must stay healthy.</summary>
+/// <summary>A disruption budget's expected number of pods, and how many of them must stay healthy.</summary>
 internal readonly record struct BudgetNeed(long Expected, long DesiredHealthy);
 
-/// <summary>The arithmetic of disruption budgets (pkg/controller/disruption). Pure.</summary>
+/// <summary>Computes the status of a PodDisruptionBudget. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/disruption</remarks>
 internal static class BudgetPlan
 {
     private static readonly TimeSpan DeletionTimeout = TimeSpan.FromMinutes(2);
 
-    /// <summary>Whether the wanted number of replicas counts; else the pods that are there do.</summary>
+    /// <summary>True if the expected pod count is the workloads' spec.replicas, false if it is the number of matching pods.</summary>
     public static bool CountsWorkloads(KubeObject budget) =>
         budget.Spec.Has("maxUnavailable") || budget.Spec.Get("minAvailable").ValueKind == JsonValueKind.String;
 
@@ -33,8 +34,8 @@ internal static class BudgetPlan
     }
 
     /// <summary>
-    /// Evictions granted and not carried out yet. One is dropped when its pod is gone or going, or after two minutes; then
-    /// <paramref name="kept"/> is told of a pod that is still there. <paramref name="recheck"/> is when the next one runs out.
+    /// Returns the granted evictions whose pods have not been deleted yet (status.disruptedPods). An entry expires after two minutes, and
+    /// <paramref name="kept"/> is then called for its pod. <paramref name="recheck"/> is the time of the next expiry.
     /// </summary>
     public static JsonObject Disrupted(
         KubeObject budget, IReadOnlyList<KubeObject> pods, DateTimeOffset now, Action<KubeObject> kept, out DateTimeOffset? recheck)
@@ -87,7 +88,7 @@ internal static class BudgetPlan
         return status;
     }
 
-    /// <summary>When the need cannot be told nothing may be disrupted.</summary>
+    /// <summary>Builds the status for a failed sync: if the expected pod count is unknown, no disruption is allowed.</summary>
     public static JsonObject Failed(KubeObject budget, string message, DateTimeOffset now)
     {
         JsonObject status = budget.Status.Object();

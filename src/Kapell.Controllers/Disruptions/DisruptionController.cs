@@ -9,7 +9,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Disruptions;
 
-/// <summary>Keeps the status of PodDisruptionBudgets, from which the API server grants evictions (pkg/controller/disruption).</summary>
+/// <summary>Maintains the status of PodDisruptionBudgets, from which the API server grants evictions.</summary>
+/// <remarks>Kubernetes: pkg/controller/disruption</remarks>
 internal sealed class DisruptionController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
@@ -96,7 +97,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         return recheck is { } at ? ReconcileResult.After(at - now) : ReconcileResult.Done;
     }
 
-    /// <summary>The sum of what the pods' workloads are scaled to; each workload counts once.</summary>
+    /// <summary>Sums spec.replicas of the pods' workloads, counting each workload once.</summary>
     private (long Wanted, string? Fault) Wanted(KubeObject budget, KubeObject[] pods)
     {
         Dictionary<string, long> scales = new(StringComparer.Ordinal);
@@ -118,7 +119,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
             {
                 if (owner.Kind is "ReplicaSet" or "StatefulSet" or "Deployment" or "ReplicationController")
                 {
-                    continue; // Gone: its pods follow.
+                    continue; // The workload was deleted, and its pods will be too.
                 }
 
                 return (0, $"{owner.Kind.ToLowerInvariant()}s.{owner.ApiVersion.Split('/')[0]} does not implement the scale subresource");
@@ -140,7 +141,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         return (scales.Values.Sum(), null);
     }
 
-    // A replica set of a deployment does not count for itself: the deployment says how many pods there should be.
+    // For a ReplicaSet that a Deployment owns, the Deployment's replica count is used instead.
     private KubeObject? Scaled(string ns, OwnerReference owner)
     {
         Informer? from = owner.Kind switch

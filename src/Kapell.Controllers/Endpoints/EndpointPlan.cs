@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>One pod as a service's endpoint. Equality is what decides whether a slice must be written.</summary>
+/// <summary>One pod as an endpoint of a Service. Equality of entries decides whether a slice must be written.</summary>
 internal sealed record EndpointEntry(string Address, string PodName, string PodUid, string PodNamespace, string Node, string Zone,
     string Hostname,
     bool Ready, bool Serving, bool Terminating);
@@ -17,10 +17,8 @@ internal sealed record EndpointPort(string Name, string Protocol, int Number, st
 /// <summary>Endpoints that share ports and address family.</summary>
 internal sealed record EndpointGroup(string Family, IReadOnlyList<EndpointPort> Ports, IReadOnlyList<EndpointEntry> Endpoints);
 
-/// <summary>
-/// What the endpoints of a service should be: a function of the service and its pods (pkg/controller/util/endpoint,
-/// staging endpointslice/utils.go). Deterministic: entries are ordered by address.
-/// </summary>
+/// <summary>Computes a Service's desired endpoints from its pods. Entries are sorted by address, so the result is deterministic.</summary>
+/// <remarks>Kubernetes: pkg/controller/util/endpoint, staging/src/k8s.io/endpointslice/utils.go</remarks>
 internal static class EndpointPlan
 {
     public static IReadOnlyList<EndpointGroup> Of(KubeObject service, IEnumerable<KubeObject> pods, Func<string, string> zoneOf)
@@ -93,7 +91,8 @@ internal static class EndpointPlan
         return ports;
     }
 
-    // podutil.FindPort: a number is itself, a name is looked up among the containers' ports of the same protocol.
+    // A numeric targetPort is used as it is; a name is looked up among the container ports of the same protocol.
+    // Kubernetes: pkg/api/v1/pod/util.go FindPort
     private static int? FindPort(JsonElement target, long servicePort, string protocol, KubeObject pod)
     {
         if (target.ValueKind == JsonValueKind.Number && target.TryGetInt32(out int number))

@@ -6,7 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>Keeps the EndpointSlices of every service with a selector (pkg/controller/endpointslice).</summary>
+/// <summary>Maintains the EndpointSlices of every Service with a selector.</summary>
+/// <remarks>Kubernetes: pkg/controller/endpointslice</remarks>
 internal sealed class EndpointSliceController : IReconciler<ObjectKey>
 {
     private const string ServiceIndex = "service";
@@ -31,7 +32,7 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
             OnUpdated = (_, s) => Add(s), OnDeleted = Add,
             OnAdded = s =>
             {
-                // A slice whose service is gone, or that we made and forgot, is seen here after a restart.
+                // After a restart, this finds leftover slices, such as those of a deleted Service.
                 Add(s);
             },
         });
@@ -53,7 +54,7 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
         IReadOnlyList<KubeObject>? pods = service is null || service.IsDeleting ? null : _watch.PodsOf(service);
         if (service is null || pods is null)
         {
-            // The service is gone or selects nothing any more; with it gone the garbage collector would do the same, later.
+            // The Service was deleted or has no selector: delete its slices now instead of waiting for the garbage collector.
             await _writer.ApplyAsync(key.Namespace, new SliceChanges([], [], service is { IsDeleting: true } ? [] : slices), cancellation);
             return ReconcileResult.Done;
         }

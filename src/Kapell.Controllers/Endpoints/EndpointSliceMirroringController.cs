@@ -6,10 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>
-/// Copies Endpoints of services without a selector into EndpointSlices, which is what the service proxy reads
-/// (pkg/controller/endpointslicemirroring).
-/// </summary>
+/// <summary>Mirrors the Endpoints of Services without a selector into EndpointSlices, which the service proxy reads.</summary>
+/// <remarks>Kubernetes: pkg/controller/endpointslicemirroring</remarks>
 internal sealed class EndpointSliceMirroringController : IReconciler<ObjectKey>
 {
     private const string EndpointsIndex = "endpoints";

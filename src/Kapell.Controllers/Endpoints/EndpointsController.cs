@@ -8,7 +8,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>Keeps the old Endpoints object of every service with a selector (pkg/controller/endpoint).</summary>
+/// <summary>Maintains the legacy Endpoints object of every Service with a selector.</summary>
+/// <remarks>Kubernetes: pkg/controller/endpoint</remarks>
 internal sealed class EndpointsController : IReconciler<ObjectKey>
 {
     private const string ManagedBy = "endpoints.kubernetes.io/managed-by";
@@ -43,8 +44,8 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         KubeObject? existing = _endpoints.Get(key);
         if (_watch.Services.Get(key) is not { } service)
         {
-            // Only what this controller made: others keep Endpoints of services that never were
-            // (leader election of old, kubernetes.default).
+            // Delete only Endpoints that this controller created. Others exist without a Service on purpose, such as legacy leader election
+            // locks.
             if (existing is not null && existing.Labels.GetValueOrDefault(ManagedBy) == Manager)
             {
                 await DeleteAsync(existing, cancellation);
@@ -99,7 +100,7 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists || PodControl.IsNamespaceTerminating(e))
         {
-            // The cache will show it, or everything here is going.
+            // The object exists but is not in the cache yet, or the namespace is terminating.
         }
     }
 
@@ -112,18 +113,18 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The Endpoints object was already deleted.
         }
     }
 
     internal static JsonArray Subsets(IReadOnlyList<EndpointGroup> groups, KubeObject service)
     {
-        // Endpoints know one family: the service's first.
+        // Endpoints hold only one IP family: the Service's primary one.
         string family = service.Spec.Items("ipFamilies").Select(f => f.GetString()).FirstOrDefault() ?? "IPv4";
         JsonArray subsets = [];
         foreach (EndpointGroup group in groups.Where(g => g.Family == family))
         {
-            // A terminating pod has no place here at all, ready or not.
+            // Terminating pods are left out, unless publishNotReadyAddresses marks them as ready.
             EndpointEntry[] live = [.. group.Endpoints.Where(e => !e.Terminating || e.Ready).Take(AddressesMax)];
             JsonObject subset = new();
             Add(subset, "addresses", live.Where(e => e.Ready));

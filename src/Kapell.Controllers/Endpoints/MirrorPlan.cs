@@ -7,10 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>
-/// Which EndpointSlices say the same as an Endpoints object that a person or an operator wrote
-/// (endpointslicemirroring/reconciler.go). Pure.
-/// </summary>
+/// <summary>Computes the EndpointSlices that mirror a manually managed Endpoints object. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/endpointslicemirroring/reconciler.go</remarks>
 internal static class MirrorPlan
 {
     public const string Manager = "endpointslicemirroring-controller.k8s.io";
@@ -20,7 +18,10 @@ internal static class MirrorPlan
     private static readonly string[] NotMirrored = [TriggerTime.Annotation,
         "kubectl.kubernetes.io/last-applied-configuration"];
 
-    /// <summary>A service with a selector has slices of its own. Old leader elections use Endpoints as a lock.</summary>
+    /// <summary>
+    /// False for a Service with a selector, which has its own slices, and for Endpoints that opt out or serve as a legacy leader election
+    /// lock.
+    /// </summary>
     public static bool IsMirrored(KubeObject? service, KubeObject? endpoints) =>
         service is { IsDeleting: false } && service.Spec.Get("selector").ValueKind != JsonValueKind.Object
         && endpoints is { IsDeleting: false } && endpoints.Labels.GetValueOrDefault(SkipMirror) != "true"
@@ -118,7 +119,7 @@ internal static class MirrorPlan
         };
     }
 
-    /// <summary>Null when the slice is already right.</summary>
+    /// <summary>Returns the updated slice, or null if it is up to date.</summary>
     private static JsonObject? Merge(KubeObject slice, JsonObject wanted)
     {
         JsonObject changed = slice.ToNode();

@@ -7,9 +7,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>
-/// Puts a service in a queue when it, or a pod that it selects or selected, changes. Shared by both endpoint controllers.
-/// </summary>
+/// <summary>Enqueues a Service when it changes, or a pod that it selects or selected does. Used by both endpoint controllers.</summary>
 internal sealed class ServiceWatch
 {
     private const string NamespaceIndex = "namespace";
@@ -43,9 +41,7 @@ internal sealed class ServiceWatch
 
     public Informer Pods { get; }
 
-    /// <summary>
-    /// The pods a service selects; null when it selects none by itself (no selector: its endpoints are its owner's business).
-    /// </summary>
+    /// <summary>Returns the pods that a Service selects; null if it has no selector or is of type ExternalName.</summary>
     public IReadOnlyList<KubeObject>? PodsOf(KubeObject service)
     {
         IReadOnlyDictionary<string, string> selector = service.Spec.TextMap("selector");
@@ -70,7 +66,8 @@ internal sealed class ServiceWatch
         }
     }
 
-    // Heartbeats of containers change nothing for endpoints (endpoint/controller_utils.go: podEndpointsChanged).
+    // Most pod status updates do not affect endpoints and are ignored.
+    // Kubernetes: staging/src/k8s.io/endpointslice/util/controller_utils.go podEndpointsChanged
     private static bool Matters(KubeObject old, KubeObject now) =>
         old.IsDeleting != now.IsDeleting || old.IsReady() != now.IsReady() || old.IsFinished() != now.IsFinished()
         || old.NodeName() != now.NodeName() || old.Status.Text("podIP") != now.Status.Text("podIP")

@@ -5,11 +5,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>The writes that turn the slices there are into the slices there should be.</summary>
+/// <summary>The writes that turn the existing EndpointSlices into the desired ones.</summary>
 internal sealed record SliceChanges(IReadOnlyList<JsonObject> Create, IReadOnlyList<(ObjectKey Key, JsonObject Slice)> Update,
     IReadOnlyList<KubeObject> Delete);
 
-/// <summary>Packs endpoints into slices of at most 100, changing as few as it can (endpointslice/reconciler.go). Pure.</summary>
+/// <summary>Packs endpoints into slices of limited size (100 by default), reusing existing slices. Pure.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/endpointslice/reconciler.go</remarks>
 internal static class SlicePlan
 {
     public const string ServiceName = "kubernetes.io/service-name";
@@ -49,7 +50,7 @@ internal static class SlicePlan
         return new SliceChanges(create, update, unused);
     }
 
-    // A service without endpoints keeps one empty slice, so that watchers can tell "none" from "not yet" (placeholder slice).
+    // A Service without endpoints keeps an empty placeholder slice, so that watchers can distinguish "none" from "not synced yet".
     private static List<EndpointGroup> Placeholder(KubeObject service)
     {
         string[] families = [.. service.Spec.Items("ipFamilies").Select(f => f.GetString() ?? "IPv4")];
@@ -81,7 +82,7 @@ internal static class SlicePlan
         };
     }
 
-    /// <summary>Null when the slice is already right.</summary>
+    /// <summary>Returns the updated slice, or null if it is up to date.</summary>
     private static JsonObject? Merge(KubeObject slice, JsonObject wanted)
     {
         JsonObject changed = slice.ToNode();
@@ -118,7 +119,8 @@ internal static class SlicePlan
         return json;
     }
 
-    /// <summary>Who is to use an endpoint: those near it, when the service prefers them (endpointslice/trafficdist).</summary>
+    /// <summary>Builds an endpoint's zone and node hints from the Service's trafficDistribution.</summary>
+    /// <remarks>Kubernetes: staging/src/k8s.io/endpointslice/trafficdist</remarks>
     private static JsonObject Hints(EndpointEntry e, string distribution)
     {
         JsonObject hints = [];

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
 
-/// <summary>Writes what a plan of EndpointSlices says.</summary>
+/// <summary>Applies planned EndpointSlice changes through the API.</summary>
 internal sealed class SliceWriter(KubeClient client)
 {
     public async Task ApplyAsync(string space, SliceChanges changes, CancellationToken cancellation)
@@ -34,7 +34,7 @@ internal sealed class SliceWriter(KubeClient client)
         }
         catch (StatusException e) when (PodControl.IsNamespaceTerminating(e))
         {
-            // Going with its namespace.
+            // The namespace is terminating, so the slice is not needed.
         }
     }
 
@@ -46,7 +46,7 @@ internal sealed class SliceWriter(KubeClient client)
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The slice was already deleted.
         }
     }
 }

@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Endpoints;
 
 /// <summary>
-/// The annotation that says when a pod's readiness caused the last change of an EndpointSlice. Proxies measure the network programming
-/// latency from it (upstream: endpointslice/util/trigger_time_tracker.go).
+/// The annotation with the time of the readiness change that caused the last update of an EndpointSlice. Proxies measure the network
+/// programming latency from it.
 /// </summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/endpointslice/util/trigger_time_tracker.go</remarks>
 internal static class TriggerTime
 {
     public const string Annotation = "endpoints.kubernetes.io/last-change-trigger-time";

@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.GarbageCollection;
 
 /// <summary>
-/// Deletes what has no owner left (garbagecollector.go: attemptToDeleteItem). Nothing is decided from the graph alone: the object and its
-/// owners are asked for live, and every delete names the uid it means.
+/// Deletes objects whose owners no longer exist. The graph may be stale, so the object and its owners are read from the API server, and
+/// every delete has a UID precondition.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/garbagecollector/garbagecollector.go attemptToDeleteItem</remarks>
 internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector, ResourceMap resources) : IReconciler<string>
 {
     private enum OwnerState
@@ -43,7 +44,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
 
         if (node.IsVirtual)
         {
-            // It is there; its own watch will tell of it.
+            // The object exists, so its informer will replace the virtual node.
             return ReconcileResult.Done;
         }
 
@@ -57,7 +58,8 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         return ReconcileResult.Done;
     }
 
-    /// <summary>A foreground deletion ends when no dependent holds it back (processDeletingDependentsItem).</summary>
+    /// <summary>Removes the foregroundDeletion finalizer once no dependent blocks the owner's deletion.</summary>
+    /// <remarks>Kubernetes: pkg/controller/garbagecollector/garbagecollector.go processDeletingDependentsItem</remarks>
     private async Task LetGoAsync(NodeState node, ApiResource resource, KubeObject live, CancellationToken cancellation)
     {
         IReadOnlyList<string> blocking = collector.Blocking(node.Identity.Uid);
@@ -97,7 +99,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
 
         if (states.ContainsValue(OwnerState.WaitsForDependents) && node.Dependents.Count > 0)
         {
-            // A circle of objects in foreground deletion would wait for itself for ever: the one that blocks the other is let off.
+            // An ownership cycle in foreground deletion would deadlock: break it by clearing this object's blockOwnerDeletion.
             if (node.Dependents.Any(d => collector.Node(d.Uid) is { IsDeletingDependents: true }))
             {
                 await UnblockAsync(resource.Resource, live, cancellation);
@@ -123,7 +125,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
 
         if (resource.Namespaced && ns.Length == 0)
         {
-            // A cluster-wide object cannot be owned by one inside a namespace: upstream warns and leaves it alone.
+            // A cluster-scoped object cannot have a namespaced owner. As in upstream, it is not collected.
             return OwnerState.Solid;
         }
 
@@ -160,7 +162,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The object was already deleted.
         }
     }
 
@@ -169,7 +171,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         JsonArray owners = [];
         foreach (JsonNode? r in live.Metadata.Get("ownerReferences").Node() as JsonArray ?? [])
         {
-            JsonNode copy = r!.DeepClone(); // entries of ownerReferences are objects: validation holds
+            JsonNode copy = r!.DeepClone(); // validation guarantees that entries are objects
             copy["blockOwnerDeletion"] = false;
             owners.Add(copy);
         }
@@ -191,7 +193,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         return PatchAsync(client, resource, live, "finalizers", left, cancellation);
     }
 
-    // The resourceVersion makes the whole-list patch safe: whoever changed the list meanwhile wins, and we look again.
+    // The patch replaces the whole list, so it has a resourceVersion precondition: a concurrent change causes a conflict and a retry.
     private static async Task PatchAsync(
         KubeClient client, GroupVersionResource resource, KubeObject live, string field, JsonArray value, CancellationToken cancellation)
     {
@@ -205,7 +207,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The object was already deleted.
         }
     }
 }

@@ -11,9 +11,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Controllers.GarbageCollection;
 
 /// <summary>
-/// Watches the metadata of everything that can be deleted and keeps the graph of owners (pkg/controller/garbagecollector); the two
-/// workers <see cref="DeleteWorker"/> and <see cref="OrphanWorker"/> act on what the graph asks for.
+/// Watches the metadata of all deletable resources and maintains the ownership graph. <see cref="DeleteWorker"/> and
+/// <see cref="OrphanWorker"/> process the work that the graph produces.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/garbagecollector</remarks>
 internal sealed class GarbageCollector : IController
 {
     private static readonly TimeSpan DiscoveryPeriod = TimeSpan.FromSeconds(30);
@@ -24,9 +25,9 @@ internal sealed class GarbageCollector : IController
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly int _workers;
-    private readonly Lock _gate = new(); // around the graph
+    private readonly Lock _gate = new(); // guards the graph
     private readonly OwnerGraph _graph = new();
-    private readonly HashSet<string> _unserved = new(StringComparer.Ordinal); // under the gate too
+    private readonly HashSet<string> _unserved = new(StringComparer.Ordinal); // guarded by _gate
     private readonly ResourceMap _resources = new();
     private readonly HashSet<GroupVersionResource> _monitored = [];
     private readonly WorkQueue<string> _delete;
@@ -55,8 +56,8 @@ internal sealed class GarbageCollector : IController
         List<Task> tasks = [_informers.RunAsync(stop.Token), RediscoverAsync(stop.Token)];
         try
         {
-            // Deciding before everything has been listed would mistake an owner not yet seen for one that is absent; the live check in the
-            // worker would save us, at the price of one GET for every object.
+            // Wait for all informers: an owner that is not listed yet would look absent. The worker's live check would catch that, but at
+            // the cost of one GET per object.
             await _informers.WaitForSyncAsync(cancellation);
             DeleteWorker deleteWorker = new(_client, this, _resources);
             OrphanWorker orphanWorker = new(_client, this, _resources);
@@ -88,7 +89,7 @@ internal sealed class GarbageCollector : IController
         }
     }
 
-    /// <summary>A live check found that the object is not there: its dependents are to be looked at.</summary>
+    /// <summary>Records that an object no longer exists, and enqueues its dependents.</summary>
     public void NoteGone(string uid)
     {
         lock (_gate)
@@ -97,7 +98,7 @@ internal sealed class GarbageCollector : IController
         }
     }
 
-    /// <summary>Its kind is not served yet, or not any more: nothing can be said about it now.</summary>
+    /// <summary>Defers an object whose kind is not served until the next discovery.</summary>
     public void LookAfterDiscovery(string uid)
     {
         lock (_gate)
@@ -156,7 +157,7 @@ internal sealed class GarbageCollector : IController
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
             _definitionChanged = NewSignal();
-            await _time.DelayAsync(DiscoveryPause, cancellation); // many may come at once
+            await _time.DelayAsync(DiscoveryPause, cancellation); // debounce: CRDs often change in bursts
             await TryDiscoverAsync(cancellation);
         }
     }
@@ -172,7 +173,7 @@ internal sealed class GarbageCollector : IController
                 Monitor(r);
             }
 
-            // A group that did not answer is not a group that is gone: forget resources only on a whole answer.
+            // A group whose discovery failed may still exist, so monitors are stopped only after a complete discovery.
             if (discovered.Failures.Count == 0)
             {
                 Unmonitor([.. wanted.Select(r => r.Resource)]);
@@ -200,7 +201,7 @@ internal sealed class GarbageCollector : IController
             string apiVersion = r.Resource.ApiVersion;
             if (r.Resource.Resource == "customresourcedefinitions")
             {
-                // Or a new kind's first objects would be owners that nobody knows for half a minute.
+                // Rediscover when a CRD changes. Otherwise owners of a new kind would be unknown for up to 30 seconds.
                 _informers.For(r.Resource, MetadataOnly).AddHandler(InformerHandler.ForAll(_ => _definitionChanged.TrySetResult()));
             }
 
@@ -226,7 +227,7 @@ internal sealed class GarbageCollector : IController
         }
     }
 
-    // PartialObjectMetadata says its own kind; the graph wants the object's.
+    // Metadata informers deliver the kind PartialObjectMetadata, but the graph needs the object's real kind.
     private static KubeObject Named(KubeObject o, string apiVersion, string kind)
     {
         if (o.Kind == kind && o.ApiVersion == apiVersion)

@@ -5,7 +5,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.GarbageCollection;
 
-/// <summary>Frees the dependents of an object deleted with propagation Orphan, then lets the object go (attemptToOrphanWorker).</summary>
+/// <summary>
+/// Handles deletion with propagation policy Orphan: removes the owner reference from all dependents, then the owner's orphan finalizer.
+/// </summary>
+/// <remarks>Kubernetes: pkg/controller/garbagecollector/garbagecollector.go attemptToOrphanWorker</remarks>
 internal sealed class OrphanWorker(KubeClient client, GarbageCollector collector, ResourceMap resources) : IReconciler<string>
 {
     public string Name => "garbage-collector-orphan";

@@ -4,13 +4,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.GarbageCollection;
 
-/// <summary>Who an object is: enough to ask the server for it.</summary>
+/// <summary>The type, key and UID of an object, which suffice to fetch it from the API server.</summary>
 internal readonly record struct ObjectIdentity(string ApiVersion, string Kind, ObjectKey Key, string Uid)
 {
     public string Group => ApiVersion.Contains('/', StringComparison.Ordinal)
         ? ApiVersion[..ApiVersion.IndexOf('/', StringComparison.Ordinal)] : "";
 
-    /// <summary>Enough of the object to say something about it in an event.</summary>
+    /// <summary>Builds a minimal object to record an event on.</summary>
     public KubeObject ToObject() => KubeObject.From(new JsonObject
     {
         ["apiVersion"] = ApiVersion, ["kind"] = Kind,
@@ -18,12 +18,12 @@ internal readonly record struct ObjectIdentity(string ApiVersion, string Kind, O
     });
 }
 
-/// <summary>What one node of the graph looked like at one moment.</summary>
+/// <summary>A snapshot of one node of the ownership graph.</summary>
 internal sealed record NodeState(
     ObjectIdentity Identity, IReadOnlyList<OwnerReference> Owners, IReadOnlyList<ObjectIdentity> Dependents,
     bool IsVirtual, bool IsBeingDeleted, bool IsDeletingDependents);
 
-/// <summary>What an event asks the collector to do: uids to look at, uids whose dependents are to be orphaned.</summary>
+/// <summary>The work that results from a graph update: UIDs to check for deletion, and UIDs whose dependents must be orphaned.</summary>
 internal sealed class GraphWork
 {
     public HashSet<string> Delete { get; } = new(StringComparer.Ordinal);
@@ -35,9 +35,10 @@ internal sealed class GraphWork
 }
 
 /// <summary>
-/// Owners and dependents by uid (garbagecollector/graph_builder.go). A pure machine: events in, work out; no clock, no task, no client.
-/// An owner that was never seen stands in it as a virtual node until it is seen or found absent.
+/// The graph of owners and dependents by UID. A pure state machine: events go in and work comes out. An owner that has not been observed is
+/// a virtual node until it is observed or confirmed absent.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/garbagecollector/graph_builder.go</remarks>
 internal sealed class OwnerGraph
 {
     public const string OrphanFinalizer = "orphan";
@@ -58,7 +59,7 @@ internal sealed class OwnerGraph
         }
         else if (node.IsVirtual && node.Identity != identity)
         {
-            // The reference named it wrongly (kind, name or namespace): dependents must judge again by what is true.
+            // The owner reference had the wrong kind, name or namespace, so the dependents must be checked again.
             work.Delete.UnionWith(node.Dependents);
             work.Misplaced.AddRange(
                 node.Dependents.Select(d => (_nodes[d].Identity, identity)).Where(static p => IsElsewhere(p.Item1, p.identity)));
@@ -88,7 +89,7 @@ internal sealed class OwnerGraph
         return work;
     }
 
-    /// <summary>The object is gone (or was found never to have been).</summary>
+    /// <summary>Records that an object was deleted or never existed.</summary>
     public GraphWork Gone(string uid)
     {
         GraphWork work = new();
@@ -118,7 +119,7 @@ internal sealed class OwnerGraph
         }
         else
         {
-            // Dependents still point here: the node stays as a virtual one until they are gone or point elsewhere.
+            // Dependents still refer to this owner, so it remains as a virtual node until they are deleted or changed.
             node.IsVirtual = true;
             node.IsBeingDeleted = false;
             node.IsDeletingDependents = false;
@@ -131,7 +132,7 @@ internal sealed class OwnerGraph
     public NodeState? Get(string uid) => !_nodes.TryGetValue(uid, out Node? n) ? null : new NodeState(
         n.Identity, n.Owners, [.. n.Dependents.Select(d => _nodes[d].Identity)], n.IsVirtual, n.IsBeingDeleted, n.IsDeletingDependents);
 
-    /// <summary>Dependents that hold back the foreground deletion of their owner.</summary>
+    /// <summary>Returns the dependents that block the foreground deletion of this owner.</summary>
     public IReadOnlyList<string> Blocking(string uid) => !_nodes.TryGetValue(uid, out Node? n) ? []
         : [.. n.Dependents.Where(d => _nodes[d].Owners.Any(r => r.Uid == uid && r.BlockOwnerDeletion))];
 
@@ -148,7 +149,8 @@ internal sealed class OwnerGraph
                     owner.Dependents.Remove(node.Identity.Uid);
                 }
 
-                // What no longer blocks may let a waiting owner go (addUnblockedOwnersToDeleteQueue).
+                // A dependent that stops blocking may let its owner's foreground deletion finish.
+                // Kubernetes: pkg/controller/garbagecollector/graph_builder.go addUnblockedOwnersToDeleteQueue
                 if (was.BlockOwnerDeletion && (removed || !now.BlockOwnerDeletion) && owner.IsDeletingDependents)
                 {
                     work.Delete.Add(was.Uid);
@@ -179,7 +181,7 @@ internal sealed class OwnerGraph
                 }
                 else if (owner.IsVirtual)
                 {
-                    // It may have gone a moment before this dependent was made: look again.
+                    // The owner may have been deleted just before this dependent was created: check it again.
                     work.Delete.Add(r.Uid);
                 }
                 else if (IsElsewhere(node.Identity, owner.Identity))
@@ -189,7 +191,7 @@ internal sealed class OwnerGraph
                 }
                 else if (owner.Identity.Kind != r.Kind || owner.Identity.Key.Name != r.Name || owner.Identity.ApiVersion != r.ApiVersion)
                 {
-                    // The uid is that of another object: the live check decides.
+                    // The reference's kind, name or version does not match the object with that UID: the worker's live check decides.
                     work.Delete.Add(node.Identity.Uid);
                 }
             }
@@ -198,7 +200,7 @@ internal sealed class OwnerGraph
         node.Owners = owners;
     }
 
-    /// <summary>An owner of the whole cluster may be named from everywhere.</summary>
+    /// <summary>True if the owner is in another namespace. A cluster-scoped owner is valid in every namespace.</summary>
     private static bool IsElsewhere(ObjectIdentity child, ObjectIdentity owner) =>
         owner.Key.Namespace.Length > 0 && owner.Key.Namespace != child.Key.Namespace;
 

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.GarbageCollection;
 
-/// <summary>Kinds to resources, as last discovered. Replaced whole; safe to read from any thread.</summary>
+/// <summary>Maps kinds to resources, from the last discovery. The map is replaced atomically, so any thread may read it.</summary>
 internal sealed class ResourceMap
 {
     private volatile IReadOnlyDictionary<(string Group,
@@ -12,7 +12,7 @@ internal sealed class ResourceMap
 
     public ApiResource? Find(string group, string kind) => _byKind.GetValueOrDefault((group, kind));
 
-    /// <summary>Where an owner named by an object in <paramref name="ns"/> lies: in that namespace, or in none.</summary>
+    /// <summary>Returns the key of an owner referenced from <paramref name="ns"/>. A cluster-scoped owner has no namespace.</summary>
     public ObjectKey OwnerKey(OwnerReference r, string ns)
     {
         int slash = r.ApiVersion.IndexOf('/', StringComparison.Ordinal);
@@ -21,7 +21,7 @@ internal sealed class ResourceMap
     }
 
     /// <summary>
-    /// Takes a discovery's result and answers the resources that can be collected: listable, watchable, deletable, and no events.
+    /// Stores a discovery result and returns the collectable resources: those with list, watch and delete, except events.
     /// </summary>
     public IReadOnlyList<ApiResource> Take(Discovered discovered)
     {

@@ -4,17 +4,18 @@ using System.Text;
 namespace Kapell.Controllers.Jobs;
 
 /// <summary>
-/// A set of completion indexes as a Job writes them: <c>0,2-5,7</c> (pkg/controller/job/indexed_job_utils.go). It holds ranges, not
-/// numbers: a Job may name two billion indexes in a few characters. Pure.
+/// A set of completion indexes in a Job's text format, such as <c>0,2-5,7</c>. It stores ranges, because a few characters can name two
+/// billion indexes. Pure.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/job/indexed_job_utils.go</remarks>
 internal sealed class IndexSet
 {
-    private readonly List<(int First, int Last)> _ranges = []; // in order, with a gap between neighbours
+    private readonly List<(int First, int Last)> _ranges = []; // sorted, disjoint and never adjacent
 
     public long Count => _ranges.Sum(r => (long)r.Last - r.First + 1);
 
     /// <summary>
-    /// Unreadable parts and indexes at or above <paramref name="completions"/> are left out: completions may have been lowered.
+    /// Parses the text format, dropping invalid parts and indexes at or above <paramref name="completions"/>, which may have been lowered.
     /// </summary>
     public static IndexSet Parse(string text, long completions)
     {
@@ -80,7 +81,7 @@ internal sealed class IndexSet
     /// <summary>The lowest index from <paramref name="from"/> on that is not in the set.</summary>
     public long NextFree(long from) => from <= int.MaxValue && Find((int)from) is >= 0 and var at ? _ranges[at].Last + 1L : from;
 
-    /// <summary>How many indexes both sets hold.</summary>
+    /// <summary>Returns the size of the intersection with another set.</summary>
     public long CountCommon(IndexSet other)
     {
         long common = 0;
@@ -116,7 +117,9 @@ internal sealed class IndexSet
         return text.ToString();
     }
 
-    /// <summary>The range that holds the index, or the complement of where one would stand.</summary>
+    /// <summary>
+    /// Binary search: returns the position of the range with the index, or the bitwise complement of the insertion point.
+    /// </summary>
     private int Find(int index)
     {
         int low = 0, high = _ranges.Count - 1;

@@ -11,9 +11,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Jobs;
 
 /// <summary>
-/// Runs pods until a Job is complete or has failed (pkg/controller/job). Every finished pod is counted exactly once, whatever is restarted
-/// or deleted meanwhile: its uid goes into the status first, then its finalizer comes off, then the count goes up (KEP-2307).
+/// Runs a Job's pods until it completes or fails. Every finished pod is counted exactly once, across restarts and deletions: its UID is
+/// written to the status, then its finalizer is removed, then the counter is incremented (KEP-2307).
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/job</remarks>
 internal sealed class JobController : IReconciler<ObjectKey>
 {
     private const int PodsAtOnceMax = 500;
@@ -54,7 +55,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
             {
                 if (Owners.ControllerOf(old) is { } before && before != Owners.ControllerOf(p))
                 {
-                    Notice(old, created: false); // the job that had it
+                    Notice(old, created: false); // the pod's previous Job
                 }
 
                 Notice(p, created: false);
@@ -82,7 +83,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
 
         if (_written.IsBehind(job))
         {
-            return ReconcileResult.After(CacheWait); // the watch brings it sooner
+            return ReconcileResult.After(CacheWait); // stale cache; the watch usually requeues the Job sooner
         }
 
         if (job.IsManagedElsewhere())
@@ -90,7 +91,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        // Before the pods are listed: the cache may learn of more meanwhile, and the list would lack pods that seem to have been seen.
+        // Read the expectations before listing the pods. Otherwise they could be satisfied by pods that the list does not contain.
         bool mayScale = _expectations.Satisfied(key);
         IReadOnlySet<string> freed = _freed.Snapshot(), deleted = _expectations.UnobservedDeletions(key);
         List<KubeObject> pods = await _claims.ClaimAsync(job, LabelMatch.Of(job.Spec.Get("selector")), _ => true, cancellation,
@@ -109,7 +110,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         List<KubeObject> active = [.. count.Active];
         if (end is not null)
         {
-            // The active pods of a failed job count as failures, as upstream counts; those of a complete one do not.
+            // The active pods of a failed Job are counted as failures, as in upstream; those of a complete Job are not.
             active.RemoveAll(p => deleted.Contains(p.Uid));
             if (active.Count > 0)
             {
@@ -144,7 +145,9 @@ internal sealed class JobController : IReconciler<ObjectKey>
         }
     }
 
-    /// <summary>An end that was written down before (FailureTarget, SuccessCriteriaMet) is kept, whatever the pods do now.</summary>
+    /// <summary>
+    /// Returns the outcome already recorded as FailureTarget or SuccessCriteriaMet. It is final, whatever the pods do later.
+    /// </summary>
     private static JobEnd? PendingEnd(KubeObject job)
     {
         foreach (System.Text.Json.JsonElement c in job.Status.Items("conditions"))
@@ -164,7 +167,8 @@ internal sealed class JobController : IReconciler<ObjectKey>
         long wanted = JobPlan.WantedActive(job, count);
         if (JobPlan.Surplus(job, active, wanted) is { Count: > 0 } doomed)
         {
-            // Surplus pods lose the tracking finalizer first, so that they do not count as failed (deleteJobPods).
+            // Remove the tracking finalizer from surplus pods first, so that they are not counted as failed.
+            // Kubernetes: pkg/controller/job/job_controller.go deleteJobPods
             await DeleteAsync(job, doomed, isCounted: false, cancellation);
             active.RemoveAll(doomed.Contains);
             return null;
@@ -180,7 +184,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         return backoff > TimeSpan.Zero ? backoff : await CreateAsync(job, count, pods, active, missing, cancellation);
     }
 
-    /// <param name="isCounted">True: the pods keep the job's finalizer, so that their end counts as a failure.</param>
+    /// <param name="isCounted">True to keep the tracking finalizer, so that the pods are counted as failed.</param>
     private async Task DeleteAsync(KubeObject job, List<KubeObject> doomed, bool isCounted, CancellationToken cancellation)
     {
         _expectations.ExpectDeletions(job.Key, doomed.Select(p => p.Uid));
@@ -201,7 +205,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         }
         catch
         {
-            // The next try decides anew which pods go: it must not wait for deletions that never happened.
+            // Clear the expectations, or the next sync would wait for deletions that never happened.
             foreach (KubeObject pod in doomed)
             {
                 _expectations.DeletionObserved(job.Key, pod.Uid);
@@ -261,7 +265,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         _freed.Seen(pod, gone);
         if (Owners.ControllerOf(pod) is not { } r)
         {
-            // Nobody's: a job whose selector matches adopts it.
+            // The pod is an orphan: enqueue the Jobs that could adopt it.
             foreach (KubeObject candidate in _jobs.Store.List(pod.Namespace)
                 .Where(j => LabelMatch.Of(j.Spec.Get("selector")).Matches(pod.Labels)))
             {

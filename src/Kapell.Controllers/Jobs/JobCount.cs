@@ -5,29 +5,29 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>What a job has come to, counted from its status and its pods.</summary>
+/// <summary>The progress of a Job, counted from its status and its pods.</summary>
 internal sealed record JobCount
 {
     public List<KubeObject> Active { get; } = [];
 
-    /// <summary>Ended well and not counted before.</summary>
+    /// <summary>The succeeded pods that have not been counted yet.</summary>
     public List<KubeObject> NewSucceeded { get; } = [];
 
-    /// <summary>Failed and not counted before.</summary>
+    /// <summary>The failed pods that have not been counted yet.</summary>
     public List<KubeObject> NewFailed { get; } = [];
 
-    /// <summary>Failed, but the policy says that this does not count: they are only let go.</summary>
+    /// <summary>The failed pods that the pod failure policy ignores. Only their finalizer is removed.</summary>
     public List<KubeObject> Ignored { get; } = [];
 
     /// <summary>
-    /// With a limit for each index: the last failed pod of an index that will be tried again. It stays until its successor is there,
-    /// since it carries the count of the index's failures.
+    /// With backoffLimitPerIndex: the last failed pod of each index that will be retried. It keeps its finalizer until its replacement
+    /// exists, because it carries the index's failure count.
     /// </summary>
     public Dictionary<int, KubeObject> Held { get; } = [];
 
     public IndexSet CompletedIndexes { get; init; } = new();
 
-    /// <summary>Indexes that are given up; null without a limit for each index.</summary>
+    /// <summary>The indexes that have failed permanently; null without backoffLimitPerIndex.</summary>
     public IndexSet? FailedIndexes { get; init; }
 
     public long Succeeded { get; set; }
@@ -36,16 +36,16 @@ internal sealed record JobCount
 
     public long Ready { get; set; }
 
-    /// <summary>Being deleted and still at work.</summary>
+    /// <summary>The number of pods that are being deleted and have not finished yet.</summary>
     public long Terminating { get; set; }
 
     /// <summary>
-    /// Counts each pod once for all time: what is in status.succeeded and status.failed has been counted and carries no finalizer any
-    /// more; what is in uncountedTerminatedPods is counted here; a finished pod that still carries it is new.
+    /// Counts each pod exactly once. Pods in status.succeeded and status.failed have no finalizer any more, pods in uncountedTerminatedPods
+    /// are added here, and any other finished pod with the finalizer is new.
     /// </summary>
-    /// <param name="job">With its status.</param>
-    /// <param name="pods">All of its pods.</param>
-    /// <param name="freed">Uids of those that have lost their finalizer, whatever <paramref name="pods"/> says.</param>
+    /// <param name="job">The Job, including its status.</param>
+    /// <param name="pods">All pods of the Job.</param>
+    /// <param name="freed">The UIDs of pods whose finalizer was removed, even if <paramref name="pods"/> still shows it.</param>
     public static JobCount Of(KubeObject job, IReadOnlyList<KubeObject> pods, IReadOnlySet<string>? freed = null)
     {
         System.Text.Json.JsonElement uncounted = job.Status.Get("uncountedTerminatedPods");
@@ -124,7 +124,7 @@ internal sealed record JobCount
         foreach (KubeObject pod in NewFailed.Concat(Ignored))
         {
             int index = pod.CompletionIndex();
-            bool settled = CompletedIndexes.Contains(index) || FailedIndexes!.Contains(index); // not null with a limit for each index
+            bool settled = CompletedIndexes.Contains(index) || FailedIndexes!.Contains(index); // not null with backoffLimitPerIndex
             bool followed = pods.Any(p => p.CompletionIndex() == index && p.AllIndexFailures() > pod.AllIndexFailures());
             if (!settled && !followed)
             {
@@ -134,7 +134,7 @@ internal sealed record JobCount
     }
 }
 
-/// <summary>What a pod of a job with a limit for each index remembers of the failures before it.</summary>
+/// <summary>The annotations in which a pod carries the earlier failures of its index, for backoffLimitPerIndex.</summary>
 internal static class IndexFailure
 {
     public const string CountAnnotation = "batch.kubernetes.io/job-index-failure-count";
@@ -146,7 +146,9 @@ internal static class IndexFailure
 
     public static long AllIndexFailures(this KubeObject pod) => pod.IndexFailures() + pod.IgnoredIndexFailures();
 
-    /// <summary>What the next pod of the index is told: one more than this one was, in the count that its end belongs to.</summary>
+    /// <summary>
+    /// Returns the counts for the replacement of a failed pod: its own plus one, either as a failure or as an ignored one.
+    /// </summary>
     public static (long Failures, long Ignored) After(KubeObject job, KubeObject? failed)
     {
         if (failed is null)

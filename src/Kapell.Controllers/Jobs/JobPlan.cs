@@ -4,16 +4,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>How a job ends: condition type, reason and message.</summary>
+/// <summary>A Job's outcome: failure or success, with the reason and message for its condition.</summary>
 internal sealed record JobEnd(bool Failed, string Reason, string Message);
 
-/// <summary>The arithmetic of jobs: functions over data (pkg/controller/job/job_controller.go, success_policy.go).</summary>
+/// <summary>Decides when a Job is finished and which pods to create or delete. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/job/job_controller.go, success_policy.go</remarks>
 internal static class JobPlan
 {
     private static readonly TimeSpan BackoffFirst = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan BackoffMax = TimeSpan.FromMinutes(10);
 
-    /// <summary>Whether the job is over, or null.</summary>
+    /// <summary>Returns the Job's outcome, or null if it is not finished.</summary>
     public static JobEnd? End(KubeObject job, JobCount count, IReadOnlyList<KubeObject> pods, DateTimeOffset? started, DateTimeOffset now)
     {
         if (FailJob(job, pods) is { } why)
@@ -44,13 +45,13 @@ internal static class JobPlan
             return new JobEnd(false, "SuccessPolicy", $"Matched rules at index {rule}");
         }
 
-        // Without completions, one success and nobody left working is enough (a work queue).
+        // A work queue Job (no spec.completions) is complete when one pod has succeeded and none is active.
         bool complete = job.Completions() is { } completions ? count.Succeeded >= completions
             : count.Succeeded > 0 && count.Active.Count == 0;
         return complete ? new JobEnd(false, "CompletionsReached", "Reached expected number of succeeded pods") : null;
     }
 
-    /// <summary>How many pods should be working now.</summary>
+    /// <summary>Returns the desired number of active pods.</summary>
     public static long WantedActive(KubeObject job, JobCount count)
     {
         if (job.Spec.Bool("suspend"))
@@ -60,20 +61,20 @@ internal static class JobPlan
 
         if (job.Completions() is not { } completions)
         {
-            // Once one has succeeded no new worker is started: the queue is taken to be empty.
+            // After the first success the work queue is assumed to be empty, so no new pod is started.
             return count.Succeeded > 0 ? Math.Min(count.Active.Count, job.Parallelism()) : job.Parallelism();
         }
 
         return Math.Max(0, Math.Min(completions - count.Succeeded - (count.FailedIndexes?.Count ?? 0), job.Parallelism()));
     }
 
-    /// <summary>How many pods to make: pods still going stand in the way when the job replaces only what has ended.</summary>
+    /// <summary>Returns the number of pods to create. Terminating pods occupy their slot if the Job replaces only failed pods.</summary>
     public static long Missing(KubeObject job, JobCount count, long wanted, long active) =>
         wanted - active - (job.ReplacesOnlyFailed() ? count.Terminating : 0);
 
     /// <summary>
-    /// The lowest indexes without an end and without a pod at work. With a limit for each index one whose back-off still runs is passed
-    /// over, and <paramref name="wait"/> is when the first of those is due.
+    /// Returns the lowest indexes that are neither finished nor running. With backoffLimitPerIndex, indexes in back-off are skipped, and
+    /// <paramref name="wait"/> is the time until the first of them is due.
     /// </summary>
     public static IReadOnlyList<int> NextIndexes(
         KubeObject job, JobCount count, IEnumerable<KubeObject> pods, int number, DateTimeOffset now, out TimeSpan? wait)
@@ -122,7 +123,7 @@ internal static class JobPlan
     }
 
     /// <summary>
-    /// How long to wait before the next pod after failures: 10 s, doubled with each failure since the last success, at most 10 min.
+    /// Returns the remaining back-off after pod failures: 10 s, doubled for each failure since the last success, at most 10 min.
     /// </summary>
     public static TimeSpan Backoff(KubeObject job, IEnumerable<KubeObject> pods, DateTimeOffset now)
     {
@@ -168,7 +169,9 @@ internal static class JobPlan
         return limit == 0 ? restarts > 0 : restarts >= limit;
     }
 
-    /// <summary>The active pods to delete: those whose index is out of range or has a better pod, then all beyond the wanted.</summary>
+    /// <summary>
+    /// Returns the active pods to delete: those with an out-of-range or duplicate index, then any above the desired count.
+    /// </summary>
     public static List<KubeObject> Surplus(KubeObject job, IReadOnlyList<KubeObject> active, long wanted)
     {
         static List<KubeObject> Beyond(IReadOnlyList<KubeObject> pods, long kept) =>
@@ -194,7 +197,7 @@ internal static class JobPlan
             ? new JobEnd(true, "FailedIndexes", "Job has failed indexes") : null;
     }
 
-    /// <summary>The first rule of the success policy that is met.</summary>
+    /// <summary>Returns the index of the first rule of the success policy that is met, or null.</summary>
     private static int? SuccessRule(KubeObject job, JobCount count)
     {
         int at = 0;

@@ -6,13 +6,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>The pods a job makes: tracked by a finalizer, and for indexed jobs told their index (indexed_job_utils.go).</summary>
+/// <summary>Builds a Job's pods, with the tracking finalizer and, for an indexed Job, the completion index.</summary>
+/// <remarks>Kubernetes: pkg/controller/job/indexed_job_utils.go</remarks>
 internal sealed class JobPods(Prng random)
 {
     private const string Alphabet = "bcdfghjklmnpqrstvwxz2456789";
-    private readonly Lock _gate = new(); // around the random source
+    private readonly Lock _gate = new(); // guards the random source
 
-    /// <param name="failed">With a limit for each index: the pod this one follows.</param>
+    /// <param name="failed">With backoffLimitPerIndex, the failed pod that the new one replaces.</param>
     public JsonObject Make(KubeObject job, int? index, KubeObject? failed)
     {
         JsonObject pod = PodControl.FromTemplate(job.Spec.Get("template"), job);

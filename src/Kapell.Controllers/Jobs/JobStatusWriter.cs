@@ -5,26 +5,26 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>All that one pass over a job found out and did.</summary>
+/// <summary>The result of one sync of a Job, from which its status is written.</summary>
 internal sealed record JobProgress(KubeObject Job, JobCount Count, IReadOnlyList<KubeObject> Active, JobEnd? End, bool PodsRun);
 
-/// <summary>Writes a job's status and takes tracking finalizers off, in the order that never counts a pod twice or not at all.</summary>
+/// <summary>Writes a Job's status and removes tracking finalizers, in an order that counts every pod exactly once.</summary>
 internal sealed class JobStatusWriter(KubeClient client, FreedPods freed, WrittenJobs written, TimeProvider time)
 {
     private const int UncountedMax = 500;
 
-    /// <summary>True when this call wrote the final condition.</summary>
+    /// <summary>Writes the status. Returns true if it wrote the terminal condition, Complete or Failed.</summary>
     public async Task<bool> WriteAsync(JobProgress p, IReadOnlyList<KubeObject> pods, CancellationToken cancellation)
     {
-        // 1. Uids of newly finished pods stand in the status before anything else happens to them.
+        // 1. Record the UIDs of newly finished pods in uncountedTerminatedPods.
         KubeObject job = await UpdateAsync(p.Job, Status(p, final: false), cancellation);
-        // 2. Their finalizers come off, and those of pods whose failure does not count.
+        // 2. Remove the finalizers of those pods, and of pods whose failure is ignored.
         HashSet<string> listed = [.. Uncounted(job, "succeeded"), .. Uncounted(job, "failed")];
         HashSet<string> ignored = [.. p.Count.Ignored.Where(pod => !IsHeld(p, pod)).Select(pod => pod.Uid)];
         await FreeAsync(pods.Where(pod => pod.HasTracking()
             && (listed.Contains(pod.Uid) || ignored.Contains(pod.Uid) || (pod.IsFinished() && p.End is not null && !IsNew(p, pod)))),
             cancellation);
-        // 3. What was listed moves into the numbers.
+        // 3. Move the recorded UIDs into the succeeded and failed counters.
         bool final = p.End is not null && !p.PodsRun;
         JsonObject status = Status(p with { Job = job }, final);
         if (listed.Count > 0)
@@ -54,7 +54,7 @@ internal sealed class JobStatusWriter(KubeClient client, FreedPods freed, Writte
             }
             catch (StatusException e) when (e.IsGoneOrReplaced)
             {
-                // Gone, which needs no finalizer.
+                // The pod was deleted or recreated, so its finalizer needs no removal.
             }
             catch
             {
@@ -64,7 +64,7 @@ internal sealed class JobStatusWriter(KubeClient client, FreedPods freed, Writte
         }
     }
 
-    // Once the job is over nobody follows and nothing is held.
+    // Once the Job has an outcome no replacement pod is created, so no failed pod is held back.
     private static bool IsHeld(JobProgress p, KubeObject pod) =>
         p.End is null && p.Count.Held.TryGetValue(pod.CompletionIndex(), out KubeObject? held) && held.Uid == pod.Uid;
 

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>What the job controller asks of a Job and of its pods.</summary>
+/// <summary>Accessors for Jobs and their pods.</summary>
 internal static class JobView
 {
     public const string TrackingFinalizer = "batch.kubernetes.io/job-tracking";
@@ -20,19 +20,21 @@ internal static class JobView
     public static bool HasBackoffPerIndex(this KubeObject job) => job.Spec.Has("backoffLimitPerIndex");
 
     /// <summary>
-    /// A pod is replaced only once it has ended, not when its deletion begins (podReplacementPolicy Failed, and any podFailurePolicy).
+    /// True if a pod is replaced only once it is terminal, not when its deletion begins: with podReplacementPolicy Failed or any
+    /// podFailurePolicy.
     /// </summary>
     public static bool ReplacesOnlyFailed(this KubeObject job) =>
         job.Spec.Text("podReplacementPolicy") == "Failed" || job.Spec.Has("podFailurePolicy");
 
-    /// <summary>A pod being deleted counts as failed at once, unless the job waits for its end (isPodFailed).</summary>
+    /// <summary>True if the pod has failed. A terminating pod is treated as failed, unless the Job replaces only terminal pods.</summary>
+    /// <remarks>Kubernetes: pkg/controller/job/job_controller.go isPodFailed</remarks>
     public static bool HasFailed(this KubeObject pod, KubeObject job) =>
         pod.Phase() == "Failed" || (!job.ReplacesOnlyFailed() && pod.IsDeleting && pod.Phase() != "Succeeded");
 
-    /// <summary>Another controller sees to it (KEP-4368).</summary>
+    /// <summary>True if spec.managedBy names another controller (KEP-4368).</summary>
     public static bool IsManagedElsewhere(this KubeObject job) => job.Spec.Text("managedBy") is not ("" or "kubernetes.io/job-controller");
 
-    /// <summary>Complete or Failed is True.</summary>
+    /// <summary>Returns the Complete or Failed condition with status True, or null.</summary>
     public static JsonElement? FinishedCondition(KubeObject job)
     {
         foreach (JsonElement c in job.Status.Items("conditions"))
@@ -48,14 +50,13 @@ internal static class JobView
 
     public static bool HasTracking(this KubeObject pod) => pod.Metadata.Items("finalizers").Any(f => f.GetString() == TrackingFinalizer);
 
-    /// <summary>-1 when it has none.</summary>
+    /// <summary>Returns the pod's completion index, or -1 if it has none.</summary>
     public static int CompletionIndex(this KubeObject pod) =>
         pod.Annotations.TryGetValue(IndexAnnotation, out string? text)
             && int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int i) ? i : -1;
 
-    /// <summary>
-    /// When the pod's last container ended; for pods without times, its deletion or creation (backoff_utils.go: getFinishedTime).
-    /// </summary>
+    /// <summary>Returns when the pod's last container terminated, or the pod's creation time if that is unknown.</summary>
+    /// <remarks>Kubernetes: pkg/controller/job/backoff_utils.go getFinishedTime</remarks>
     public static DateTimeOffset FinishedAt(this KubeObject pod)
     {
         DateTimeOffset last = DateTimeOffset.MinValue;

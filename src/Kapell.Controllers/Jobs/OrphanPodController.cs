@@ -9,10 +9,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Jobs;
 
 /// <summary>
-/// Takes the job-tracking finalizer off pods that no job counts: those without an owner, and those whose job is gone or over
-/// (job_controller.go: syncOrphanPod). Without this they, and their namespace, would never go away. A job that adopts such a pod gives it
-/// the finalizer again.
+/// Removes the job-tracking finalizer from pods that have no owner or whose Job is deleted or finished. Otherwise these pods and their
+/// namespace could never be deleted. A Job that adopts such a pod adds the finalizer again.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/job/job_controller.go syncOrphanPod</remarks>
 internal sealed class OrphanPodController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
@@ -56,7 +56,7 @@ internal sealed class OrphanPodController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        // The version makes sure that no job has adopted it meanwhile: then this is a conflict, and we look again.
+        // With the resourceVersion, a concurrent adoption by a Job causes a conflict and a retry.
         JsonObject patch = new()
         {
             ["metadata"] = new JsonObject
@@ -71,7 +71,7 @@ internal sealed class OrphanPodController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone, which needs no finalizer.
+            // A deleted pod has no finalizer to remove.
         }
 
         return ReconcileResult.Done;

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>What a pod's failure means for its job.</summary>
+/// <summary>The actions of a pod failure policy.</summary>
 internal enum FailureAction
 {
     Count,
@@ -13,7 +13,8 @@ internal enum FailureAction
     FailJob,
 }
 
-/// <summary>The action of the first rule that matches, with the words for the job's condition (pod_failure_policy.go). Pure.</summary>
+/// <summary>The action of the first matching pod failure policy rule, with the message for the Job's condition. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/job/pod_failure_policy.go</remarks>
 internal readonly record struct FailureVerdict(FailureAction Action, string Message)
 {
     public static FailureVerdict Of(KubeObject job, KubeObject pod)

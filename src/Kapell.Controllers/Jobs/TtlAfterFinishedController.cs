@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
 
-/// <summary>Deletes finished jobs once their ttlSecondsAfterFinished has passed (pkg/controller/ttlafterfinished).</summary>
+/// <summary>Deletes finished Jobs once their ttlSecondsAfterFinished has passed.</summary>
+/// <remarks>Kubernetes: pkg/controller/ttlafterfinished</remarks>
 internal sealed class TtlAfterFinishedController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
@@ -48,7 +49,7 @@ internal sealed class TtlAfterFinishedController : IReconciler<ObjectKey>
 
         try
         {
-            // The time may have been raised a moment ago: the server decides.
+            // The TTL may just have been extended, so check the live object instead of the cache.
             KubeObject job = await _client.GetAsync(Resources.Jobs, key, cancellation);
             if (ExpiresAt(job) is { } at && at <= now)
             {
@@ -60,13 +61,13 @@ internal sealed class TtlAfterFinishedController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The Job was already deleted.
         }
 
         return ReconcileResult.Done;
     }
 
-    /// <summary>Null for jobs that never expire. Pure.</summary>
+    /// <summary>Returns when a finished Job expires; null if it is unfinished, terminating or has no TTL.</summary>
     internal static DateTimeOffset? ExpiresAt(KubeObject job) =>
         !job.IsDeleting && job.Spec.Has("ttlSecondsAfterFinished") && JobView.FinishedCondition(job) is { } c
             && Times.TryParse(c.Text("lastTransitionTime"), out DateTimeOffset t)

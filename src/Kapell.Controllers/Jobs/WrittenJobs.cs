@@ -5,9 +5,8 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Jobs;
 
 /// <summary>
-/// The version of each job, or cron job, that was written here last. The cache may be behind it: a job then seems to have fewer finished
-/// pods than it has, and new ones would be made for them. After a minute the cache is right all the same: a store that was restored from a
-/// backup counts its versions from an earlier one. Safe for concurrent use.
+/// The resource version of this process's last write to each Job or CronJob. A stale cached Job shows too few finished pods and would cause
+/// extra pods. Entries expire after a minute, because versions can go back when the store is restored from a backup. Thread-safe.
 /// </summary>
 internal sealed class WrittenJobs(TimeProvider time)
 {
@@ -16,7 +15,8 @@ internal sealed class WrittenJobs(TimeProvider time)
 
     public void Add(KubeObject job) => _written[job.Key] = (VersionOf(job), time.GetTimestamp());
 
-    /// <param name="cached">The job as the cache has it.</param>
+    /// <summary>True if the cached object is older than the last write.</summary>
+    /// <param name="cached">The Job or CronJob from the informer cache.</param>
     public bool IsBehind(KubeObject cached)
     {
         if (!_written.TryGetValue(cached.Key, out (long Version, long At) last))

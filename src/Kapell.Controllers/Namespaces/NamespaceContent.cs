@@ -4,20 +4,21 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Namespaces;
 
-/// <summary>What is left of a namespace after one pass of deleting, and how its conditions say so (status_condition_utils.go).</summary>
+/// <summary>The content that remains in a namespace after one deletion pass, and the conditions that report it.</summary>
+/// <remarks>Kubernetes: pkg/controller/namespace/deletion/status_condition_utils.go</remarks>
 internal sealed class NamespaceContent
 {
     public List<string> DiscoveryFailures { get; } = [];
 
     public List<string> Errors { get; } = [];
 
-    /// <summary>Resource to number of objects.</summary>
+    /// <summary>The number of remaining objects by resource.</summary>
     public SortedDictionary<string, int> Remaining { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Finalizer to number of objects.</summary>
+    /// <summary>The number of remaining objects by finalizer.</summary>
     public SortedDictionary<string, int> Finalizers { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The longest time that what is left may ask for.</summary>
+    /// <summary>The longest termination grace period among the remaining pods, in seconds.</summary>
     public long GraceSeconds { get; private set; }
 
     public void AddRemaining(ApiResource resource, IReadOnlyList<KubeObject> left)

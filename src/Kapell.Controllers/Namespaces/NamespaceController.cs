@@ -9,14 +9,15 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Namespaces;
 
 /// <summary>
-/// Empties a namespace that is being deleted, then lets it go (pkg/controller/namespace). Pods go first and everything else waits for
-/// them (KEP-5080): a pod must not run on while the policies and secrets around it are already gone.
+/// Deletes the content of a terminating namespace, then removes its finalizer. Pods are deleted before everything else (KEP-5080), so that
+/// none runs without its network policies or Secrets.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/namespace</remarks>
 internal sealed class NamespaceController : IReconciler<ObjectKey>
 {
     private const string Finalizer = "kubernetes";
 
-    // Lets every API server see the deletion before its content goes, or something could be made behind our back (upstream: 5 s).
+    // Gives every API server time to see that the namespace is terminating and to stop admitting new objects. Upstream waits 5 s.
     private static readonly TimeSpan DeletionDelay = TimeSpan.FromSeconds(1);
     private readonly KubeClient _client;
     private readonly Informer _namespaces;
@@ -72,7 +73,8 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
 
         if (content.Remaining.Count > 0)
         {
-            // Half the longest grace period of what is left, and a bit (namespace_controller.go: ResourcesRemainingError).
+            // Retry after half the longest remaining grace period plus a second, at most 15 s.
+            // Kubernetes: pkg/controller/namespace/namespace_controller.go ResourcesRemainingError
             return ReconcileResult.After(TimeSpan.FromSeconds(Math.Min(15, (content.GraceSeconds / 2) + 1)));
         }
 
@@ -144,7 +146,7 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound || e.Code == 405)
         {
-            // The resource has gone since discovery, or cannot be listed or deleted: it holds nothing for us.
+            // The resource was removed after discovery, or cannot be listed or deleted, so there is nothing to delete.
         }
         catch (StatusException e)
         {
@@ -160,7 +162,7 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Someone else was quicker.
+            // The object was already deleted.
         }
     }
 
@@ -182,7 +184,7 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The namespace was already deleted.
         }
     }
 
@@ -198,7 +200,7 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The namespace was already deleted.
         }
     }
 }

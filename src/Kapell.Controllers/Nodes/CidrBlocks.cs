@@ -5,7 +5,8 @@ using System.Net.Sockets;
 
 namespace Kapell.Controllers.Nodes;
 
-/// <summary>A range cut into blocks of one size (pkg/controller/nodeipam/ipam/cidrset). Pure.</summary>
+/// <summary>A CIDR divided into subnets of equal size. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/nodeipam/ipam/cidrset</remarks>
 internal sealed class CidrBlocks
 {
     private readonly UInt128 _base;
@@ -20,10 +21,12 @@ internal sealed class CidrBlocks
         Count = UInt128.One << (blockPrefix - prefix);
     }
 
-    /// <summary>How many blocks there are.</summary>
+    /// <summary>The number of subnets.</summary>
     public UInt128 Count { get; }
 
-    /// <summary>Null when the text is no range, or blocks of that size do not fit into it.</summary>
+    /// <summary>
+    /// Parses a CIDR. Returns null if it is invalid, the subnet size does not fit, or there would be more than 65,536 subnets.
+    /// </summary>
     public static CidrBlocks? Parse(string cidr, int blockPrefix)
     {
         if (!IPNetwork.TryParse(cidr, out IPNetwork network))
@@ -36,7 +39,7 @@ internal sealed class CidrBlocks
             ? null : new CidrBlocks(Number(network.BaseAddress), bits, network.PrefixLength, blockPrefix);
     }
 
-    /// <summary>The lowest block that is not taken, or null.</summary>
+    /// <summary>Returns the lowest subnet that is not allocated, or null.</summary>
     public string? FirstFree(IReadOnlySet<string> taken)
     {
         for (UInt128 i = 0; i < Count; i++)

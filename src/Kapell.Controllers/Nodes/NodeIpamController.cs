@@ -9,9 +9,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Nodes;
 
 /// <summary>
-/// Gives each node a block of the cluster's pod range (pkg/controller/nodeipam). One worker: what is taken is what the nodes in the cache
-/// say, and what was given a moment ago.
+/// Allocates a pod CIDR to each node from the cluster CIDR. It runs a single worker, which treats the CIDRs of cached nodes and its own
+/// recent allocations as used.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/nodeipam</remarks>
 internal sealed class NodeIpamController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
@@ -19,7 +20,8 @@ internal sealed class NodeIpamController : IReconciler<ObjectKey>
     private readonly Informer _nodes;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly CidrBlocks _blocks;
-    private readonly Dictionary<string, string> _given = new(StringComparer.Ordinal); // the worker's own
+    // Allocations not yet in the cache; used only by the worker.
+    private readonly Dictionary<string, string> _given = new(StringComparer.Ordinal);
 
     private NodeIpamController(ControllerContext context, CidrBlocks blocks)
     {
@@ -35,7 +37,7 @@ internal sealed class NodeIpamController : IReconciler<ObjectKey>
 
     public static IController? Create(ControllerContext context)
     {
-        // Dual-stack ranges are comma-separated: the first family is served.
+        // Dual-stack CIDRs are comma-separated. Only the first is allocated from.
         string range = context.Options.ClusterCidr.Split(',')[0].Trim();
         int mask = range.Contains(':', StringComparison.Ordinal) ? context.Options.NodeCidrMaskSizeIpv6 : context.Options.NodeCidrMaskSize;
         CidrBlocks blocks = CidrBlocks.Parse(range, mask)

@@ -13,9 +13,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Controllers.Nodes;
 
 /// <summary>
-/// Judges nodes by their heartbeats (lease or status): a silent node becomes Unknown, its pods not ready, and conditions become taints
-/// (pkg/controller/nodelifecycle). A heartbeat is when this process saw one change: clocks of nodes are not believed.
+/// Monitors node heartbeats (Lease or status). Without them a node's conditions become Unknown and its pods not ready; conditions are
+/// mirrored as taints. Heartbeats are timed by this process's clock, because node clocks are not trusted.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/nodelifecycle</remarks>
 internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IController
 {
     private const string LeaseNamespace = "kube-node-lease";
@@ -30,7 +31,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
     private readonly ControllerOptions _options;
     private readonly ILogger _log;
     private readonly ZoneEvictions _evictions;
-    private readonly Lock _gate = new(); // around the map
+    private readonly Lock _gate = new(); // guards the map
     private readonly Dictionary<string, (string Beat, long At)> _beats = new(StringComparer.Ordinal);
     private readonly Dictionary<string, KubeObject> _greeted = new(StringComparer.Ordinal); // under _gate
     private readonly Dictionary<string, HashSet<string>> _marked = new(StringComparer.Ordinal); // under _gate; node to uids of pods
@@ -108,7 +109,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
             }
         }
 
-        // A node that has not said whether it is ready gets no NoExecute, and must not use up its zone's turn.
+        // A node without a Ready condition gets no NoExecute taint, so it must not use up its zone's eviction rate.
         bool mayEvict = node.Condition("Ready").Text("status") is not ("True" or "") && MayEvict(node);
         if (NodeTaints.Corrected(node, NodeTaints.Wanted(node, mayEvict), _time.GetUtcNow()) is { } taints)
         {
@@ -123,7 +124,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         return silent <= grace ? ReconcileResult.After(grace - silent + TimeSpan.FromSeconds(1)) : ReconcileResult.Done;
     }
 
-    /// <summary>The status of a node that stopped reporting, or null when it says so already. Pure but for its arguments.</summary>
+    /// <summary>Returns the status with Unknown conditions for a node that stopped reporting, or null if it has them already.</summary>
     internal static JsonObject? SilentStatus(KubeObject node, DateTimeOffset now)
     {
         JsonObject status = node.Status.Object();
@@ -181,7 +182,9 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         }
     }
 
-    /// <summary>Once its pods may go, that holds until a node speaks again somewhere or this one does.</summary>
+    /// <summary>
+    /// True if the node may have a NoExecute taint. An existing one is kept without rate limiting, as long as another node is ready.
+    /// </summary>
     private bool MayEvict(KubeObject node)
     {
         IReadOnlyList<KubeObject> all = _nodes.List();
@@ -207,7 +210,8 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         }
     }
 
-    // Every node is looked at each few seconds. Where that did not happen this process stood still, and did not hear nodes that spoke.
+    // Nodes are checked every few seconds. A longer gap means that this process was suspended, so the gap is not counted as missed
+    // heartbeats.
     private void ForgetSleep()
     {
         long now = _time.GetTimestamp();
@@ -223,10 +227,10 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         _lookedAt = now;
     }
 
-    // Our own write of Unknown drops heartbeat times from the text: fewer of the same times is no sign of life.
+    // Our own write of Unknown removes heartbeat times from the compared text. A subset of the old times is not a heartbeat.
     private static bool IsOnlyOurs(string before, string now) => now.Split('|').All(t => before.Split('|').Contains(t));
 
-    /// <summary>Each pod once for as long as the node is not ready: a kubelet that can be heard again knows better.</summary>
+    /// <summary>Marks each pod not ready only once per outage, so that a status from a reconnected kubelet is not overwritten.</summary>
     private async Task MarkPodsNotReadyAsync(KubeObject node, CancellationToken cancellation)
     {
         HashSet<string> marked;
@@ -237,7 +241,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
                 _marked.Add(node.Name, known = new(StringComparer.Ordinal));
             }
 
-            marked = known; // one worker at a time has a node
+            marked = known; // safe outside the lock: only one worker processes a node at a time
         }
 
         foreach (KubeObject pod in _pods.Store.ByIndex(TaintEvictionController.NodeIndex, node.Name))
@@ -266,7 +270,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
             }
             catch (StatusException e) when (e.IsNotFound || e.IsConflict)
             {
-                // Gone or replaced: not ready in any case.
+                // The pod was deleted or recreated, so there is nothing to mark.
             }
         }
     }

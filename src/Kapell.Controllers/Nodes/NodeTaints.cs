@@ -6,10 +6,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Nodes;
 
-/// <summary>A taint as it matters for comparing: key and effect.</summary>
+/// <summary>The identity of a taint: its key and effect.</summary>
 internal readonly record struct TaintKey(string Key, string Effect);
 
-/// <summary>Which taints a node's conditions ask for, and what they do to pods (nodelifecycle, tainteviction). Pure.</summary>
+/// <summary>Derives a node's taints from its conditions, and the eviction time of pods from NoExecute taints. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/nodelifecycle, pkg/controller/tainteviction</remarks>
 internal static class NodeTaints
 {
     private const string Prefix = "node.kubernetes.io/";
@@ -28,8 +29,9 @@ internal static class NodeTaints
         new(Prefix + "network-unavailable", "NoSchedule"),
     ];
 
-    /// <param name="mayEvict">False when every node is down: then it is our view that is broken,
-    /// not the nodes, and no pod is driven away.</param>
+    /// <param name="mayEvict">
+    /// False to withhold NoExecute: the zone is rate-limited, or all nodes are down, which suggests a partition.
+    /// </param>
     public static IReadOnlyList<TaintKey> Wanted(KubeObject node, bool mayEvict)
     {
         List<TaintKey> taints = [];
@@ -60,11 +62,11 @@ internal static class NodeTaints
         return taints;
     }
 
-    /// <summary>Whether it is one that the node's silence has brought.</summary>
+    /// <summary>True for the NoExecute taints not-ready and unreachable.</summary>
     public static bool DrivesAway(JsonElement taint) =>
         taint.Text("effect") == "NoExecute" && taint.Text("key") is Prefix + "not-ready" or Prefix + "unreachable";
 
-    /// <summary>The node's whole taint list with the managed ones made right, or null when it is right already.</summary>
+    /// <summary>Returns the node's full taint list with the managed taints corrected, or null if nothing needs to change.</summary>
     public static JsonArray? Corrected(KubeObject node, IReadOnlyList<TaintKey> wanted, DateTimeOffset now)
     {
         List<JsonElement> present = [.. node.Spec.Items("taints")];
@@ -85,10 +87,10 @@ internal static class NodeTaints
     }
 
     /// <summary>
-    /// When a pod must leave a node: null never, else the moment. Every NoExecute taint must be tolerated; of the tolerations used the
-    /// shortest time counts, from when the last of the taints came.
+    /// Returns when a pod must be evicted, or null for never. An untolerated NoExecute taint evicts at once. Otherwise the earliest
+    /// deadline applies: a taint's timeAdded plus the tolerationSeconds of a matching toleration.
     /// </summary>
-    /// <param name="seen">When a taint that does not say so itself was first seen.</param>
+    /// <param name="seen">Returns when a taint without timeAdded was first observed.</param>
     public static DateTimeOffset? EvictionTime(KubeObject pod, KubeObject node, DateTimeOffset now,
         Func<JsonElement, DateTimeOffset>? seen = null)
     {
@@ -119,7 +121,7 @@ internal static class NodeTaints
         return first;
     }
 
-    // core/v1: Toleration.ToleratesTaint
+    // Kubernetes: staging/src/k8s.io/api/core/v1/toleration.go ToleratesTaint
     public static bool Tolerates(JsonElement toleration, JsonElement taint)
     {
         if (toleration.Text("effect") is { Length: > 0 } effect && effect != taint.Text("effect"))

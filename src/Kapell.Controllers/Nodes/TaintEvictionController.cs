@@ -11,7 +11,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Nodes;
 
-/// <summary>Deletes pods from nodes whose NoExecute taints they do not tolerate, or no longer (pkg/controller/tainteviction).</summary>
+/// <summary>Evicts pods that do not tolerate a NoExecute taint of their node, or whose tolerationSeconds have expired.</summary>
+/// <remarks>Kubernetes: pkg/controller/tainteviction</remarks>
 internal sealed class TaintEvictionController : IReconciler<ObjectKey>
 {
     public const string NodeIndex = "node";
@@ -21,7 +22,8 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
     private readonly Informer _nodes;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly TimeProvider _time;
-    private readonly ConcurrentDictionary<(string Node, string Key, string Value), DateTimeOffset> _seen = new(); // taints without a time
+    // When each taint without timeAdded was first observed.
+    private readonly ConcurrentDictionary<(string Node, string Key, string Value), DateTimeOffset> _seen = new();
 
     private TaintEvictionController(ControllerContext context)
     {
@@ -101,7 +103,7 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsGoneOrReplaced)
         {
-            // Gone, or another pod of that name now.
+            // The pod was already deleted or recreated.
         }
     }
 

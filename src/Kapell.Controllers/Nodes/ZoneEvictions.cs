@@ -5,19 +5,20 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Nodes;
 
 /// <summary>
-/// Says when the pods of a silent node may be driven away. When many nodes of a zone fall silent at once, the network is a likelier cause
-/// than the nodes (pkg/controller/nodelifecycle: ComputeZoneState, ReducedQPSFunc).
+/// Rate-limits evictions from unready nodes per zone. If many nodes of a zone become unready at once, a network partition is more likely
+/// than node failures.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/nodelifecycle ComputeZoneState, ReducedQPSFunc</remarks>
 internal sealed class ZoneEvictions(EvictionRates rates, TimeProvider time)
 {
     private const int SilentMin = 3;
-    private const double RateMin = 1e-9; // a pause that still fits into a TimeSpan
+    private const double RateMin = 1e-9; // the interval for a lower rate could overflow TimeSpan
     private readonly Lock _gate = new();
     private readonly Dictionary<string, long> _last = new(StringComparer.Ordinal); // under _gate: by zone
 
-    /// <summary>True when this node's pods may go now; the next node of its zone then has to wait.</summary>
-    /// <param name="node">One that does not report as ready.</param>
-    /// <param name="nodes">All of them.</param>
+    /// <summary>True if the node's pods may be evicted now. The next node of the zone then has to wait.</summary>
+    /// <param name="node">A node that is not ready.</param>
+    /// <param name="nodes">All nodes of the cluster.</param>
     public bool Allows(KubeObject node, IReadOnlyList<KubeObject> nodes)
     {
         string zone = ZoneOf(node);
@@ -38,11 +39,11 @@ internal sealed class ZoneEvictions(EvictionRates rates, TimeProvider time)
         }
     }
 
-    /// <summary>How long evictions of a zone are apart; null for none. Pure.</summary>
+    /// <summary>Returns the interval between node evictions in a zone; null if evictions are stopped.</summary>
     internal static TimeSpan? PauseOf(IReadOnlyCollection<KubeObject> zone, bool anyReady, EvictionRates rates)
     {
         int silent = zone.Count(static n => !n.IsReady());
-        double rate = !anyReady ? 0 // It is our view that is broken.
+        double rate = !anyReady ? 0 // No node is ready: the control plane is probably partitioned.
             : silent == zone.Count || silent < SilentMin || (double)silent / zone.Count < rates.UnhealthyShare ? rates.Normal
             : zone.Count > rates.LargeZone ? rates.Secondary : 0;
         return rate < RateMin ? null : TimeSpan.FromSeconds(1 / rate);

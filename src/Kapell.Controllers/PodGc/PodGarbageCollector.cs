@@ -11,9 +11,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Controllers.PodGc;
 
 /// <summary>
-/// Clears pods nobody else will (pkg/controller/podgc): more terminated ones than the threshold, those of nodes that are gone, and those
-/// deleted before they were ever placed.
+/// Deletes terminated pods above the threshold, pods of deleted nodes, and terminating pods that are unscheduled or on an out-of-service
+/// node.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/podgc</remarks>
 internal sealed class PodGarbageCollector(ControllerContext context) : IController
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(20);
@@ -63,7 +64,7 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
             }
         }
 
-        // A person says that this machine is off for good: nobody there will ever end the pods (KEP-2268).
+        // The out-of-service taint declares that a node is shut down, so no kubelet will finish terminating its pods (KEP-2268).
         HashSet<string> off = [.. _nodes.List().Where(IsOutOfService).Select(static n => n.Name)];
         foreach (KubeObject pod in pods.Where(p => p.IsDeleting && off.Contains(p.NodeName())))
         {
@@ -91,7 +92,7 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
         return [.. finished.Take(Math.Max(0, finished.Length - threshold))];
     }
 
-    // A node counts as gone when it has been missing for a while and the server, asked once more, does not know it either.
+    // A node is considered deleted once it has been missing from the cache for the quarantine period and a live GET confirms it.
     private async Task<List<string>> GoneNodesAsync(IReadOnlyList<KubeObject> pods, CancellationToken cancellation)
     {
         HashSet<string> present = [.. _nodes.List().Select(n => n.Name)];
@@ -127,7 +128,8 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
     {
         try
         {
-            // Its owner counts finished pods: one that will never report again is failed before it goes (markFailedAndDeletePod).
+            // Mark the pod Failed before deleting it, because owners such as Jobs count terminal pods.
+            // Kubernetes: pkg/controller/podgc/gc_controller.go markFailedAndDeletePod
             if (!pod.IsFinished())
             {
                 JsonObject patch = disruption is null ? new JsonObject { ["metadata"] = new JsonObject { ["uid"] = pod.Uid } }
@@ -141,7 +143,7 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Gone or replaced.
+            // The pod was already deleted or recreated.
         }
     }
 }

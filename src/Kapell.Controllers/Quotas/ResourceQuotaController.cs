@@ -11,16 +11,17 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Quotas;
 
 /// <summary>
-/// Counts what a namespace uses of its quotas (pkg/controller/resourcequota). The API server adds what it lets through; this controller
-/// takes away what is gone, and begins the count of a new quota.
+/// Recomputes the usage of ResourceQuotas. Admission only adds usage; this controller releases the usage of deleted objects and computes
+/// the initial usage of a new quota.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/resourcequota</remarks>
 internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
 {
     private const string NamespaceIndex = "namespace";
     private static readonly TimeSpan RecountAddedAfter = TimeSpan.FromSeconds(1);
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
 
-    // These are read whole, because their fields count; of all others the number is enough.
+    // Pods, Services and claims are cached in full, because their usage depends on their fields. Other resources need only metadata.
     private static readonly GroupVersionResource[] Whole = [Resources.Pods, Resources.Services, Resources.PersistentVolumeClaims];
     private static readonly InformerOptions MetadataOnly = InformerOptions.Everything with { MetadataOnly = true };
     private readonly KubeClient _client;
@@ -30,7 +31,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     private readonly TimeProvider _time;
     private readonly TimeSpan _recountEvery;
     private readonly Dictionary<GroupResource, Informer> _counted = []; // used by the one worker only
-    private readonly List<GroupVersionResource> _onDemand = []; // the same: those that are counted because a quota names them
+    private readonly List<GroupVersionResource> _onDemand = []; // used by the one worker only: resources watched because a quota names them
 
     private ResourceQuotaController(ControllerContext context)
     {
@@ -41,7 +42,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         _queue = context.Queue();
         _quotas = context.Informers.For(Quotas);
         _quotas.AddIndex(NamespaceIndex, q => [q.Namespace]);
-        // Not when its status changes: the API server has just counted something there that the caches may not show yet.
+        // Status updates are ignored: admission has just charged an object that the caches may not show yet.
         _quotas.AddHandler(new InformerHandler
         {
             OnAdded = q => _queue.Add(q.Key),
@@ -54,7 +55,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             },
             OnDeleted = q =>
             {
-                _queue.Add(q.Key); // its resources may need no informer now
+                _queue.Add(q.Key); // the informers for this quota's resources may now be unused
                 Recount(q);
             },
         });
@@ -133,7 +134,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         return informer;
     }
 
-    /// <summary>Stops informers that no quota needs. One of a deleted custom resource would list it again for ever.</summary>
+    /// <summary>Stops informers that no quota needs. The informer of a deleted CRD would otherwise retry its list forever.</summary>
     private void ForgetUnnamed()
     {
         foreach (GroupVersionResource resource in _onDemand.Where(r => !_quotas.List()
@@ -150,7 +151,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         informer.AddIndex(NamespaceIndex, o => [o.Namespace]);
         informer.AddHandler(new InformerHandler
         {
-            // The API server has counted it already. A count that began before this cache knew of it has taken it away again.
+            // Admission has already charged the object, but a recount from a stale cache may have removed that charge again.
             OnAdded = o => Recount(o, RecountAddedAfter),
             OnDeleted = Recount,
             OnUpdated = (old, now) =>

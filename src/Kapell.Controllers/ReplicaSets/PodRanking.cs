@@ -5,12 +5,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ReplicaSets;
 
-/// <summary>Which pods go first when there are too many (controller_utils.go: ActivePodsWithRanks). A pure order over data.</summary>
+/// <summary>Ranks pods for deletion when a controller scales down. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/controller_utils.go ActivePodsWithRanks</remarks>
 internal static class PodRanking
 {
     private const string DeletionCost = "controller.kubernetes.io/pod-deletion-cost";
 
-    /// <param name="related">All active pods of the same owner's siblings: pods on crowded nodes go first.</param>
+    /// <param name="related">The pods of all ReplicaSets with the same owner. Pods on nodes with more of them are deleted first.</param>
     public static List<KubeObject> ToDelete(IReadOnlyList<KubeObject> pods, IReadOnlyList<KubeObject> related, int count)
     {
         if (count >= pods.Count)
@@ -36,8 +37,8 @@ internal static class PodRanking
         ];
     }
 
-    // The younger the larger. Upstream compares on a logarithmic scale so that ages of one magnitude count as equal and chance decides;
-    // we compare exactly, which is one of the orders that allows.
+    // Younger pods get larger values. Upstream compares ages on a logarithmic scale and breaks ties at random; the exact comparison here
+    // yields one of the orders that upstream allows.
     private static long Age(DateTimeOffset t) => t.UtcTicks;
 
     private static int Cost(KubeObject pod) =>

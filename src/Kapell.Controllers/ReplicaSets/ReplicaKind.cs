@@ -4,8 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ReplicaSets;
 
-/// <summary>What differs between ReplicaSets and ReplicationControllers: names, and the form of the selector.</summary>
-/// <param name="Account">The service account, which is also who events come from.</param>
+/// <summary>The differences between ReplicaSets and ReplicationControllers: names and the form of the selector.</summary>
+/// <param name="Account">The controller's service account, which is also the source of its events.</param>
 internal sealed record ReplicaKind(GroupVersionResource Resource, string Kind, string Controller, string Account,
     Func<KubeObject, LabelMatch> SelectorOf)
 {

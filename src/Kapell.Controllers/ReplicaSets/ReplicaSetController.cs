@@ -9,9 +9,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ReplicaSets;
 
-/// <summary>
-/// Keeps as many pods as a ReplicaSet or a ReplicationController asks for (pkg/controller/replicaset, pkg/controller/replication).
-/// </summary>
+/// <summary>Maintains the desired number of pods for a ReplicaSet or a ReplicationController.</summary>
+/// <remarks>Kubernetes: pkg/controller/replicaset, pkg/controller/replication</remarks>
 internal sealed class ReplicaSetController : IReconciler<ObjectKey>
 {
     private const int BurstReplicas = 500;
@@ -54,7 +53,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
 
     public static IController Create(ControllerContext context) => Create(context, ReplicaKind.ReplicaSet);
 
-    /// <summary>The same for the older kind of the core group.</summary>
+    /// <summary>Creates the controller for ReplicationControllers.</summary>
     public static IController CreateForReplicationControllers(ControllerContext context) =>
         Create(context, ReplicaKind.ReplicationController);
 
@@ -92,7 +91,8 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
             throw failure;
         }
 
-        // A ready pod becomes available by time alone: nothing else would wake us (replica_set.go: MinReadySeconds).
+        // A ready pod becomes available after minReadySeconds without any event, so requeue.
+        // Kubernetes: pkg/controller/replicaset/replica_set.go
         long minReady = rs.Spec.Long("minReadySeconds");
         return minReady > 0 && (updated ?? rs).Status.Long("availableReplicas") < (updated ?? rs).Status.Long("readyReplicas")
             ? ReconcileResult.After(BoundedTime.Seconds(minReady))
@@ -161,7 +161,8 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         }
     }
 
-    // Pods of sibling sets under one Deployment count when looking for crowded nodes (replica_set.go: getIndirectlyRelatedPods).
+    // The pods of all ReplicaSets of the same Deployment are used to find crowded nodes.
+    // Kubernetes: pkg/controller/replicaset/replica_set.go getIndirectlyRelatedPods
     private List<KubeObject> Related(KubeObject rs, List<KubeObject> own)
     {
         if (Owners.ControllerOf(rs) is not { } controller)
@@ -179,7 +180,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
     private async Task<KubeObject?> UpdateStatusAsync(
         KubeObject rs, List<KubeObject> pods, (string, string)? failure, bool counted, CancellationToken cancellation)
     {
-        // What was not tried this time says nothing about failure: the old condition stays.
+        // If this sync did not try to scale, the existing ReplicaFailure condition is kept.
         JsonObject status = ReplicaSetStatus.Of(rs, pods, counted ? failure : Failure(rs), _time.GetUtcNow());
         if (JsonNode.DeepEquals(status, rs.Status.Object()))
         {
@@ -205,7 +206,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
     {
         if (pod.IsDeleting)
         {
-            // After a restart a pod may show up for the first time while it is already going.
+            // After a controller restart, a pod may already be terminating when it is first observed.
             PodDeleted(pod);
             return;
         }
@@ -225,7 +226,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
     {
         if (pod.IsDeleting)
         {
-            // The slot is free as soon as the pod is going, not when it is gone.
+            // A pod is replaced as soon as it is terminating, without waiting for its removal.
             PodDeleted(pod);
             return;
         }
@@ -243,7 +244,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
             long minReady = now.Spec.Long("minReadySeconds");
             if (minReady > 0 && !old.IsReady() && pod.IsReady())
             {
-                // One second more than asked: times are whole seconds.
+                // Add one second, because API timestamps are truncated to whole seconds.
                 _queue.AddAfter(now.Key, BoundedTime.Seconds(minReady + 1));
             }
         }

@@ -5,10 +5,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ReplicaSets;
 
-/// <summary>The status a replica set should have (replica_set_utils.go: calculateStatus). Pure.</summary>
+/// <summary>Computes a ReplicaSet's status. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/replicaset/replica_set_utils.go calculateStatus</remarks>
 internal static class ReplicaSetStatus
 {
-    /// <param name="failure">Reason and message of what keeps it from its number, or null.</param>
+    /// <param name="failure">The reason and message for the ReplicaFailure condition, or null.</param>
     public static JsonObject Of(KubeObject rs, IReadOnlyList<KubeObject> pods, (string Reason, string Message)? failure, DateTimeOffset now)
     {
         IReadOnlyDictionary<string, string> templateLabels = rs.Spec.Get("template", "metadata").TextMap("labels");

@@ -5,21 +5,21 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ResourceClaims;
 
-/// <summary>Who uses a ResourceClaim, and what it is without them. Pure.</summary>
+/// <summary>Computes which reservations of a ResourceClaim are still valid, and the updates that release the rest. Pure.</summary>
 internal static class ClaimUsers
 {
-    /// <summary>A pod that will never need its devices any more.</summary>
+    /// <summary>True if the pod will never run again: it is terminal, or was deleted before it was scheduled.</summary>
     public static bool IsDone(KubeObject pod) =>
         pod.Status.Text("phase") is "Succeeded" or "Failed" || (pod.IsDeleting && pod.Spec.Text("nodeName").Length == 0);
 
-    /// <summary>The entries of reservedFor that still hold. What is no pod is nobody's to judge here.</summary>
-    /// <param name="pods">The pod of that name, if there is one.</param>
+    /// <summary>Returns the entries of status.reservedFor that are still valid. Consumers other than pods are always kept.</summary>
+    /// <param name="pods">Returns the pod with this key, or null.</param>
     public static IReadOnlyList<JsonElement> Left(KubeObject claim, Func<ObjectKey, KubeObject?> pods) =>
         [.. claim.Status.Items("reservedFor").Where(user =>
         user.Text("resource") != "pods"
             || (pods(new ObjectKey(claim.Namespace, user.Text("name"))) is { } pod && pod.Uid == user.Text("uid") && !IsDone(pod)))];
 
-    /// <summary>The claim with only these users. Without any it gives its devices back.</summary>
+    /// <summary>Returns the claim reserved for only these consumers. An empty list also deallocates the claim.</summary>
     public static JsonObject With(KubeObject claim, IReadOnlyList<JsonElement> users)
     {
         JsonObject changed = claim.ToNode();
@@ -36,7 +36,7 @@ internal static class ClaimUsers
         return changed;
     }
 
-    /// <summary>Null when nothing holds it.</summary>
+    /// <summary>Returns the claim without the delete-protection finalizer; null if it does not have that finalizer.</summary>
     public static JsonObject? WithoutFinalizer(KubeObject claim)
     {
         if (!claim.Metadata.Items("finalizers").Any(static f => f.GetString() == ClaimMarks.Finalizer))

@@ -11,10 +11,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ResourceClaims;
 
-/// <summary>
-/// Makes the claims that pods describe by templates, and takes the devices of a claim back when no pod uses it any more
-/// (pkg/controller/resourceclaim).
-/// </summary>
+/// <summary>Creates the ResourceClaims of pods from their templates, and deallocates claims that no pod uses any more.</summary>
+/// <remarks>Kubernetes: pkg/controller/resourceclaim</remarks>
 internal sealed class ResourceClaimController : IReconciler<ClaimWork>
 {
     private const string Owner = "owner";
@@ -89,7 +87,7 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
         JsonArray statuses = [];
         foreach (PodClaim one in PodClaim.Of(pod).Where(static c => c.Claim is null))
         {
-            // It may be there from a try that ended half way.
+            // The claim may exist from an earlier sync that failed before it updated the pod's status.
             KubeObject claim = _claims.Store.ByIndex(Owner, pod.Uid)
                 .FirstOrDefault(c => c.Annotations.GetValueOrDefault(ClaimMarks.PodClaimName) == one.Name)
                 ?? await CreateAsync(pod, one, cancellation);
@@ -111,7 +109,7 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
         {
             string why = $"PodResourceClaim {one.Name}: resource claim template \"{one.Template}\" not found";
             _events.Warning(pod, "FailedResourceClaimCreation", why);
-            throw new InvalidOperationException(why); // tried again
+            throw new InvalidOperationException(why); // the work queue retries the pod
         }
 
         JsonElement body = template.Spec;
@@ -144,13 +142,13 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
                 isReturned = isFree;
             }
 
-            // Only then: the scheduler sets the finalizer a moment before it writes down the devices.
+            // Remove the finalizer only after deallocation or on deletion: the scheduler adds it just before it writes the allocation.
             if ((isReturned || (isFree && claim.IsDeleting)) && ClaimUsers.WithoutFinalizer(claim) is { } free)
             {
                 claim = await _client.UpdateAsync(Claims, claim.Key, free, cancellation);
             }
 
-            // A claim made for a pod that will not run any more is of no use to anybody.
+            // Delete a generated claim once its pod will never run again.
             if (isFree && !claim.IsDeleting && Owners.ControllerOf(claim) is { Kind: "Pod" } owner
                 && _pods.Get(new ObjectKey(claim.Namespace, owner.Name)) is { } pod && pod.Uid == owner.Uid && ClaimUsers.IsDone(pod))
             {
@@ -159,11 +157,13 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone meanwhile.
+            // The claim was deleted concurrently.
         }
     }
 
-    /// <summary>The scheduler may know a pod that this cache does not show yet.</summary>
+    /// <summary>
+    /// Reads a pod from the API server: the scheduler may have reserved the claim for a pod that is not in this cache yet.
+    /// </summary>
     private async Task<KubeObject?> AskAsync(ObjectKey key, CancellationToken cancellation)
     {
         try

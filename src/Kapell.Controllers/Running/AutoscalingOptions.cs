@@ -7,15 +7,15 @@ internal sealed record AutoscalingOptions
 
     public TimeSpan SyncPeriod { get; init; } = TimeSpan.FromSeconds(15);
 
-    /// <summary>The stabilization window for scaling down, where an autoscaler's behavior names none.</summary>
+    /// <summary>The default stabilization window for scaling down.</summary>
     public TimeSpan DownscaleWindow { get; init; } = TimeSpan.FromMinutes(5);
 
-    /// <summary>How far a metric's ratio to its target may be from 1, where an autoscaler's behavior does not say.</summary>
+    /// <summary>The default for how far a metric's ratio to its target may differ from 1 without scaling.</summary>
     public double Tolerance { get; init; } = 0.1;
 
-    /// <summary>The time after a pod's start in which its CPU usage counts only if it was measured while the pod was ready.</summary>
+    /// <summary>The period after a pod's start in which its CPU samples are used only if they were taken while it was ready.</summary>
     public TimeSpan CpuInitialization { get; init; } = TimeSpan.FromMinutes(5);
 
-    /// <summary>A pod that became unready within this time after its start counts as never ready.</summary>
+    /// <summary>A pod that became unready within this period after its start is treated as never having been ready.</summary>
     public TimeSpan InitialReadiness { get; init; } = TimeSpan.FromSeconds(30);
 }

@@ -6,7 +6,8 @@ using Kapell.Core.Certificates;
 
 namespace Kapell.Controllers.Running;
 
-/// <summary>Signs requests with the cluster's authority (pkg/controller/certificates/authority). Safe for concurrent use.</summary>
+/// <summary>Signs certificate requests with a cluster CA. Thread-safe.</summary>
+/// <remarks>Kubernetes: pkg/controller/certificates/authority</remarks>
 internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgorithm key, TimeSpan longest, Prng random)
 {
     private const string ServerAuth = "1.3.6.1.5.5.7.3.1";
@@ -33,10 +34,10 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
         ["ocsp signing"] = "1.3.6.1.5.5.7.3.9", ["microsoft sgc"] = "1.3.6.1.4.1.311.10.3.3", ["netscape sgc"] = "2.16.840.1.113730.4.1",
     };
 
-    private readonly Lock _gate = new(); // around the key: the platform's key objects are not for many threads
+    private readonly Lock _gate = new(); // guards the key: .NET key objects are not thread-safe
 
+    /// <param name="flags">The common prefix of the two flags, for error messages.</param>
     /// <exception cref="FlagException">A file cannot be read, or holds no certificate or key.</exception>
-    /// <param name="flags">The common beginning of the two flags, which an error names.</param>
     public static ClusterSigner Load(string flags, string certificateFile, string keyFile, TimeSpan longest, Prng random)
     {
         string file = certificateFile;
@@ -55,9 +56,9 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
         }
     }
 
-    /// <param name="seconds">What the request wishes; 0: as long as this signer lets any.</param>
+    /// <param name="seconds">The requested lifetime (spec.expirationSeconds); 0 for the signer's maximum.</param>
     /// <returns>The certificate as PEM.</returns>
-    /// <exception cref="CryptographicException">The authority has expired.</exception>
+    /// <exception cref="CryptographicException">The CA certificate has expired.</exception>
     public string Sign(SigningRequest request, IReadOnlyList<string> usages, long seconds, DateTimeOffset now)
     {
         DateTimeOffset end = authority.NotAfter;
@@ -71,7 +72,7 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
         byte[] serial = new byte[16];
         lock (_gate)
         {
-            BinaryPrimitives.WriteUInt64BigEndian(serial, random.NextUInt64() >> 1 | 1UL << 62); // positive, and no zero in front
+            BinaryPrimitives.WriteUInt64BigEndian(serial, random.NextUInt64() >> 1 | 1UL << 62); // positive, without a leading zero byte
             BinaryPrimitives.WriteUInt64BigEndian(serial.AsSpan(8), random.NextUInt64());
             X509SignatureGenerator generator = key is RSA rsa
                 ? X509SignatureGenerator.CreateForRSA(rsa, RSASignaturePadding.Pkcs1) : X509SignatureGenerator.CreateForECDsa((ECDsa)key);

@@ -8,11 +8,11 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Controllers.Running;
 
 /// <summary>
-/// One client for each controller. Without service accounts all use the kubeconfig's credentials and differ in user agent
-/// (SimpleControllerClientBuilder); with them each is kube-system/NAME with a short token of its own that is renewed before it runs out
-/// (DynamicControllerClientBuilder), so that RBAC gives each what it needs and no more.
+/// Creates one API client per controller. Without service accounts, all use the kubeconfig's credentials and differ only in their user
+/// agent. With them, each authenticates as kube-system/NAME with a short-lived, renewed token, so that RBAC grants it least privilege.
 /// </summary>
-/// <param name="connect">Opens the connections of a configuration; null: over the network.</param>
+/// <remarks>Kubernetes: SimpleControllerClientBuilder, DynamicControllerClientBuilder</remarks>
+/// <param name="connect">Creates the HTTP transport for a configuration; null to use the network.</param>
 internal sealed class ControllerClients(
     RestConfig config, bool serviceAccounts, TimeProvider time, ILoggerFactory logs, Func<RestConfig, HttpMessageHandler>? connect = null)
     : IDisposable
@@ -26,12 +26,12 @@ internal sealed class ControllerClients(
     private readonly ConcurrentDictionary<string, KubeClient> _clients = new(StringComparer.Ordinal);
     private readonly ILogger _log = logs.CreateLogger("Kapell.Controllers.Clients");
 
-    /// <summary>With the kubeconfig's own credentials: leader election and shared caches.</summary>
+    /// <summary>Returns a client with the kubeconfig's own credentials, for leader election and shared informers.</summary>
     public KubeClient Root(string name) =>
         _clients.GetOrAdd("root/" + name,
             _ => new KubeClient(config.WithUserAgent($"{config.UserAgent}/{name}"), _rootTransport, time, logs));
 
-    /// <summary>The controller's own; usable once <see cref="PrepareAsync"/> has ended.</summary>
+    /// <summary>Returns a controller's client, which is usable once <see cref="PrepareAsync"/> has completed.</summary>
     public KubeClient For(string name)
     {
         if (!serviceAccounts)
@@ -51,7 +51,7 @@ internal sealed class ControllerClients(
         });
     }
 
-    /// <summary>Gets the first token of every client handed out so far.</summary>
+    /// <summary>Requests a token for every client created so far.</summary>
     public Task PrepareAsync(CancellationToken cancellation) => Task.WhenAll(_tokens.Keys.Select(name => TokenAsync(name, cancellation)));
 
     /// <summary>Renews tokens until cancelled.</summary>
@@ -118,11 +118,11 @@ internal sealed class ControllerClients(
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Made by another candidate for leadership.
+            // The account was created concurrently, for example by another controller manager.
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
         {
-            // The namespace kube-system may not be there yet on a new cluster.
+            // The namespace kube-system may not exist yet in a new cluster.
             Log.Trouble(_log, key.Name, "its service account could not be made yet: " + ExceptionText.Of(e));
             await time.DelayAsync(RetryPause, cancellation);
         }

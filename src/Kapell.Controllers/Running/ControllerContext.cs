@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Controllers.Running;
 
-/// <summary>What every controller is given: clients, shared caches, time, and the options of the process.</summary>
+/// <summary>The dependencies of every controller: clients, shared informers, time and options.</summary>
 internal sealed class ControllerContext(
     ControllerOptions options, ControllerClients clients, InformerFactory informers, TimeProvider time, Prng random, ILoggerFactory logs)
 {
@@ -24,10 +24,10 @@ internal sealed class ControllerContext(
 
     public IReadOnlyList<EventRecorder> Recorders => _recorders;
 
-    /// <summary>The client under the controller's own name.</summary>
+    /// <summary>Returns the client with the controller's own identity.</summary>
     public KubeClient ClientFor(string name) => clients.For(name);
 
-    /// <summary>The client with the process's own credentials, for caches that are shared.</summary>
+    /// <summary>Returns a client with the process's own credentials, for shared informers.</summary>
     public KubeClient RootClientFor(string name) => clients.Root(name);
 
     public Prng RandomFor() => random.Split();
@@ -46,13 +46,13 @@ internal sealed class ControllerContext(
     public ILogger LogFor(string name) => Logs.CreateLogger("Kapell.Controllers." + name);
 }
 
-/// <summary>One controller: all it needs is wired when it is made; it works when it is run.</summary>
+/// <summary>A controller. It registers its informers and handlers when it is created, and starts working in RunAsync.</summary>
 internal interface IController
 {
     Task RunAsync(CancellationToken cancellation);
 }
 
-/// <summary>The usual controller: one reconciler, its queue, and the caches that must be full before it may look at them.</summary>
+/// <summary>The standard controller: waits for its informer caches to sync, then runs a reconciler on a work queue.</summary>
 internal sealed class QueueController<TKey>(
     IReconciler<TKey> reconciler, WorkQueue<TKey> queue, int workers, IReadOnlyList<Informer> caches, ILogger log) : IController
     where TKey : notnull
@@ -69,9 +69,9 @@ internal sealed class QueueController<TKey>(
             }
             catch (TimeoutException)
             {
-                // Whoever runs the controller logs this, and starts it again.
+                // ControllerManagerCommand logs this exception and restarts the controller.
                 throw new TimeoutException(
-                    $"{reconciler.Name} cannot work: after {SyncMax.TotalMinutes:0} minutes it still has no list of {cache.Resource}");
+                    $"{reconciler.Name} cannot work: after {SyncMax.TotalMinutes:0} minutes its cache has not synced for {cache.Resource}");
             }
         }
 

@@ -2,7 +2,7 @@ using System.Net;
 
 namespace Kapell.Controllers.Running;
 
-/// <summary>What the flags of the controller manager say, for the controllers.</summary>
+/// <summary>The controllers' options, from the flags of the controller manager.</summary>
 internal sealed record ControllerOptions
 {
     public int ConcurrentReplicaSetSyncs { get; init; } = 5;
@@ -33,7 +33,7 @@ internal sealed record ControllerOptions
 
     public string ClusterCidr { get; init; } = "";
 
-    /// <summary>Where the addresses of services are; empty when nobody said.</summary>
+    /// <summary>The Service CIDRs; empty if --service-cluster-ip-range is not set.</summary>
     public IReadOnlyList<IPNetwork> ServiceCidrs { get; init; } = [];
 
     public int NodeCidrMaskSize { get; init; } = 24;
@@ -41,10 +41,10 @@ internal sealed record ControllerOptions
     /// <summary>The PEM text published as kube-root-ca.crt.</summary>
     public string RootCa { get; init; } = "";
 
-    /// <summary>Null: token secrets are not filled.</summary>
+    /// <summary>The signer of service account token Secrets; null disables the token controller.</summary>
     public TokenSigner? TokenSigner { get; init; }
 
-    /// <summary>Loads the authorities by signer name. Null: nobody signs for the cluster.</summary>
+    /// <summary>Loads the CAs by signer name; null disables the signing controller.</summary>
     public Func<Kapell.Base.Prng, IReadOnlyDictionary<string, ClusterSigner>>? Signers { get; init; }
 
     public TimeSpan NodeMonitorPeriod { get; init; } = TimeSpan.FromSeconds(5);
@@ -70,7 +70,7 @@ internal sealed record ControllerOptions
     /// <summary>How long changes of pods are collected before Endpoints are written; zero writes at once.</summary>
     public TimeSpan EndpointsBatchPeriod { get; init; }
 
-    /// <summary>The same for EndpointSlices.</summary>
+    /// <summary>How long changes of pods are collected before EndpointSlices are written; zero writes at once.</summary>
     public TimeSpan EndpointSlicesBatchPeriod { get; init; }
 
     /// <summary>How long changes of Endpoints are collected before they are mirrored.</summary>

@@ -8,16 +8,17 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Running;
 
 /// <summary>
-/// Signs the tokens that stand in secrets of type kubernetes.io/service-account-token: JWTs without an end, good as long as the secret
-/// and the account are there (pkg/serviceaccount/legacy.go, jwt.go). RSA signs as RS256, ECDSA by its curve. Safe for concurrent use.
+/// Signs the legacy tokens in Secrets of type kubernetes.io/service-account-token: JWTs without expiration, valid while the Secret and the
+/// account exist. RSA keys use RS256; for ECDSA the curve selects the algorithm. Thread-safe.
 /// </summary>
+/// <remarks>Kubernetes: pkg/serviceaccount/legacy.go, jwt.go</remarks>
 internal sealed class TokenSigner
 {
     private readonly RSA? _rsa;
     private readonly ECDsa? _ecdsa;
     private readonly string _header;
     private readonly HashAlgorithmName _hash = HashAlgorithmName.SHA256;
-    private readonly Lock _gate = new(); // around the key: the platform's key objects are not for many threads
+    private readonly Lock _gate = new(); // guards the key: .NET key objects are not thread-safe
 
     /// <exception cref="CryptographicException">The text holds no private RSA or ECDSA key.</exception>
     public TokenSigner(string pem)
@@ -69,7 +70,7 @@ internal sealed class TokenSigner
         byte[] bytes = Encoding.ASCII.GetBytes(text);
         lock (_gate)
         {
-            // One of the two is set.
+            // The constructor sets exactly one of _rsa and _ecdsa.
             byte[] signature = _rsa is not null ? _rsa.SignData(bytes, _hash, RSASignaturePadding.Pkcs1) : _ecdsa!.SignData(bytes, _hash);
             return text + "." + Base64Url.EncodeToString(signature);
         }

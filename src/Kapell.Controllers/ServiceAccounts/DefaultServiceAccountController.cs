@@ -8,7 +8,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ServiceAccounts;
 
-/// <summary>Every active namespace has a service account "default" (pkg/controller/serviceaccount/serviceaccounts_controller.go).</summary>
+/// <summary>Ensures that every active namespace has the service account "default".</summary>
+/// <remarks>Kubernetes: pkg/controller/serviceaccount/serviceaccounts_controller.go</remarks>
 internal sealed class DefaultServiceAccountController : IReconciler<ObjectKey>
 {
     private const string AccountName = "default";
@@ -63,7 +64,7 @@ internal sealed class DefaultServiceAccountController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists || e.IsNotFound || PodControl.IsNamespaceTerminating(e))
         {
-            // There already, or the namespace is going: nothing to make.
+            // The account already exists, or the namespace is terminating or deleted.
         }
 
         return ReconcileResult.Done;

@@ -8,15 +8,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.ServiceAccounts;
 
-/// <summary>
-/// Every namespace holds the authority's certificate as config map kube-root-ca.crt (pkg/controller/certificates/rootcacertpublisher).
-/// </summary>
+/// <summary>Publishes the root CA certificate in every namespace as the ConfigMap kube-root-ca.crt.</summary>
+/// <remarks>Kubernetes: pkg/controller/certificates/rootcacertpublisher</remarks>
 internal sealed class RootCaPublisher : IReconciler<ObjectKey>
 {
     private const string MapName = "kube-root-ca.crt";
     private const string Description = "kubernetes.io/description";
 
-    // A fact on the wire: what upstream writes into the annotation.
+    // The annotation's value is visible to clients, so it matches upstream's text.
     private const string DescriptionText =
         "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP "
         + "or "
@@ -74,7 +73,7 @@ internal sealed class RootCaPublisher : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists || e.IsNotFound || PodControl.IsNamespaceTerminating(e))
         {
-            // There already, or the namespace is going.
+            // The ConfigMap was created or deleted concurrently, or the namespace is terminating.
         }
 
         return ReconcileResult.Done;

@@ -11,10 +11,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.ServiceAccounts;
 
 /// <summary>
-/// Fills secrets of type kubernetes.io/service-account-token with token, namespace and authority; deletes them when their account is gone,
-/// and takes a deleted secret's name out of its account (pkg/controller/serviceaccount/tokens_controller.go). Makes no secret by itself,
-/// as upstream since 1.24.
+/// Populates Secrets of type kubernetes.io/service-account-token with token, namespace and CA. It deletes them when their account is
+/// deleted, and removes deleted Secrets from their account's list. Like upstream since 1.24, it creates no Secrets itself.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/serviceaccount/tokens_controller.go</remarks>
 internal sealed class TokenSecretController : IReconciler<ObjectKey>
 {
     public const string AccountName = "kubernetes.io/service-account.name";
@@ -29,7 +29,7 @@ internal sealed class TokenSecretController : IReconciler<ObjectKey>
 
     private TokenSecretController(ControllerContext context, TokenSigner signer)
     {
-        // Upstream runs this one with the process's own credentials: it makes those of the others.
+        // The token controller uses the process's own credentials instead of a service account, as in upstream.
         _client = context.RootClientFor("tokens-controller");
         _signer = signer;
         _rootCa = Encoding.UTF8.GetBytes(context.Options.RootCa);
@@ -101,7 +101,7 @@ internal sealed class TokenSecretController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Gone, or another secret by that name.
+            // The Secret was already deleted or recreated.
         }
     }
 
@@ -113,7 +113,7 @@ internal sealed class TokenSecretController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone.
+            // The Secret was deleted, so there is nothing to populate.
         }
     }
 
@@ -130,7 +130,7 @@ internal sealed class TokenSecretController : IReconciler<ObjectKey>
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                // The account went too.
+                // The service account was deleted too.
             }
         }
     }
@@ -147,10 +147,12 @@ internal sealed class TokenSecretController : IReconciler<ObjectKey>
     }
 }
 
-/// <summary>What a token secret must hold. A function of its arguments.</summary>
+/// <summary>Computes the content of a service account token Secret. Pure.</summary>
 internal static class TokenSecret
 {
-    /// <summary>The secret with what it lacks, or null when it lacks nothing. A token that is there is never replaced.</summary>
+    /// <summary>
+    /// Returns the Secret with its missing data filled in, or null if it is complete. An existing token is never replaced.
+    /// </summary>
     public static JsonObject? Fill(KubeObject secret, KubeObject account, byte[] rootCa, TokenSigner signer)
     {
         JsonElement data = secret.Root.Get("data");

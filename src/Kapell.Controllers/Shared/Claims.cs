@@ -6,13 +6,13 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Shared;
 
 /// <summary>
-/// Which objects a controller's object owns: those whose controller reference names it, while their labels match; orphans that match are
-/// adopted, owned ones that no longer match are released (controller_ref_manager.go). Adoption asks the server once whether the owner is
-/// still there, alive and the same: a cache may be behind.
+/// Determines the objects that a controller owns: it adopts matching orphans and releases owned objects that no longer match its selector.
+/// Before adopting, it checks with the API server that the owner is not deleted or recreated, because the cache may be stale.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/controller_ref_manager.go</remarks>
 internal sealed class Claims(KubeClient client, GroupVersionResource ownerResource, GroupVersionResource childResource, Informer children)
 {
-    /// <param name="extraFinalizer">Added on adoption (batch.kubernetes.io/job-tracking), or empty.</param>
+    /// <param name="extraFinalizer">A finalizer to add on adoption (batch.kubernetes.io/job-tracking), or empty.</param>
     public async Task<List<KubeObject>> ClaimAsync(
         KubeObject owner, LabelMatch selector, Func<KubeObject, bool> mayAdopt, CancellationToken cancellation, string extraFinalizer = "")
     {
@@ -83,7 +83,7 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
         }
         catch (StatusException e) when (e.IsGoneOrReplaced || e.Status.Reason == "Invalid")
         {
-            // Gone, replaced by another of the same name, or adopted by another controller: none of them is ours.
+            // The orphan was deleted, recreated, or adopted by another controller.
             return false;
         }
     }
@@ -103,7 +103,7 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
         }
         catch (StatusException e) when (e.IsGoneOrReplaced || e.Status.Reason == "Invalid")
         {
-            // Gone, or released by another worker.
+            // The object was deleted, or another worker has released it.
         }
     }
 }

@@ -12,9 +12,10 @@ internal static class Conditions
         condition[field] is JsonValue v && v.TryGetValue(out string? text) ? text : "";
 
     /// <summary>
-    /// Sets a condition. Nothing changes when status and reason are the same; the transition time moves only with the status
-    /// (deployment_util.go SetDeploymentCondition, and its likes). True when something changed.
+    /// Sets a condition, unless its status and reason are unchanged. The transition time changes only with the status. Returns true if
+    /// something changed.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go SetDeploymentCondition</remarks>
     public static bool Set(JsonObject status, string type, string value, string reason, string message, DateTimeOffset now,
         bool withUpdateTime)
     {
@@ -28,7 +29,7 @@ internal static class Conditions
         return true;
     }
 
-    /// <summary>As <see cref="Set"/>, also when status and reason stay: message and update time are new.</summary>
+    /// <summary>Like <see cref="Set"/>, but refreshes the message and update time even if status and reason are unchanged.</summary>
     public static void Replace(JsonObject status, string type, string value, string reason, string message, DateTimeOffset now,
         bool withUpdateTime)
     {
@@ -63,7 +64,7 @@ internal static class Conditions
     {
         if (Find(status, type) is { } old)
         {
-            JsonArray conditions = old.Parent!.AsArray(); // found in it
+            JsonArray conditions = old.Parent!.AsArray(); // the condition was found in this array
             conditions.Remove(old);
             if (conditions.Count == 0)
             {

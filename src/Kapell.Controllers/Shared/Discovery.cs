@@ -4,15 +4,16 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>One resource as the server announces it.</summary>
+/// <summary>An API resource as discovery reports it.</summary>
 internal sealed record ApiResource(GroupVersionResource Resource, string Kind, bool Namespaced, IReadOnlySet<string> Verbs);
 
 /// <summary>
-/// What a server serves, in each group's preferred version; groups that did not answer are named in <paramref name="Failures"/>.
+/// The served resources in each group's preferred version. <paramref name="Failures"/> lists the groups whose discovery failed.
 /// </summary>
 internal sealed record Discovered(IReadOnlyList<ApiResource> Resources, IReadOnlyList<string> Failures);
 
-/// <summary>Asks a server what it serves (client-go: discovery.ServerPreferredResources).</summary>
+/// <summary>Discovers the resources that an API server serves.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/client-go/discovery ServerPreferredResources</remarks>
 internal static class Discovery
 {
     private const int GroupsMax = 1000;

@@ -3,10 +3,10 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>Small edits of documents that controllers share.</summary>
+/// <summary>JSON editing helpers that the controllers share.</summary>
 internal static class Documents
 {
-    /// <summary>The child object, made when it is not there.</summary>
+    /// <summary>Returns a child object, creating it if it is missing.</summary>
     public static JsonObject Child(this JsonObject json, string name)
     {
         if (json[name] is JsonObject child)
@@ -19,7 +19,7 @@ internal static class Documents
         return child;
     }
 
-    /// <summary>Go's omitempty: zero is left out.</summary>
+    /// <summary>Sets a field, or removes it if the value is zero, like Go's omitempty.</summary>
     public static void SetOrRemove(this JsonObject json, string name, long value)
     {
         if (value == 0)
@@ -60,7 +60,7 @@ internal static class Documents
         return json;
     }
 
-    /// <summary>A document with nulls dropped and names in order, for comparing and hashing.</summary>
+    /// <summary>Returns a copy without nulls and with sorted keys, for comparing and hashing.</summary>
     public static JsonNode? Canonical(JsonNode? node) => node switch
     {
         JsonObject o => new JsonObject(o.Where(p => p.Value is not null).OrderBy(p => p.Key, StringComparer.Ordinal)

@@ -3,14 +3,14 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Shared;
 
 /// <summary>
-/// What a controller has asked for and its cache does not show yet (controller_utils.go: UIDTrackingControllerExpectations). While a key's
-/// expectations are open the controller must not count its children: it would make or delete them twice. Expectations that are five
-/// minutes old count as met: the watch lost something, and the cache is the truth again.
+/// Tracks creations and deletions that a controller requested but its cache does not show yet. Until they are observed, the controller must
+/// not scale, or it would repeat them. Expectations expire after five minutes, in case the watch missed an event.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/controller_utils.go UIDTrackingControllerExpectations</remarks>
 internal sealed class Expectations(TimeProvider time)
 {
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(5);
-    private readonly Lock _gate = new(); // around the map and its entries
+    private readonly Lock _gate = new(); // guards the map and its entries
     private readonly Dictionary<ObjectKey, Entry> _entries = [];
 
     public bool Satisfied(ObjectKey key)
@@ -48,7 +48,7 @@ internal sealed class Expectations(TimeProvider time)
         }
     }
 
-    /// <summary>One was seen, or will never come: its creation failed.</summary>
+    /// <summary>Lowers the expected creations by one, because a creation was observed or has failed.</summary>
     public void CreationObserved(ObjectKey key)
     {
         lock (_gate)

@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>intstr.IntOrString where it stands for a number or a share.</summary>
+/// <summary>Resolves an IntOrString that holds an absolute number or a percentage.</summary>
 internal static class IntOrPercent
 {
     public static long Scale(JsonElement value, long total, bool roundUp, long absent)

@@ -4,9 +4,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Shared;
 
 /// <summary>
-/// Whether an object's labels meet a LabelSelector object (metav1.LabelSelector) or a plain map (a Service's selector). An absent selector
-/// matches nothing, an empty one everything, as upstream's LabelSelectorAsSelector.
+/// Matches labels against a LabelSelector or a plain map, such as a Service's selector. As in upstream, an absent selector matches nothing
+/// and an empty one matches everything.
 /// </summary>
+/// <remarks>Kubernetes: LabelSelectorAsSelector</remarks>
 internal sealed class LabelMatch
 {
     private readonly IReadOnlyDictionary<string, string> _equal;

@@ -7,7 +7,8 @@ namespace Kapell.Controllers.Shared;
 internal readonly record struct OwnerReference(string ApiVersion, string Kind, string Name, string Uid, bool Controller,
     bool BlockOwnerDeletion);
 
-/// <summary>Reads and writes owner references (apimachinery: controller_ref.go).</summary>
+/// <summary>Reads and writes owner references.</summary>
+/// <remarks>Kubernetes: staging/src/k8s.io/apimachinery/pkg/apis/meta/v1/controller_ref.go</remarks>
 internal static class Owners
 {
     public static IEnumerable<OwnerReference> Of(KubeObject o) => o.Metadata.Items("ownerReferences").Select(r => new OwnerReference(
@@ -28,7 +29,7 @@ internal static class Owners
 
     public static bool IsControlledBy(KubeObject o, KubeObject owner) => ControllerOf(o)?.Uid == owner.Uid;
 
-    /// <summary>The reference a controller writes into what it makes.</summary>
+    /// <summary>Builds the controller owner reference for an object that this owner creates.</summary>
     public static JsonObject ControllerReference(KubeObject owner) => new()
     {
         ["apiVersion"] = owner.ApiVersion, ["kind"] = owner.Kind, ["name"] = owner.Name, ["uid"] = owner.Uid,

@@ -6,14 +6,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>
-/// Creates, deletes, adopts and releases pods for a controller, and tells of it in events (controller_utils.go: RealPodControl).
-/// </summary>
+/// <summary>Creates and deletes pods for a controller, and records events on their owner.</summary>
+/// <remarks>Kubernetes: pkg/controller/controller_utils.go RealPodControl</remarks>
 internal sealed class PodControl(KubeClient client, EventRecorder events)
 {
     private const int BatchMax = 64;
 
-    /// <summary>A pod from a template, owned by the controller's object.</summary>
+    /// <summary>Builds a pod from a template, with a controller reference to the owner.</summary>
     public static JsonObject FromTemplate(JsonElement template, KubeObject owner)
     {
         JsonElement meta = template.Get("metadata");
@@ -52,7 +51,7 @@ internal sealed class PodControl(KubeClient client, EventRecorder events)
         }
     }
 
-    /// <summary>True when this call deleted it; a pod already gone is no error.</summary>
+    /// <summary>Deletes a pod. Returns false if it was already deleted or recreated.</summary>
     public async Task<bool> DeleteAsync(KubeObject owner, KubeObject pod, CancellationToken cancellation)
     {
         try
@@ -77,9 +76,10 @@ internal sealed class PodControl(KubeClient client, EventRecorder events)
             || e.Message.Contains("because it is being terminated", StringComparison.Ordinal));
 
     /// <summary>
-    /// Calls in batches of 1, 2, 4, ... up to a size that leaves room for others, and stops after the first
-    /// batch with a failure, which it returns (slowStartBatch).
+    /// Makes the calls in concurrent batches of 1, 2, 4, ..., capped to leave API capacity for other controllers. Stops after the first
+    /// batch with a failure, which it returns.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/controller/replicaset/replica_set.go slowStartBatch</remarks>
     public static async Task<(int Succeeded, Exception? Failure)> SlowStartAsync(int count, Func<int, Task> call)
     {
         int done = 0;

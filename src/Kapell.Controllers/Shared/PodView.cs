@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>What controllers ask of a pod (pkg/api/v1/pod).</summary>
+/// <summary>Accessors for the pod state that controllers need.</summary>
+/// <remarks>Kubernetes: pkg/api/v1/pod</remarks>
 internal static class PodView
 {
     public static string Phase(this KubeObject pod) => pod.Status.Text("phase");
@@ -13,10 +14,10 @@ internal static class PodView
 
     public static bool IsFinished(this KubeObject pod) => pod.Phase() is "Succeeded" or "Failed";
 
-    /// <summary>Not finished and not being deleted.</summary>
+    /// <summary>True if the pod is neither terminal nor terminating.</summary>
     public static bool IsActive(this KubeObject pod) => !pod.IsFinished() && !pod.IsDeleting;
 
-    /// <summary>Ready for at least so long.</summary>
+    /// <summary>True if the pod has been ready for at least minReadySeconds.</summary>
     public static bool IsAvailable(this KubeObject pod, long minReadySeconds, DateTimeOffset now)
     {
         JsonElement ready = pod.Condition("Ready");

@@ -6,14 +6,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>The revision a workload is to be at, the collisions met while naming it, and all revisions it has, that one included.</summary>
+/// <summary>A workload's update revision, its collision count, and all its revisions including the update revision.</summary>
 internal sealed record RevisionState(KubeObject Update, long Collisions, IReadOnlyList<KubeObject> All);
 
 /// <summary>
-/// A workload's templates over time as ControllerRevisions: each holds a patch that brings its template back, which is what
-/// "kubectl rollout undo" sends (pkg/controller/history, daemon/update.go, stateful_set_control.go).
+/// Stores a workload's template history as ControllerRevisions. Each holds a patch that restores its template, which <c>kubectl rollout
+/// undo</c> applies.
 /// </summary>
-/// <param name="hashLabel">The label a revision carries its hash in.</param>
+/// <remarks>
+/// Kubernetes: pkg/controller/history, pkg/controller/daemon/update.go, pkg/controller/statefulset/stateful_set_control.go
+/// </remarks>
+/// <param name="hashLabel">The label that holds a revision's hash.</param>
 internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ownerResource, Informer revisions, string hashLabel)
 {
     private readonly Claims _claims = new(client, ownerResource, Resources.ControllerRevisions, revisions);
@@ -22,7 +25,7 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
 
     public static long Number(KubeObject revision) => revision.Root.Long("revision");
 
-    /// <summary>The template a revision brings back.</summary>
+    /// <summary>Returns the pod template stored in a revision.</summary>
     public static JsonObject Template(KubeObject revision)
     {
         JsonObject template = revision.Root.Get("data", "spec", "template").Object();
@@ -30,18 +33,21 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
         return template;
     }
 
-    /// <summary>What is stored: a strategic merge patch that replaces the template, in canonical form.</summary>
+    /// <summary>Builds a revision's data: a strategic merge patch that replaces the template, in canonical form.</summary>
     public static JsonNode Patch(JsonElement template)
     {
         JsonObject replace = template.Object();
         replace["$patch"] = "replace";
-        return Documents.Canonical(new JsonObject { ["spec"] = new JsonObject { ["template"] = replace } })!; // not null in, not null out
+        // Canonical returns null only for null.
+        return Documents.Canonical(new JsonObject { ["spec"] = new JsonObject { ["template"] = replace } })!;
     }
 
     public static bool Matches(KubeObject revision, JsonNode patch) =>
         JsonNode.DeepEquals(Documents.Canonical(revision.Root.Get("data").Node()), patch);
 
-    /// <summary>Finds or makes the revision of the present template; one that comes back gets the newest number.</summary>
+    /// <summary>
+    /// Finds or creates the revision of the current template. After a rollback, the reused revision gets the highest number.
+    /// </summary>
     public async Task<RevisionState> SyncAsync(KubeObject owner, LabelMatch selector, CancellationToken cancellation)
     {
         List<KubeObject> all = await _claims.ClaimAsync(owner, selector, _ => true, cancellation);
@@ -74,7 +80,7 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
             }
             catch (StatusException e) when (e.IsNotFound || e.IsConflict)
             {
-                // Gone already.
+                // The revision was already deleted or recreated.
             }
         }
     }
@@ -99,7 +105,7 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Ours, and the cache is behind; or another template of the same hash: then the next name is tried.
+                // Either the cache does not show our own revision yet, or the hash collided and the next name is tried.
                 KubeObject there = await client.GetAsync(Resources.ControllerRevisions,
                     new ObjectKey(owner.Namespace, owner.Name + "-" + hash), cancellation);
                 if (Matches(there, patch) && Owners.IsControlledBy(there, owner))

@@ -5,9 +5,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Shared;
 
 /// <summary>
-/// The short name of a pod template: FNV-1a 32 over its canonical JSON and the collision count, as a decimal in the alphabet without
-/// vowels (upstream: ComputeHash and rand.SafeEncodeString; there the bytes are a Go dump, so the values differ and may).
+/// The hash of a pod template: 32-bit FNV-1a over its canonical JSON and the collision count, with the decimal digits mapped to an alphabet
+/// without vowels. Upstream hashes a Go dump of the template, so its values differ, which is allowed.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/controller_utils.go ComputeHash, rand.SafeEncodeString</remarks>
 internal static class TemplateHash
 {
     private const string Alphabet = "bcdfghjklmnpqrstvwxz2456789";

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Kapell.Controllers.Shared;
 
-/// <summary>Times as API objects write them.</summary>
+/// <summary>Formats and parses the timestamps of API objects.</summary>
 internal static class Times
 {
     /// <summary>metav1.Time: whole seconds, UTC.</summary>

@@ -7,12 +7,13 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.StatefulSets;
 
 /// <summary>
-/// Carries out <c>persistentVolumeClaimRetentionPolicy</c>: a claim that is to go with its set, or with a pod that is scaled away, belongs
-/// to it, and the garbage collector does the rest (stateful_set_utils.go updateClaimOwnerRefForSetAndPod).
+/// Implements <c>persistentVolumeClaimRetentionPolicy</c> with owner references: a claim that must be deleted with its StatefulSet or with
+/// a scaled-down pod gets that object as its owner, and the garbage collector deletes it.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/statefulset/stateful_set_utils.go updateClaimOwnerRefForSetAndPod</remarks>
 internal sealed class ClaimOwners(KubeClient client, Informer claims)
 {
-    /// <summary>Gives the claims of these pods to whom they belong by now. Comes before any of the pods is deleted.</summary>
+    /// <summary>Updates the owner references of these pods' claims. Must run before any of the pods is deleted.</summary>
     public async Task SetAsync(KubeObject set, IEnumerable<KubeObject> pods, CancellationToken cancellation)
     {
         foreach (KubeObject pod in pods)
@@ -29,18 +30,18 @@ internal sealed class ClaimOwners(KubeClient client, Informer claims)
         }
     }
 
-    /// <summary>True while a claim of this number still goes away with an earlier pod: a new pod must not take it.</summary>
+    /// <summary>True while a claim of this ordinal is terminating or still owned by a previous pod. A new pod must not use it.</summary>
     public bool AreGoing(KubeObject set, int ordinal) =>
         Of(set, ordinal).Any(c => c.IsDeleting || Owners.Of(c).Any(o => o.Kind == "Pod" && o.Name == StatefulPods.PodName(set, ordinal)));
 
-    /// <returns>The owners that the claim should have; null when it has them, or when it is none of ours to decide.</returns>
+    /// <returns>The claim's desired owner references; null if they are correct or must not be changed.</returns>
     public static JsonArray? Wanted(KubeObject set, KubeObject pod, KubeObject claim)
     {
         OwnerReference[] now = [.. Owners.Of(claim)];
         if (now.Any(o => (o.Kind == set.Kind && o.Name == set.Name && o.Uid != set.Uid)
             || (o.Kind == "Pod" && o.Name == pod.Name && o.Uid != pod.Uid)))
         {
-            return null; // It goes with an earlier set or pod of the name.
+            return null; // A previous StatefulSet or pod of the same name owns the claim.
         }
 
         bool isTaken = now.Any(o => o.Controller && o.Uid != set.Uid && o.Uid != pod.Uid);

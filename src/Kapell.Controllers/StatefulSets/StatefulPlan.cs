@@ -5,9 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.StatefulSets;
 
-/// <summary>
-/// What one pass over a stateful set does: pods to make (by ordinal), to delete, to give their identity back, and claims to look after.
-/// </summary>
+/// <summary>The actions of one StatefulSet sync: pods to create (by ordinal), delete or relabel, and claims to check.</summary>
 internal sealed record StatefulStep
 {
     public List<int> Create { get; } = [];
@@ -16,14 +14,15 @@ internal sealed record StatefulStep
 
     public List<(KubeObject Pod, int Ordinal)> Repair { get; } = [];
 
-    /// <summary>Ordinals of pending pods: a claim of theirs may be missing.</summary>
+    /// <summary>The ordinals of pending pods, whose claims may be missing.</summary>
     public List<int> Pending { get; } = [];
 
-    /// <summary>A pod among <see cref="Delete"/> goes because of its revision, not its number.</summary>
+    /// <summary>The pod in <see cref="Delete"/> that a rolling update replaces, if any.</summary>
     public KubeObject? Updated { get; set; }
 }
 
-/// <summary>The order of a stateful set's steps (stateful_set_control.go). Pure.</summary>
+/// <summary>Plans the ordered creation, deletion and update of a StatefulSet's pods. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/statefulset/stateful_set_control.go</remarks>
 internal static class StatefulPlan
 {
     private const int BurstReplicas = 500;
@@ -33,7 +32,7 @@ internal static class StatefulPlan
         StatefulStep step = new();
         int start = StatefulPods.Start(set);
         long count = set.Spec.Long("replicas", 1);
-        // A set may ask for two billion pods. A pass looks at the numbers up to the last pod there is, and at a burst of new ones.
+        // spec.replicas can be two billion, so a sync covers only the ordinals up to the highest existing pod, plus one burst.
         long highest = pods.Select(p => (long)StatefulPods.Ordinal(set, p.Name)).Where(o => o - start < count).DefaultIfEmpty(-1).Max();
         KubeObject?[] replicas = new KubeObject?[Math.Min(count, Math.Max(0, highest + 1 - start) + BurstReplicas)];
         List<KubeObject> condemned = [];
@@ -67,7 +66,7 @@ internal static class StatefulPlan
         return step;
     }
 
-    /// <summary>The revision a missing pod is made at: below the partition the current one, else the update.</summary>
+    /// <summary>Returns the revision for a new pod: the current revision below the partition, otherwise the update revision.</summary>
     public static KubeObject RevisionFor(KubeObject set, KubeObject current, KubeObject update, int ordinal)
     {
         JsonElement strategy = set.Spec.Get("updateStrategy");
@@ -118,7 +117,7 @@ internal static class StatefulPlan
         return status;
     }
 
-    // True when the pass must stop here: in order, each pod must be available before the next one is touched.
+    // Returns true if the sync must stop here: with OrderedReady, each pod must be available before the next is processed.
     private static bool Replicas(KubeObject set, KubeObject?[] replicas, int start, bool ordered, DateTimeOffset now, StatefulStep step)
     {
         for (int i = 0; i < replicas.Length; i++)
@@ -141,7 +140,7 @@ internal static class StatefulPlan
             return true;
         }
 
-        // Also a pod that ended well runs again: a stateful set never completes.
+        // Succeeded pods are recreated too, because a StatefulSet never completes.
         if (pod.IsFinished())
         {
             if (!pod.IsDeleting)
@@ -170,8 +169,8 @@ internal static class StatefulPlan
         return false;
     }
 
-    // In order we come here only when all that stay are available; of those that go, the lowest
-    // that is not may go though others wait for it.
+    // With OrderedReady this runs only when all remaining pods are available. An unavailable condemned pod is deleted only if it is the
+    // lowest unavailable one.
     private static bool Condemned(KubeObject set, List<KubeObject> condemned, bool ordered, DateTimeOffset now, StatefulStep step)
     {
         KubeObject? firstUnavailable = condemned.FindLast(p => !IsAvailable(set, p, now));
@@ -202,7 +201,7 @@ internal static class StatefulPlan
         return false;
     }
 
-    // From the highest ordinal down to the partition, as many at once as maxUnavailable (1) leaves.
+    // Updates pods from the highest ordinal down to the partition, within maxUnavailable (default 1).
     private static void Update(KubeObject set, KubeObject?[] replicas, KubeObject update, DateTimeOffset now, StatefulStep step)
     {
         JsonElement rolling = set.Spec.Get("updateStrategy", "rollingUpdate");
@@ -214,7 +213,8 @@ internal static class StatefulPlan
             return;
         }
 
-        long beyond = set.Spec.Long("replicas", 1) - replicas.Length; // not made yet either
+        // Pods beyond this sync's range do not exist yet, so they are unavailable.
+        long beyond = set.Spec.Long("replicas", 1) - replicas.Length;
         long left = max - beyond - replicas.Count(p => p is null || !IsAvailable(set, p, now));
         for (int i = replicas.Length - 1; i >= partition && left > 0; i--)
         {

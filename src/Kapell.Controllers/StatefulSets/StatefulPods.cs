@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.StatefulSets;
 
-/// <summary>Names, identity and claims of a stateful set's pods (stateful_set_utils.go). Pure.</summary>
+/// <summary>Names, identity and claims of a StatefulSet's pods. Pure.</summary>
+/// <remarks>Kubernetes: pkg/controller/statefulset/stateful_set_utils.go</remarks>
 internal static class StatefulPods
 {
     public const string RevisionLabel = "controller-revision-hash";
@@ -15,7 +16,7 @@ internal static class StatefulPods
     private const string NameLabel = "statefulset.kubernetes.io/pod-name";
     private const string IndexLabel = "apps.kubernetes.io/pod-index";
 
-    /// <summary>-1 when the name is not SET-NUMBER.</summary>
+    /// <summary>Returns a pod's ordinal, or -1 if its name is not of the form SET-NUMBER.</summary>
     public static int Ordinal(KubeObject set, string podName)
     {
         string prefix = set.Name + "-";
@@ -33,9 +34,7 @@ internal static class StatefulPods
 
     public static bool IsHealthy(this KubeObject pod) => pod.IsRunningAndReady() && !pod.IsDeleting;
 
-    /// <summary>
-    /// A pod of the revision's template with the identity of its ordinal; claims take the place of volumes of the same name.
-    /// </summary>
+    /// <summary>Builds the pod of an ordinal from a revision's template. Claim templates replace volumes of the same name.</summary>
     public static JsonObject Make(KubeObject set, KubeObject revision, int ordinal)
     {
         JsonElement template = JsonDocument.Parse(JsonBytes.Of(RevisionHistory.Template(revision))).RootElement;
@@ -62,7 +61,7 @@ internal static class StatefulPods
 
     public static string ClaimName(KubeObject set, string template, int ordinal) => $"{template}-{set.Name}-{Text(ordinal)}";
 
-    /// <summary>The claims the pod of an ordinal needs, as documents to create.</summary>
+    /// <summary>Builds the PersistentVolumeClaims for the pod of an ordinal.</summary>
     public static IReadOnlyList<JsonObject> Claims(KubeObject set, int ordinal)
     {
         List<JsonObject> claims = [];
@@ -88,7 +87,7 @@ internal static class StatefulPods
         return claims;
     }
 
-    /// <summary>Identity and storage are as they should be; a pod that was adopted or edited may lack its labels.</summary>
+    /// <summary>True if the pod's identity labels and claims match its ordinal. An adopted or edited pod may lack the labels.</summary>
     public static bool Matches(KubeObject set, KubeObject pod, int ordinal)
     {
         Dictionary<string, string> claims = pod.Spec.Items("volumes").Where(v => v.Has("persistentVolumeClaim"))
@@ -98,7 +97,7 @@ internal static class StatefulPods
                 .All(t => claims.GetValueOrDefault(t) == ClaimName(set, t, ordinal));
     }
 
-    /// <summary>The patch that brings a pod's identity labels back.</summary>
+    /// <summary>Builds the patch that restores a pod's identity labels.</summary>
     public static JsonObject IdentityPatch(KubeObject pod, int ordinal) => new()
     {
         ["metadata"] = new JsonObject

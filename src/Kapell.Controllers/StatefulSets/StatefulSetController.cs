@@ -11,9 +11,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.StatefulSets;
 
 /// <summary>
-/// Pods with lasting names, made and taken down in order (pkg/controller/statefulset). A name is its own guard against making a pod
-/// twice: the server refuses the second. Claims of templates are made as objects; nothing binds them here.
+/// Manages the pods of StatefulSets, which have stable names and are created and deleted in order. No expectations are needed, because the
+/// API server rejects a second pod of the same name. Claims are created here and bound by the volume binder.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/statefulset</remarks>
 internal sealed class StatefulSetController : IReconciler<ObjectKey>
 {
     private static readonly TimeSpan ClaimsAgain = TimeSpan.FromSeconds(1);
@@ -149,7 +150,7 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Ours, and the cache is behind; or a stranger has the name: we are woken or try again when it changes.
+            // Either the cache does not show our own pod yet, or another owner's pod has the name, which is an error and is retried.
             if (_pods.Get(new ObjectKey(set.Namespace, name)) is { } there && !Owners.IsControlledBy(there, set))
             {
                 throw;
@@ -170,7 +171,7 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
     {
         foreach (JsonObject claim in StatefulPods.Claims(set, ordinal))
         {
-            // Made with a name.
+            // StatefulPods.Claims always sets metadata.name.
             string what = $"create Claim {claim["metadata"]!["name"]} Pod {StatefulPods.PodName(set, ordinal)} in StatefulSet {set.Name}";
             try
             {
@@ -179,7 +180,7 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // A claim outlives its pod: the next pod of that ordinal takes it over.
+                // A claim outlives its pod and is reused by the next pod of that ordinal.
             }
             catch (StatusException e)
             {
@@ -193,14 +194,14 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
     {
         try
         {
-            // The version too: a late cache still shows a pod as alive that was deleted a moment ago.
+            // The resourceVersion precondition prevents a repeated delete when a stale cache still shows the pod as running.
             await _client.DeleteAsync(Resources.Pods, pod.Key,
                 new DeleteOptions { PreconditionUid = pod.Uid, PreconditionResourceVersion = pod.ResourceVersion }, cancellation);
             _events.Normal(set, "SuccessfulDelete", $"delete Pod {pod.Name} in StatefulSet {set.Name} successful");
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Gone already.
+            // The pod was already deleted or has changed.
         }
         catch (StatusException e)
         {

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Controllers.StorageMigrations;
 
-/// <summary>Runs a controller once the server serves its API, which is off by default.</summary>
-/// <param name="path">Such as <c>/apis/storagemigration.k8s.io/v1beta1</c>.</param>
+/// <summary>Starts a controller once the API server serves its API group, which is disabled by default.</summary>
+/// <param name="path">The group's discovery path, such as <c>/apis/storagemigration.k8s.io/v1beta1</c>.</param>
 internal sealed class OptionalController(KubeClient client, string path, TimeProvider time, ILogger log, Func<IController> create)
     : IController
 {
@@ -26,11 +26,11 @@ internal sealed class OptionalController(KubeClient client, string path, TimePro
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                // Not switched on.
+                // The API is not enabled: check again later.
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
-                Log.Trouble(log, path, "the server does not say yet whether it serves this: " + ExceptionText.Of(e));
+                Log.Trouble(log, path, "API discovery failed, trying again: " + ExceptionText.Of(e));
                 pause = RetryPause;
             }
 

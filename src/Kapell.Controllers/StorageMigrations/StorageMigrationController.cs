@@ -11,16 +11,17 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.StorageMigrations;
 
 /// <summary>
-/// Writes every object of a resource again, without changes, so that the store holds it in the present version and under the present key
-/// (pkg/controller/storageversionmigrator). Then old versions of a custom resource may be dropped from its definition.
+/// Rewrites every object of a resource unchanged, so that it is stored in the current storage version and with the current encryption key.
+/// Old versions of a custom resource can then be removed from its CRD.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/storageversionmigrator</remarks>
 internal sealed class StorageMigrationController : IReconciler<ObjectKey>
 {
     private const string Reason = "StorageVersionMigration";
     private const int PageSize = 500;
     private const int FaultsNamed = 3;
 
-    // A definition that was made a moment ago may not be served yet.
+    // How long to wait for an unknown resource: a CRD that was just created may not be served yet.
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
     private static readonly GroupVersionResource Migrations = new("storagemigration.k8s.io", "v1beta1", "storageversionmigrations");
     private readonly KubeClient _client;
@@ -58,7 +59,7 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        // The cache may not have our last word yet.
+        // Check the live object, because the cache may not show our own final status yet.
         if (IsOver(await _client.GetAsync(Migrations, key, cancellation)))
         {
             return ReconcileResult.Done;
@@ -105,7 +106,7 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
     private static bool IsOver(KubeObject migration) =>
         migration.Status.Items("conditions").Any(static c => c.Text("type") is "Succeeded" or "Failed" && c.Text("status") == "True");
 
-    /// <summary>The resource in the version that its group prefers, or in another one that has it.</summary>
+    /// <summary>Finds the resource in its group's preferred version, or else in another version that serves it.</summary>
     private async Task<GroupVersionResource?> FindAsync(string group, string resource, CancellationToken cancellation)
     {
         try
@@ -130,15 +131,13 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Nobody serves the group.
+            // The API group is not served.
         }
 
         return null;
     }
 
-    /// <summary>
-    /// All objects before the first is written: writing takes longer than the server keeps the version of a list that is read in pages.
-    /// </summary>
+    /// <summary>Lists all objects before any is rewritten, because a continue token would expire during the writes.</summary>
     private async Task<(List<StoredState> All, string ResourceVersion)> ListAsync(GroupVersionResource resource,
         CancellationToken cancellation)
     {
@@ -157,7 +156,7 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
     }
 
     /// <summary>
-    /// Uid and version see to it that only this very object is written: whoever changed it meanwhile has written it anew.
+    /// Rewrites one object with UID and resourceVersion preconditions. An object that changed since the list has been rewritten already.
     /// </summary>
     private async Task RewriteAsync(GroupVersionResource resource, StoredState one, List<string> faults, CancellationToken cancellation)
     {
@@ -168,7 +167,7 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Deleted, or written by somebody else.
+            // The object was deleted, or another client has rewritten it.
         }
         catch (StatusException e) when (e.Code is >= 400 and < 500 and not 429)
         {

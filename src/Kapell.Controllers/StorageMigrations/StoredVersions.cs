@@ -4,14 +4,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.StorageMigrations;
 
-/// <summary>
-/// Which versions of a custom resource may still lie in the store, as its definition says in <c>status.storedVersions</c>.
-/// </summary>
+/// <summary>Maintains a CRD's <c>status.storedVersions</c>, the versions in which its objects may still be stored.</summary>
 internal sealed class StoredVersions(KubeClient client)
 {
     private static readonly GroupVersionResource Definitions = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
 
-    /// <summary>Null for a built-in resource, or one of another server.</summary>
+    /// <summary>Returns the resource's CRD; null for a built-in or aggregated resource.</summary>
     public async Task<KubeObject?> DefinitionAsync(GroupVersionResource resource, CancellationToken cancellation)
     {
         try
@@ -25,8 +23,8 @@ internal sealed class StoredVersions(KubeClient client)
         }
     }
 
-    /// <param name="before">The definition as it was before the first object was written again: only if it is still the same are all
-    /// objects in its version.</param>
+    /// <summary>Reduces storedVersions to the storage version, unless the CRD changed during the migration.</summary>
+    /// <param name="before">The CRD as it was before the first object was rewritten.</param>
     public async Task KeepOnlyPresentAsync(KubeObject before, CancellationToken cancellation)
     {
         KubeObject now = await client.GetAsync(Definitions, before.Key, cancellation);
@@ -45,7 +43,7 @@ internal sealed class StoredVersions(KubeClient client)
         }
         catch (StatusException e) when (e.IsConflict)
         {
-            // Somebody changes the definition right now. The list stays longer than need be, which harms nobody.
+            // The CRD is being changed concurrently. An extra entry in storedVersions is harmless.
         }
     }
 }

@@ -9,9 +9,9 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Volumes;
 
 /// <summary>
-/// Lets a deleted VolumeAttributesClass go once no volume and no claim names it (pkg/controller/volume/vacprotection). Admission gives each
-/// new one the finalizer that holds it until then.
+/// Removes the protection finalizer, which admission adds, from a deleted VolumeAttributesClass once no volume or claim refers to it.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/volume/vacprotection</remarks>
 internal sealed class AttributesClassProtection : IReconciler<ObjectKey>
 {
     private const string Finalizer = "kubernetes.io/vac-protection";
@@ -34,7 +34,7 @@ internal sealed class AttributesClassProtection : IReconciler<ObjectKey>
         _users = [context.Informers.For(Resources.PersistentVolumes), context.Informers.For(Resources.PersistentVolumeClaims)];
         foreach (Informer users in _users)
         {
-            // A user that has changed names another class now: any of the deleted ones may have lost its last user.
+            // A changed volume or claim may have been the last reference to any terminating class, so recheck them all.
             users.AddHandler(InformerHandler.ForAll(_ =>
             {
                 foreach (KubeObject c in _classes.Store.List().Where(static c => c.IsDeleting))
@@ -72,7 +72,7 @@ internal sealed class AttributesClassProtection : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Somebody else took the finalizer away.
+            // The class was already deleted.
         }
 
         return ReconcileResult.Done;

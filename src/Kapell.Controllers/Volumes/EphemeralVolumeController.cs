@@ -10,7 +10,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Volumes;
 
-/// <summary>Makes the claims that a pod's ephemeral volumes describe; they go with the pod (pkg/controller/volume/ephemeral).</summary>
+/// <summary>Creates the claims of a pod's generic ephemeral volumes. The pod owns them, so they are deleted with it.</summary>
+/// <remarks>Kubernetes: pkg/controller/volume/ephemeral</remarks>
 internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
 {
     private readonly KubeClient _client;
@@ -78,7 +79,7 @@ internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
             }
             catch (StatusException e) when (e.IsAlreadyExists || PodControl.IsNamespaceTerminating(e))
             {
-                // The cache will show it, or everything here is going.
+                // The claim exists but is not in the cache yet, or the namespace is terminating.
             }
         }
 

@@ -13,12 +13,13 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Volumes;
 
 /// <summary>
-/// Asks storage drivers to attach the volumes of a node's pods to the node, and to detach them when no pod there has them any more
-/// (pkg/controller/volume/attachdetach). A key is a node.
+/// Creates VolumeAttachments for the CSI volumes of a node's pods, and deletes them when no pod on the node needs them. The queue keys are
+/// nodes.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/volume/attachdetach</remarks>
 internal sealed class VolumeAttacher : IReconciler<ObjectKey>
 {
-    private const string ByNode = "node"; // an index that other controllers have, too
+    private const string ByNode = "node"; // this pod index is shared with other controllers
     private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
     private static readonly GroupVersionResource Drivers = new("storage.k8s.io", "v1", "csidrivers");
     private static readonly TimeSpan Again = TimeSpan.FromSeconds(5);
@@ -99,7 +100,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
             string handle = _volumes.Get(new ObjectKey("", volume))?.Spec.Get("csi").Text("volumeHandle") ?? "";
             if (mounted.Contains($"kubernetes.io/csi/{left.Spec.Text("attacher")}^{handle}"))
             {
-                isWaiting = true; // The node still writes to it.
+                isWaiting = true; // The node still reports the volume in volumesInUse.
                 continue;
             }
 
@@ -109,7 +110,8 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         return isWaiting ? ReconcileResult.After(Again) : ReconcileResult.Done;
     }
 
-    /// <summary>The name by which the node looks for it (csi_attacher.go getAttachmentName).</summary>
+    /// <summary>Returns the VolumeAttachment name that the kubelet expects.</summary>
+    /// <remarks>Kubernetes: pkg/volume/csi/csi_attacher.go getAttachmentName</remarks>
     private static string NameOf(KubeObject volume, string node)
     {
         JsonElement csi = volume.Spec.Get("csi");
@@ -136,7 +138,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // The cache will show it.
+            // The VolumeAttachment exists but is not in the cache yet.
         }
     }
 
@@ -148,7 +150,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Somebody was faster.
+            // The VolumeAttachment was already deleted or recreated.
         }
     }
 }

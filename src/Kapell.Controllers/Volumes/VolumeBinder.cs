@@ -11,9 +11,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Volumes;
 
 /// <summary>
-/// Brings claims and volumes together, and has provisioners make volumes that are missing (pkg/controller/volume/persistentvolume). A key
-/// with a namespace is a claim, one without is a volume.
+/// Binds claims to volumes, and asks external provisioners for missing volumes. A queue key with a namespace is a claim; one without is a
+/// volume.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/volume/persistentvolume</remarks>
 internal sealed class VolumeBinder : IReconciler<ObjectKey>
 {
     private const string NoProvisioner = "kubernetes.io/no-provisioner";
@@ -47,7 +48,7 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
             }
         }));
         _volumes.AddHandler(InformerHandler.ForAll(VolumeSeen));
-        _volumes.AddHandler(new InformerHandler { OnUpdated = (old, _) => AddClaimOf(old) }); // it may have lost the volume
+        _volumes.AddHandler(new InformerHandler { OnUpdated = (old, _) => AddClaimOf(old) }); // the previous claim may have lost the volume
         _classes.AddHandler(InformerHandler.ForAll(c =>
         {
             AddWaiting(c.Name);
@@ -124,7 +125,8 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         else if (!claim.Spec.Has("storageClassName") && !claim.Annotations.ContainsKey(VolumeAnnotations.OldClass)
             && VolumeAnnotations.DefaultClassOf(_classes.List()) is { } usual)
         {
-            // The claim is older than the default class (upstream: pv_controller.go assignDefaultStorageClass).
+            // Assign a default class that was created after the claim.
+            // Kubernetes: pkg/controller/volume/persistentvolume/pv_controller.go assignDefaultStorageClass
             JsonObject changed = claim.ToNode();
             changed.Child("spec")["storageClassName"] = usual;
             await _client.UpdateAsync(Resources.PersistentVolumeClaims, key, changed, cancellation);
@@ -146,7 +148,7 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         bool wasBound = claim.Annotations.ContainsKey(VolumeAnnotations.BindCompleted);
         if (volume is null && !wasBound)
         {
-            return; // The person who wrote the name may make the volume later.
+            return; // The claim is pre-bound to a volume that may be created later.
         }
 
         if (volume is null || (volume.Spec.Has("claimRef") && !VolumeMatch.IsReservedFor(volume, claim)))
@@ -163,7 +165,7 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         await BindAsync(claim, volume, cancellation);
     }
 
-    /// <summary>First the volume says whose it is, then the claim: half of that is finished by the next try.</summary>
+    /// <summary>Binds the volume first, then the claim. The steps are idempotent, so the next sync completes a partial binding.</summary>
     private async Task BindAsync(KubeObject claim, KubeObject volume, CancellationToken cancellation)
     {
         if (volume.Spec.Get("claimRef").Text("uid") != claim.Uid)
@@ -267,7 +269,8 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         System.Text.Json.JsonElement reference = volume.Spec.Get("claimRef");
         if (reference.Text("uid").Length == 0)
         {
-            await SetPhaseAsync(Resources.PersistentVolumes, volume, "Available", cancellation); // reserved, and the claim has not come yet
+            // Pre-bound to a claim that is not bound yet.
+            await SetPhaseAsync(Resources.PersistentVolumes, volume, "Available", cancellation);
             return ReconcileResult.Done;
         }
 
@@ -275,19 +278,19 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         KubeObject? claim = _claims.Get(owner) ?? await FindAsync(owner, cancellation);
         if (claim?.Uid == reference.Text("uid"))
         {
-            return ReconcileResult.Done; // the claim's own turn does the rest
+            return ReconcileResult.Done; // the claim's sync completes the binding
         }
 
         if (volume.Status.Text("phase") is not ("Released" or "Failed"))
         {
-            // Retained ones stay so until a person looks at them. Who made a volume deletes it when it sees this.
+            // A Released volume is deleted by its provisioner, or with reclaim policy Retain waits for an administrator.
             await SetPhaseAsync(Resources.PersistentVolumes, volume, "Released", cancellation);
         }
 
         return ReconcileResult.Done;
     }
 
-    /// <summary>Asks the server: a cache that is late must not cost anybody his data.</summary>
+    /// <summary>Reads the claim from the API server: releasing a volume because of a stale cache could delete its data.</summary>
     private async Task<KubeObject?> FindAsync(ObjectKey claim, CancellationToken cancellation)
     {
         try

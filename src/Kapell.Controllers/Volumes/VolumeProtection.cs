@@ -10,9 +10,10 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Volumes;
 
 /// <summary>
-/// Lets a deleted claim go once no pod uses it, and a deleted volume once no claim has it (pkg/controller/volume/pvcprotection and
-/// pvprotection). Admission gives each new one the finalizer that holds it until then.
+/// Removes the protection finalizer, which admission adds, from a deleted claim once no pod uses it, and from a deleted volume once it is
+/// no longer bound.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/volume/pvcprotection, pkg/controller/volume/pvprotection</remarks>
 internal sealed class VolumeProtection : IReconciler<ObjectKey>
 {
     private const string PodIndex = "claim";
@@ -77,7 +78,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Gone already.
+            // The object was already deleted.
         }
 
         return ReconcileResult.Done;
