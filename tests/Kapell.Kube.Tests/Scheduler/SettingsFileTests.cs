@@ -50,7 +50,7 @@ public sealed class SettingsFileTests
 
     [Theory]
     [InlineData("podInitialBackofSeconds: 1", "podInitialBackofSeconds: there is no such field")]
-    [InlineData("percentageOfNodesToScore: 101", "percentageOfNodesToScore: 101 is no whole number from 0 to 100")]
+    [InlineData("percentageOfNodesToScore: 101", "percentageOfNodesToScore: 101 is not an integer from 0 to 100")]
     [InlineData("parallelism: 4", "parallelism: cannot be chosen: one thread places all pods")]
     [InlineData("profiles: [{}, {}]", "schedulerName: another profile has the name default-scheduler")]
     [InlineData("profiles: [{plugins: {score: {enabled: [{name: Foo}]}}}]",
@@ -69,7 +69,7 @@ public sealed class SettingsFileTests
     [InlineData("leaderElection: {leaseDuration: 5s}", "leaderElection.leaseDuration: is not longer than renewDeadline")]
     [InlineData("leaderElection: {leaseDuration: soon}", "leaderElection.leaseDuration: ")]
     [InlineData("extenders: [{urlPrefix: 'http://127.0.0.1:1', preemptVerb: p}]",
-        "extenders[0].preemptVerb: extenders are not asked which pods to end")]
+        "extenders[0].preemptVerb: preemption through extenders is not supported")]
     public void Invalid_settings_are_refused_with_their_field_and_the_next_step(string yaml, string message)
     {
         SettingsException refused = Assert.Throws<SettingsException>(() => PlacementLab.Settings(yaml));
