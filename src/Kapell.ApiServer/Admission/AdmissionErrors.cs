@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Refusals with upstream's naming of the object (apiserver/pkg/admission/errors.go extractResourceName).</summary>
+/// <summary>Builds admission errors that name the object as upstream does.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/errors.go extractResourceName</remarks>
 internal static class AdmissionErrors
 {
     public static StatusException Forbidden(AdmissionRequest request, string why) =>
@@ -21,7 +22,7 @@ internal static class AdmissionErrors
         return name.Length > 0 ? name : generate.Length > 0 ? generate : "Unknown";
     }
 
-    /// <summary>A whole pod on its way in, not one of its subresources.</summary>
+    /// <summary>True if the request is for a pod itself, not for one of its subresources.</summary>
     public static bool IsPod(AdmissionRequest request) =>
         request.Definition is { Group: "", Plural: "pods" } && request.Subresource.Length == 0;
 

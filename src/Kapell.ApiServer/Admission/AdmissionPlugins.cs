@@ -2,9 +2,8 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// The names that --enable-admission-plugins and --disable-admission-plugins take (pkg/kubeapiserver/options/plugins.go).
-/// </summary>
+/// <summary>The plugin names that --enable-admission-plugins and --disable-admission-plugins accept.</summary>
+/// <remarks>Kubernetes: pkg/kubeapiserver/options/plugins.go</remarks>
 internal static class AdmissionPlugins
 {
     private static readonly string[] OnByDefault =
@@ -24,7 +23,7 @@ internal static class AdmissionPlugins
         "PodTolerationRestriction",
     ];
 
-    /// <summary>Upstream's others. To leave them out is easy.</summary>
+    /// <summary>Upstream plugins that this server lacks. Disabling one is accepted, enabling one is an error.</summary>
     private static readonly string[] Missing =
     [
         "AlwaysDeny", "ClusterTrustBundleAttest", "ExtendedResourceToleration", "ImagePolicyWebhook", "LimitPodHardAntiAffinityTopology",
@@ -32,7 +31,7 @@ internal static class AdmissionPlugins
         "PodTopologyLabels",
     ];
 
-    /// <exception cref="FlagException">Somebody counts on a guard that would not be there.</exception>
+    /// <exception cref="FlagException">A plugin is unknown, both enabled and disabled, or enabled but not implemented.</exception>
     public static void Check(IReadOnlyList<string> enabled, IReadOnlyList<string> disabled)
     {
         if (enabled.FirstOrDefault(Missing.Contains) is { } missing)

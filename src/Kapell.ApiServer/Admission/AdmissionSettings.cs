@@ -4,14 +4,15 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>The file of <c>--admission-control-config-file</c>: settings of single plugins (apiserver/pkg/admission/config.go).</summary>
+/// <summary>The per-plugin settings from the file of <c>--admission-control-config-file</c>.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/config.go</remarks>
 internal sealed class AdmissionSettings
 {
     private static readonly string[] Configurable = ["EventRateLimit", "PodSecurity"];
     private readonly Dictionary<string, (string Path, JsonObject Settings)> _plugins = new(StringComparer.Ordinal);
 
-    /// <param name="path">Empty: no plugin has any.</param>
-    /// <exception cref="FormatException">Something is wrong in it; the message names the field.</exception>
+    /// <param name="path">The configuration file. Empty: no plugin has settings.</param>
+    /// <exception cref="FormatException">The file is invalid; the message names the field.</exception>
     public static AdmissionSettings Read(string path)
     {
         AdmissionSettings all = new();
@@ -46,10 +47,7 @@ internal sealed class AdmissionSettings
         return all;
     }
 
-    /// <summary>Null when the file says nothing of the plugin.</summary>
-    /// <param name="plugin">Its name.</param>
-    /// <param name="group">Of the settings.</param>
-    /// <param name="kind">Of the settings.</param>
+    /// <summary>Returns a plugin's settings after checking their API group and kind, or null if the file has none for the plugin.</summary>
     public JsonObject? Of(string plugin, string group, string kind)
     {
         if (!_plugins.TryGetValue(plugin, out (string Path, JsonObject Settings) found))
@@ -62,7 +60,7 @@ internal sealed class AdmissionSettings
             : throw new FormatException($"{found.Path}: the settings of {plugin} must be a {kind} of {group}");
     }
 
-    /// <exception cref="FormatException">With all that is wrong in the settings of a plugin.</exception>
+    /// <exception cref="FormatException">There are errors in the plugin's settings; the message lists all of them.</exception>
     public static void Demand(string plugin, IReadOnlyList<FieldError> errors)
     {
         if (errors.Count > 0)

@@ -5,15 +5,15 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Pods ask the registry for their images at each start, so only who may pull an image uses it, also where a node has it already
-/// (upstream: plugin/pkg/admission/alwayspullimages).
+/// Sets the image pull policy of pods to Always, so that a pod needs registry credentials even for an image that is cached on its node.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/alwayspullimages</remarks>
 internal sealed class AlwaysPullImages : IAdmission
 {
     private const string Always = "Always";
     private static readonly string[] Lists = ["initContainers", "containers", "ephemeralContainers"];
 
-    /// <summary>Ephemeral containers count too: they are containers of somebody who names an image.</summary>
+    /// <summary>Includes the ephemeralcontainers subresource, because ephemeral containers name images too.</summary>
     public bool Handles(AdmissionRequest request) =>
         request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && AdmissionErrors.Is(request, "", "pods")
         && request.Subresource is "" or "ephemeralcontainers" && request.Object is not null;
@@ -39,7 +39,7 @@ internal sealed class AlwaysPullImages : IAdmission
             : throw AdmissionErrors.Forbidden(request, faults.Length == 1 ? faults[0] : $"[{string.Join(", ", faults)}]");
     }
 
-    /// <summary>Where a policy stands: of all containers and volumes that have an image the pod did not have before.</summary>
+    /// <summary>The pull policy fields of all containers and image volumes whose image is new in the pod.</summary>
     private static IEnumerable<(JsonObject Holder, string Field, FieldPath Path)> New(AdmissionRequest request)
     {
         HashSet<string> before = [.. All(request.OldObject).Select(static p => p.Image)];

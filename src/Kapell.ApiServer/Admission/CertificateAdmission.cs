@@ -8,10 +8,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Who may approve for a signer, and who may sign in its name (upstream: the plugins CertificateApproval, CertificateSigning and
-/// CertificateSubjectRestriction).
+/// Checks that a user may approve or sign a CSR for its signer, and refuses API client CSRs for system:masters. Implements the plugins
+/// CertificateApproval, CertificateSigning and CertificateSubjectRestriction.
 /// </summary>
-/// <param name="disabled">Which of the three are left out.</param>
+/// <param name="disabled">The names of the disabled admission plugins.</param>
 internal sealed class CertificateAdmission(IAuthorizer access, IReadOnlyList<string> disabled) : IAdmission
 {
     private const string Group = "certificates.k8s.io";
@@ -57,7 +57,7 @@ internal sealed class CertificateAdmission(IAuthorizer access, IReadOnlyList<str
             && read!.Subject.Organizations.Contains(AuthorizerUnion.PrivilegedGroup);
     }
 
-    /// <summary>A right for one signer, or for all of its domain.</summary>
+    /// <summary>True if the user may use the verb on this signer, or on all signers of its domain.</summary>
     private async ValueTask<bool> MayAsync(UserInfo user, string verb, string signer, CancellationToken cancellation)
     {
         AuthorizationAttributes one = new() { User = user, Verb = verb, Group = Group, Version = "*", Resource = "signers", Name = signer };

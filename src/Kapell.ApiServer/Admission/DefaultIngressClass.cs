@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>An ingress without a class gets the default one (upstream: the plugin DefaultIngressClass).</summary>
+/// <summary>The admission plugin DefaultIngressClass: assigns the default IngressClass to a new Ingress without a class.</summary>
 internal sealed class DefaultIngressClass(Func<IEnumerable<KubeObject>> classes) : IAdmission
 {
     private const string IsDefault = "ingressclass.kubernetes.io/is-default-class";

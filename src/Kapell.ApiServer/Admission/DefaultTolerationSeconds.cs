@@ -4,10 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// Pods stay a limited time on a node that is not ready or not reachable, unless they say otherwise (upstream:
-/// plugin/pkg/admission/defaulttolerationseconds).
-/// </summary>
+/// <summary>Adds time-limited tolerations for the not-ready and unreachable taints to pods that do not tolerate them yet.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/defaulttolerationseconds</remarks>
 internal sealed class DefaultTolerationSeconds((long NotReady, long Unreachable) seconds) : IAdmission
 {
     public bool Handles(AdmissionRequest request) =>

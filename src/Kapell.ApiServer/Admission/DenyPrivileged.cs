@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Refuses pods with new privileged containers, for <c>--allow-privileged=false</c>. Present ones stay.</summary>
+/// <summary>Refuses pods with new privileged containers, for <c>--allow-privileged=false</c>. Existing ones are kept.</summary>
 internal sealed class DenyPrivileged : IAdmission
 {
     private static readonly string[] Lists = ["containers", "initContainers", "ephemeralContainers"];

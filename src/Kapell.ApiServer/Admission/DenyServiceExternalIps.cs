@@ -5,9 +5,9 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Refuses new entries in a service's spec.externalIPs, because they would redirect traffic for any address. Present ones stay (upstream:
-/// plugin/pkg/admission/network/denyserviceexternalips).
+/// Refuses new entries in a service's spec.externalIPs, because they can redirect traffic for any address. Existing entries are kept.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/network/denyserviceexternalips</remarks>
 internal sealed class DenyServiceExternalIps : IAdmission
 {
     public bool Handles(AdmissionRequest request) =>

@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Admin access to devices that others use needs a label on the namespace, which only administrators can set (upstream:
-/// pkg/apis/resource/validation AuthorizedForAdmin).
+/// Refuses resource claims with adminAccess unless their namespace has the admin-access label. Admin access reaches devices that other pods
+/// use, and only administrators can set the label.
 /// </summary>
+/// <remarks>Kubernetes: pkg/apis/resource/validation AuthorizedForAdmin</remarks>
 internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
 {
     private const string Label = "resource.kubernetes.io/admin-access";

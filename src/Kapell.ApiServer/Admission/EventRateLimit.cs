@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Keeps a source that floods the store with events to a rate (upstream: plugin/pkg/admission/eventratelimit).</summary>
+/// <summary>Rate-limits the writing of Events, so that one source cannot flood the store.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/eventratelimit</remarks>
 internal sealed class EventRateLimit : IAdmission
 {
     public const string Name = "EventRateLimit";
@@ -13,8 +14,8 @@ internal sealed class EventRateLimit : IAdmission
     private readonly (string Type, RateByKey Rate)[] _limits;
 
     /// <param name="settings">A Configuration of eventratelimit.admission.k8s.io.</param>
-    /// <param name="time">For the rates.</param>
-    /// <exception cref="FormatException">No limits are given, or wrong ones.</exception>
+    /// <param name="time">The clock that refills the token buckets.</param>
+    /// <exception cref="FormatException">The limits are missing or invalid.</exception>
     public EventRateLimit(JsonObject? settings, TimeProvider time)
     {
         JsonObject[] limits = [.. (settings.Array("limits") ?? []).OfType<JsonObject>()];

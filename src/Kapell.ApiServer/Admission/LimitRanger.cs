@@ -5,10 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// Fills in the requests and limits that a namespace's LimitRanges give, and holds pods and claims to their bounds
-/// (plugin/pkg/admission/limitranger).
-/// </summary>
+/// <summary>Applies the default requests and limits of a namespace's LimitRanges, and enforces their bounds on pods and PVCs.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/limitranger</remarks>
 internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf) : IAdmission
 {
     private const string Note = "kubernetes.io/limit-ranger";

@@ -5,14 +5,14 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Where a service account says <c>enforce-mountable-secrets</c>, its pods use only the secrets that it lists
-/// (upstream: serviceaccount/admission.go limitSecretReferences).
+/// Restricts pods to the secrets that their service account lists, if it has the <c>enforce-mountable-secrets</c> annotation.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/serviceaccount/admission.go limitSecretReferences</remarks>
 internal static class MountableSecrets
 {
     private const string Annotation = "kubernetes.io/enforce-mountable-secrets";
 
-    /// <exception cref="StatusException">403: the pod uses another secret.</exception>
+    /// <exception cref="StatusException">403: the pod uses a secret that the service account does not list.</exception>
     public static void Check(AdmissionRequest request, KubeObject pod, KubeObject account)
     {
         if (account.Annotations.GetValueOrDefault(Annotation) != "true")

@@ -6,19 +6,20 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// No object without its namespace, none new in one that is ending, and three namespaces that never end
-/// (upstream: apiserver/pkg/admission/plugin/namespace/lifecycle).
+/// Refuses writes to missing namespaces, new objects in terminating namespaces, and the deletion of default, kube-system and kube-public.
 /// </summary>
-/// <param name="readNamespace">From the store itself; null when there is none.</param>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/namespace/lifecycle</remarks>
+/// <param name="readNamespace">Reads a namespace from the store, bypassing the cache; null if it does not exist.</param>
 internal sealed class NamespaceLifecycle(
     IObjectLookup objects, Func<ObjectKey, CancellationToken, Task<KubeObject?>> readNamespace, TimeProvider time) : IAdmission
 {
-    // Longer than memory lags behind the store. upstream: lifecycle/admission.go forceLiveLookupTTL
+    // How long the cache is bypassed after a namespace's deletion; longer than the cache lags behind the store.
+    // Kubernetes: apiserver/pkg/admission/plugin/namespace/lifecycle/admission.go forceLiveLookupTTL
     private static readonly TimeSpan Doubtful = TimeSpan.FromSeconds(30);
     private static readonly string[] Immortal = ["default", "kube-system", "kube-public"];
     private static readonly GroupResource Namespaces = new("", "namespaces");
 
-    /// <summary>Namespaces that somebody asked here to delete, and when: memory may not know of it yet.</summary>
+    /// <summary>Timestamps of recent delete requests by namespace. The cache may not show these deletions yet.</summary>
     private readonly ConcurrentDictionary<string, long> _asked = new(StringComparer.Ordinal);
 
     public bool Handles(AdmissionRequest request) =>
@@ -58,7 +59,7 @@ internal sealed class NamespaceLifecycle(
             return;
         }
 
-        // Memory may lag behind a namespace that was deleted, or deleted and made again.
+        // The cached namespace may be stale: it could have been deleted, or deleted and recreated.
         space = await readNamespace(key, cancellation);
         if (space is null)
         {

@@ -5,10 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// Limits what a kubelet may change in its own Node object: no labels or taints that attract pods of others (upstream: noderestriction
-/// admitNode).
-/// </summary>
+/// <summary>Limits what a kubelet may change in its own Node object, so that it cannot attract pods by labels or taints.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/noderestriction admitNode</remarks>
 internal static class NodeObjectRestriction
 {
     private const string Restricted = "node-restriction.kubernetes.io";
@@ -63,7 +61,7 @@ internal static class NodeObjectRestriction
         (now ?? []).Select(p => p.Key).Concat((before ?? []).Select(p => p.Key)).Distinct()
             .Where(k => !JsonNode.DeepEquals(now?[k], before?[k]));
 
-    /// <summary>Labels under kubernetes.io and k8s.io belong to the administrator, except those that a kubelet tells of itself.</summary>
+    /// <summary>True for labels under kubernetes.io and k8s.io, except those that a kubelet may set on its own node.</summary>
     private static bool IsForbidden(string key)
     {
         int slash = key.IndexOf('/', StringComparison.Ordinal);

@@ -9,9 +9,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// A kubelet writes only its own node, lease and pods, and gets tokens only for them (upstream: plugin/pkg/admission/noderestriction).
-/// </summary>
+/// <summary>Restricts a kubelet to writing its own Node, Lease and pods, and to requesting tokens for its own pods.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/noderestriction</remarks>
 internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
 {
     private const string LeaseNamespace = "kube-node-lease";
@@ -105,9 +104,7 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
         }
     }
 
-    /// <summary>
-    /// A pod that a node makes is the image of a static one: bound to the node, owned by it, and without any claim on other objects.
-    /// </summary>
+    /// <summary>A node may create only mirror pods that are bound to it, owned by it, and reference no other API objects.</summary>
     private async ValueTask CheckMirrorPodAsync(string node, AdmissionRequest request, CancellationToken cancellation)
     {
         KubeObject pod = KubeObject.From(request.Object!);
@@ -152,7 +149,7 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
             $"node {GoQuote.Of(node)} is not allowed to update fields other than status.{string.Join(", status.", ClaimStatusFields)}");
     }
 
-    /// <summary>A claim without what a node may change.</summary>
+    /// <summary>Copies a PVC without the fields that a node may change.</summary>
     private static JsonObject Comparable(JsonObject? claim)
     {
         JsonObject copy = claim?.DeepClone().AsObject() ?? [];
@@ -189,7 +186,7 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
             + $"{request.User.Name} is not authorized to request tokens for this audience");
     }
 
-    /// <summary>A volume of the pod asks for a token for this audience, itself or through its driver.</summary>
+    /// <summary>True if a projected volume of the pod, or the CSI driver of a volume, requests a token for this audience.</summary>
     private async ValueTask<bool> WantsAudienceAsync(KubeObject pod, string audience, CancellationToken cancellation)
     {
         foreach (JsonElement volume in pod.Spec.Items("volumes"))

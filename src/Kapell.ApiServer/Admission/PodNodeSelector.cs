@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Pods of a namespace go only to the nodes that its annotation names (plugin/pkg/admission/podnodeselector).</summary>
+/// <summary>Merges the node selector from a namespace's annotation into its new pods, and refuses conflicts.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/podnodeselector</remarks>
 internal sealed class PodNodeSelector(IObjectLookup objects) : IAdmission
 {
     private const string Annotation = "scheduler.alpha.kubernetes.io/node-selector";

@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Holds pods to the level that their namespace's labels name: refuses them, notes it in the audit log, or warns. Workloads are never
-/// refused, for their pods come later (upstream: pod-security-admission/admission).
+/// Pod Security admission: enforces, audits or warns at the levels in the namespace's labels. Workload resources are only audited and
+/// warned about; enforcement applies to their pods.
 /// </summary>
+/// <remarks>Kubernetes: pod-security-admission/admission</remarks>
 /// <param name="podsOf">The pods of a namespace.</param>
 internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, IEnumerable<KubeObject>> podsOf,
     PodSecuritySettings settings) : IAdmission
@@ -18,7 +19,7 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
     private const int PodsCheckedMax = 3000;
     private static readonly string[] PodParts = ["", "ephemeralcontainers", "resize"];
 
-    // Where each workload keeps the template of its pods.
+    // The path of the pod template in each workload resource.
     private static readonly Dictionary<string, string[]> Templates = new(StringComparer.Ordinal)
     {
         ["/replicationcontrollers"] = ["spec", "template"], ["/podtemplates"] = ["template"], ["apps/replicasets"] = ["spec", "template"],
@@ -81,12 +82,12 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
 
     private static string KeyOf(AdmissionRequest request) => request.Definition.Group + "/" + request.Definition.Plural;
 
-    /// <summary>Null when the pod keeps to the level.</summary>
+    /// <summary>Describes the pod's violations of the level; null if there are none.</summary>
     private static string? Judge(LevelVersion level, PodShape pod) =>
         SecurityStandards.Violations(level, pod) is { Count: > 0 } violations ? $"PodSecurity \"{level}\": {Violation.Describe(violations)}"
             : null;
 
-    /// <summary>Of what can be changed in a pod only containers and their images matter.</summary>
+    /// <summary>True if a pod update needs a new check, which is only when containers or their images changed.</summary>
     private static bool IsSignificant(KubeObject pod, KubeObject old)
     {
         static IEnumerable<(string List, string Name, string Image)> Of(KubeObject pod) =>
@@ -115,7 +116,7 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
         }
     }
 
-    /// <summary>Pods that are there stay; their owner hears which of them could not be made again.</summary>
+    /// <summary>Warnings about existing pods that violate a namespace's new enforce level. The pods keep running.</summary>
     private IEnumerable<string> Existing(string space, LevelVersion level)
     {
         KubeObject[] pods =

@@ -4,14 +4,15 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>What holds for namespaces without labels, and who is exempt (upstream: pod-security-admission/admission/api).</summary>
+/// <summary>The Pod Security defaults for namespaces without labels, and the exemptions.</summary>
+/// <remarks>Kubernetes: pod-security-admission/admission/api</remarks>
 internal sealed class PodSecuritySettings
 {
     public const string Name = "PodSecurity";
     private readonly string[] _users, _namespaces, _runtimeClasses;
 
-    /// <param name="settings">A PodSecurityConfiguration; null: everything is allowed where no label says otherwise.</param>
-    /// <exception cref="FormatException">A value is wrong.</exception>
+    /// <param name="settings">A PodSecurityConfiguration. Null: all defaults are privileged.</param>
+    /// <exception cref="FormatException">A level or version is invalid.</exception>
     public PodSecuritySettings(JsonObject? settings)
     {
         List<FieldError> errors = [];
@@ -25,7 +26,7 @@ internal sealed class PodSecuritySettings
 
     public NamespacePolicy Defaults { get; }
 
-    /// <summary>Empty when a pod is judged; else why it is not, as the audit log has it.</summary>
+    /// <summary>The reason why a pod is exempt, as written to the audit annotation; empty if it is not exempt.</summary>
     public string ExemptionOf(string space, string user, string runtimeClass) =>
         _namespaces.Contains(space) ? "namespace" : _users.Contains(user) ? "user" : _runtimeClasses.Contains(runtimeClass) ? "runtimeClass"
             : "";

@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Pods get the tolerations that their namespace's annotation has for them, and may have no others than a second one lists
-/// (plugin/pkg/admission/podtolerationrestriction).
+/// Adds a namespace's default tolerations to its pods, and refuses tolerations outside the namespace's allow list. Both come from
+/// annotations.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/podtolerationrestriction</remarks>
 internal sealed class PodTolerationRestriction(IObjectLookup objects) : IAdmission
 {
     private const string Defaults = "scheduler.alpha.kubernetes.io/defaultTolerations";
@@ -66,7 +67,7 @@ internal sealed class PodTolerationRestriction(IObjectLookup objects) : IAdmissi
         }
     }
 
-    /// <summary>Whether who has the first toleration needs the second no more.</summary>
+    /// <summary>True if <paramref name="wide"/> tolerates everything that <paramref name="narrow"/> does.</summary>
     private static bool Covers(JsonNode? wide, JsonNode? narrow)
     {
         bool exists = wide.Text("operator") == "Exists";

@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Refuses an admission policy, or its binding, when the user who writes it may not read the policy's parameters. The API server reads
-/// them with its own rights, and a policy's message can print them (upstream: pkg/registry/admissionregistration/*/authz.go).
+/// Refuses an admission policy or binding if the user who writes it may not read the policy's parameters. The API server reads them with
+/// its own permissions, and a policy's message can print them.
 /// </summary>
+/// <remarks>Kubernetes: pkg/registry/admissionregistration/*/authz.go</remarks>
 /// <param name="served">Finds the resource of a parameter's kind.</param>
 /// <param name="policies">All policies of a resource, to find the one that a binding names.</param>
 internal sealed class PolicyParameterAccess(IAuthorizer access, Func<ResourceSet> served, Func<string, IEnumerable<KubeObject>> policies)
@@ -31,7 +32,7 @@ internal sealed class PolicyParameterAccess(IAuthorizer access, Func<ResourceSet
         JsonObject? spec = request.Object.Object("spec");
         if (JsonNode.DeepEquals(spec, request.OldObject.Object("spec")))
         {
-            // Any other change counts, also with the same parameters: a new message could print them.
+            // Only an unchanged spec skips the check: even with the same parameters, a new message could print them.
             return;
         }
 

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Turns a priority class into the pod's numbers (upstream: plugin/pkg/admission/priority).</summary>
+/// <summary>Resolves a pod's PriorityClass to spec.priority and spec.preemptionPolicy, and allows only one global default.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/priority</remarks>
 internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
     Func<ObjectKey, CancellationToken, ValueTask<KubeObject?>> find) : IAdmission
 {
@@ -35,7 +36,8 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
         KubeObject? chosen;
         if (name.Length == 0)
         {
-            // The lowest global default wins should there be two (upstream: getDefaultPriorityClass).
+            // If a race left several global defaults, the one with the lowest value is used.
+            // Kubernetes: plugin/pkg/admission/priority getDefaultPriorityClass
             chosen = classes().Where(c => c.Root.Bool("globalDefault")).MinBy(c => c.Root.Long("value"));
             if (chosen is not null)
             {

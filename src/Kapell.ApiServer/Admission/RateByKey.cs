@@ -1,8 +1,6 @@
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// A rate for each of many keys: so many at once, and so many a second. Of too many keys the one that was silent the longest is forgotten.
-/// </summary>
+/// <summary>A token bucket rate limiter per key. Beyond <c>keysMax</c> keys, the least recently used bucket is evicted.</summary>
 internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvider time)
 {
     private readonly Lock _lock = new();

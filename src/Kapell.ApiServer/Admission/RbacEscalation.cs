@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Nobody grants more than they hold: creating or changing a role needs its rights or the verb <c>escalate</c>, a binding the
-/// rights of its role or the verb <c>bind</c> (upstream: pkg/registry/rbac/*/policybased).
+/// Prevents privilege escalation: writing a role requires all its permissions or the verb <c>escalate</c>; writing a binding requires its
+/// role's permissions or the verb <c>bind</c>.
 /// </summary>
+/// <remarks>Kubernetes: pkg/registry/rbac/*/policybased</remarks>
 internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool enabled) : IAdmission
 {
     private const string RbacGroup = "rbac.authorization.k8s.io";
@@ -50,8 +51,9 @@ internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool e
 
     /// <summary>
     /// True if an update changes only what garbage collection writes: owner references and finalizers. Every other change is checked,
-    /// because a new label can add the role's rules to an aggregated role (upstream: pkg/registry/rbac/helpers.go IsOnlyMutatingGCFields).
+    /// because a new label can add the role's rules to an aggregated role.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/registry/rbac/helpers.go IsOnlyMutatingGCFields</remarks>
     private static bool ChangesOnlyCollectorFields(AdmissionRequest request) =>
         request.OldObject is { } old && JsonNode.DeepEquals(WithoutCollectorFields(old), WithoutCollectorFields(request.Object!));
 

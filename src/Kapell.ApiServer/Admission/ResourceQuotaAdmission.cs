@@ -9,9 +9,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Refuses what would exceed a namespace's quota, and notes what it lets through in the quota's status, so that two requests at once cannot
-/// both have the last place (plugin/pkg/admission/resourcequota). Runs last: what is refused elsewhere takes nothing.
+/// Refuses requests that would exceed a ResourceQuota, and charges admitted ones to the quota's status, so that concurrent requests cannot
+/// overcommit it. Runs last, so that requests refused by other plugins use no quota.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/resourcequota</remarks>
 internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject>> quotasOf, ResourceDefinition quotas, IObjectStore store,
     TimeProvider time) : IAdmission
 {
@@ -35,7 +36,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         Dictionary<string, Quantity> more = Difference(request, wanted);
         foreach (KubeObject quota in all)
         {
-            // What is known here may be a moment old: the status that counts is read again below.
+            // The cached quota may be stale; TakeAsync checks against the current status in the store.
             string[] lines = [.. PodAmounts.Read(quota.Spec.Get("hard")).Keys.Union(PodAmounts.Read(quota.Status.Get("hard")).Keys)
                 .Where(more.ContainsKey)];
             if (!QuotaUsage.InScope(quota, request.Resource, wanted))
@@ -66,7 +67,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         return more;
     }
 
-    // A quota for CPU cannot count a pod that does not say how much it needs.
+    // A quota on CPU or memory requires every container to specify that request or limit.
     private static void RequireAmounts(AdmissionRequest request, KubeObject quota, KubeObject pod)
     {
         if (request.Resource != new GroupResource("", "pods") || request.Operation != AdmissionOperation.Create)
@@ -132,7 +133,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         }
         catch (StatusException e) when (e.IsNotFound || (e.IsConflict && e.Message.Contains("UID", StringComparison.Ordinal)))
         {
-            // The quota went a moment ago, and with it the limit.
+            // The quota was deleted meanwhile, so its limit no longer applies.
             return;
         }
 
@@ -146,7 +147,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
                 }
                 catch (StatusException)
                 {
-                    // The quota's controller counts again anyway.
+                    // The rollback is best effort: the quota controller recalculates the usage anyway.
                 }
             });
         }

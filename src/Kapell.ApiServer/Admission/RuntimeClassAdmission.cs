@@ -5,9 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// Copies a runtime class's overhead and scheduling constraints into the pod (upstream: plugin/pkg/admission/runtimeclass).
-/// </summary>
+/// <summary>Copies a RuntimeClass's overhead and scheduling constraints into the pod.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/runtimeclass</remarks>
 internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, ValueTask<KubeObject?>> find) : IAdmission
 {
     public bool Handles(AdmissionRequest request) => AdmissionErrors.IsPod(request) && request.Operation == AdmissionOperation.Create;

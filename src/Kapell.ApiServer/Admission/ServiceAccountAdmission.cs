@@ -7,10 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// Gives each pod a service account, its image pull secrets and the projected token volume
-/// (upstream: plugin/pkg/admission/serviceaccount).
-/// </summary>
+/// <summary>Gives each pod a service account, the account's image pull secrets and the projected token volume.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/serviceaccount</remarks>
 internal sealed class ServiceAccountAdmission(IObjectLookup objects, ulong seed) : IAdmission
 {
     private const string MountPath = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -38,7 +36,7 @@ internal sealed class ServiceAccountAdmission(IObjectLookup objects, ulong seed)
             spec["serviceAccountName"] = "default";
         }
 
-        // The deprecated name says the same (upstream: conversion of core/v1 PodSpec).
+        // Keep the deprecated field serviceAccount in sync, as upstream's conversion of core/v1 PodSpec does.
         spec["serviceAccount"] = spec.Text("serviceAccountName");
         KubeObject account = await AccountAsync(request, spec, cancellation);
         if (WantsToken(spec, account))

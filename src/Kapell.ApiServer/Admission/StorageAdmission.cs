@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>A claim without a class gets the default one (upstream: the plugin DefaultStorageClass).</summary>
+/// <summary>The admission plugin DefaultStorageClass: assigns the default StorageClass to a new PVC without a class.</summary>
 internal sealed class DefaultStorageClass(Func<IEnumerable<KubeObject>> classes) : IAdmission
 {
     public bool Handles(AdmissionRequest request) =>
@@ -28,8 +28,7 @@ internal sealed class DefaultStorageClass(Func<IEnumerable<KubeObject>> classes)
 }
 
 /// <summary>
-/// Claims, volumes and classes of attributes get the finalizer that holds them while they are used (upstream:
-/// StorageObjectInUseProtection).
+/// The admission plugin StorageObjectInUseProtection: adds the protection finalizer to new PVCs, PVs and VolumeAttributesClasses.
 /// </summary>
 internal sealed class StorageInUseProtection : IAdmission
 {

@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>The two classes every cluster has (upstream: pkg/apis/scheduling/v1/helpers.go).</summary>
+/// <summary>Creates the two built-in PriorityClasses.</summary>
+/// <remarks>Kubernetes: pkg/apis/scheduling/v1/helpers.go</remarks>
 internal static class SystemPriorityClasses
 {
     private static readonly (string Name, long Value, string Description)[] Classes =
@@ -36,7 +37,7 @@ internal static class SystemPriorityClasses
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another server of this cluster was faster.
+                // Another API server created the class first.
             }
         }
     }

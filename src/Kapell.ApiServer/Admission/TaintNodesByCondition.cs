@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>A new node takes no pods before it has shown that it is ready (upstream: plugin/pkg/admission/nodetaint).</summary>
+/// <summary>Adds the not-ready taint to a new node, so that no pods are scheduled to it before it is ready.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/nodetaint</remarks>
 internal sealed class TaintNodesByCondition : IAdmission
 {
     private const string NotReady = "node.kubernetes.io/not-ready";

@@ -5,7 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>A claim grows only when its class says that its volumes can (plugin/pkg/admission/storage/persistentvolume/resize).</summary>
+/// <summary>Allows expanding a PVC only if it is bound and its StorageClass has allowVolumeExpansion.</summary>
+/// <remarks>Kubernetes: plugin/pkg/admission/storage/persistentvolume/resize</remarks>
 internal sealed class VolumeClaimResize(Func<IEnumerable<KubeObject>> classes) : IAdmission
 {
     public bool Handles(AdmissionRequest request) =>

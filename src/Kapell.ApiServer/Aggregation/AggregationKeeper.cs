@@ -9,13 +9,14 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Aggregation;
 
 /// <summary>
-/// Knows which groups other servers serve, and whether they answer (kube-aggregator: status/available_controller.go). Also keeps an
-/// APIService for each version that this server serves itself, since clients look there for what a cluster has.
+/// Tracks the aggregated APIs and their availability. Also registers an APIService for each locally served group version, because clients
+/// look there for a cluster's APIs.
 /// </summary>
+/// <remarks>Kubernetes: kube-aggregator status/available_controller.go</remarks>
 internal sealed class AggregationKeeper(
     IObjectStore store, CatalogueSource catalogue, AggregationProxy proxy, AvailabilityMetrics metrics, TimeProvider time)
 {
-    /// <summary>Nothing in them is stored.</summary>
+    /// <summary>Group versions with only review resources, which are not stored and so have no resource definition.</summary>
     private static readonly string[] GroupsOfQuestions = ["v1.authentication.k8s.io", "v1.authorization.k8s.io"];
 
     private const string FailedCheck = "FailedDiscoveryCheck";
@@ -28,7 +29,7 @@ internal sealed class AggregationKeeper(
     private volatile ImmutableDictionary<(string Group,
         string Version), AggregatedApi> _apis = ImmutableDictionary<(string, string), AggregatedApi>.Empty;
 
-    /// <summary>Null when this server answers itself.</summary>
+    /// <summary>The aggregated API that serves the path; null if the path is served locally.</summary>
     public AggregatedApi? Find(string path)
     {
         if (_apis.IsEmpty)
@@ -91,18 +92,20 @@ internal sealed class AggregationKeeper(
         }
 
         metrics.Checked(available, FailedCheck);
-        // records: the same fields are the same.
+        // AggregatedApi is a record, so != compares its fields.
         bool changed = found.Count != _apis.Count || found.Any(f => _apis.GetValueOrDefault(f.Key) != f.Value);
         if (changed)
         {
-            // Before requests are handed on: whoever has reached the other server finds it in discovery too.
+            // Update discovery before the routes: a client that has reached an aggregated API must find it in discovery too.
             catalogue.Aggregate([.. found.Values.Where(static a => a.Resources is not null)]);
         }
 
         _apis = found.ToImmutable();
     }
 
-    /// <summary>Its resources as it names them now, or as it did before when it does not answer.</summary>
+    /// <summary>
+    /// Fetches an aggregated API's discovery document and updates its Available condition. On failure the last known resources are kept.
+    /// </summary>
     private async Task<(AggregatedApi Api, bool Answers)> CheckAsync(KubeObject service, AggregatedApi api, CancellationToken stopping)
     {
         AggregatedApi? before = _apis.GetValueOrDefault((api.Group, api.Version));
@@ -143,7 +146,7 @@ internal sealed class AggregationKeeper(
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // It is gone, or another one now: the next look tells.
+            // The APIService was deleted or recreated; the next check sees that.
         }
     }
 
@@ -185,7 +188,7 @@ internal sealed class AggregationKeeper(
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another server of the cluster was first.
+                // Another API server created the APIService first.
             }
         }
     }

@@ -10,20 +10,21 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.ApiServer.Aggregation;
 
-/// <summary>Hands requests on to the servers that extend this one, and says there who asks (kube-aggregator: handler_proxy.go).</summary>
+/// <summary>Proxies requests to aggregated API servers, passing the user in X-Remote-* headers.</summary>
+/// <remarks>Kubernetes: kube-aggregator handler_proxy.go</remarks>
 internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKey, KubeObject?> services, TimeProvider time)
 {
-    // Fields of one connection (RFC 9110 §7.6.1). The caller's credentials are gone already.
+    // Hop-by-hop headers (RFC 9110 §7.6.1). The caller's credentials were removed earlier.
     private static readonly HashSet<string> NotForwarded = new(StringComparer.OrdinalIgnoreCase)
     {
         "Connection", "Content-Length", "Host", "Keep-Alive", "Proxy-Authorization", "Proxy-Connection", "TE", "Trailer",
         "Transfer-Encoding", "Upgrade",
     };
 
-    /// <summary>A redirect is not passed on: the client would follow it with its credentials, to wherever the other server says.</summary>
+    /// <summary>True if redirects from an aggregated API server are refused: the client would follow them with its credentials.</summary>
     public bool RejectsRedirects { get; init; }
 
-    /// <summary>Null: servers are reached at the cluster IP of their service.</summary>
+    /// <summary>Routes requests directly to endpoints. Null: requests go to the service's cluster IP.</summary>
     public ServiceEndpoints? Endpoints { get; init; }
 
     public async Task ForwardAsync(HttpContext context, AggregatedApi api, UserInfo user, CancellationToken cancellation)
@@ -65,8 +66,8 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         }
     }
 
-    /// <summary>Asks as the server itself.</summary>
-    /// <exception cref="StatusException">It gave no good answer.</exception>
+    /// <summary>Gets a JSON document from an aggregated API server as the loopback user.</summary>
+    /// <exception cref="StatusException">The server is unreachable, or did not answer 200 with JSON.</exception>
     public async Task<JsonObject> GetAsync(AggregatedApi api, string path, CancellationToken cancellation)
     {
         ServiceTarget target = TargetOf(api);
@@ -126,7 +127,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         byte[] buffer = new byte[32 * 1024];
         while (await body.ReadAsync(buffer, cancellation) is int count and > 0)
         {
-            // Flushed each time: a watch wants each event now.
+            // Flush each chunk, so that watch events are not delayed.
             await context.Response.Body.WriteAsync(buffer.AsMemory(0, count), cancellation);
             await context.Response.Body.FlushAsync(cancellation);
         }

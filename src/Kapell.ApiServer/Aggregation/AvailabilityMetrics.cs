@@ -4,7 +4,8 @@ using Tag = System.Collections.Generic.KeyValuePair<string, object?>;
 
 namespace Kapell.ApiServer.Aggregation;
 
-/// <summary>Which APIServices answer, as metrics (upstream: kube-aggregator, controllers/status/metrics).</summary>
+/// <summary>Metrics on the availability of APIServices.</summary>
+/// <remarks>Kubernetes: kube-aggregator controllers/status/metrics</remarks>
 internal sealed class AvailabilityMetrics
 {
     private readonly Counter<long> _failures;
@@ -17,7 +18,7 @@ internal sealed class AvailabilityMetrics
             () => _available.Select(static a => new Measurement<long>(a.Value ? 0 : 1, new Tag("name", a.Key))));
     }
 
-    /// <param name="available">For every APIService by name, whether it answers now. The caller does not change it any more.</param>
+    /// <param name="available">The availability of every APIService by name. The caller must not modify the dictionary afterwards.</param>
     public void Checked(Dictionary<string, bool> available, string reason)
     {
         foreach ((string name, _) in available.Where(a => !a.Value && _available.GetValueOrDefault(a.Key, true)))

@@ -6,7 +6,8 @@ using Kapell.Base;
 namespace Kapell.ApiServer.Aggregation;
 
 /// <summary>
-/// The body of an HTTP/1.1 answer: of a known length, in chunks, or up to the connection's end (RFC 9112, 6.3). Owns the connection.
+/// The body of an HTTP/1.1 response, delimited by Content-Length, chunked encoding or connection close (RFC 9112, 6.3). Owns the
+/// connection.
 /// </summary>
 internal sealed class PlainBody : FlowingStream
 {

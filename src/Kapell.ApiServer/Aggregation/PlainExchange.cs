@@ -6,16 +6,16 @@ using Kapell.ApiServer.Subresources;
 namespace Kapell.ApiServer.Aggregation;
 
 /// <summary>
-/// One HTTP/1.1 request on a connection of its own. The platform's client writes all values of a header into one line; servers that extend
-/// this one want a line for each group of the user.
+/// Sends one HTTP/1.1 request on its own connection. HttpClient joins all values of a header into one line, but aggregated API servers need
+/// one X-Remote-Group line per group.
 /// </summary>
 internal static class PlainExchange
 {
     private const int BufferBytes = 32 * 1024;
 
-    /// <param name="body">Null for none.</param>
-    /// <param name="length">Of the body, when it is known.</param>
-    /// <returns>The answer's head, and its body, which ends by itself.</returns>
+    /// <param name="body">The request body, or null.</param>
+    /// <param name="length">The body's length in bytes. Null: the body is sent chunked.</param>
+    /// <returns>The response head, and a stream that ends with the response body.</returns>
     public static async Task<(ResponseHead Head, Stream Body)> SendAsync(
         Stream connection, string method, string path, IEnumerable<(string Name, string Value)> headers, Stream? body, long? length,
         CancellationToken cancellation)

@@ -2,7 +2,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Aggregation;
 
-/// <summary>Takes a service's ready endpoints in turn, for an API server whose machine has no service proxy.</summary>
+/// <summary>Picks a service's ready endpoints round-robin, for an API server whose machine has no service proxy.</summary>
 /// <param name="slices">The EndpointSlices of a namespace.</param>
 internal sealed class ServiceEndpoints(Func<string, IEnumerable<KubeObject>> slices)
 {

@@ -6,10 +6,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>One record as a line of the audit log.</summary>
+/// <summary>Formats an audit event as a line of the audit log.</summary>
 internal static class AuditLine
 {
-    /// <returns>The line without its end; null for a record that is too large even without its objects.</returns>
+    /// <returns>The line without a newline; null if the event is too large even after truncation.</returns>
     public static byte[]? Of(JsonObject record, AuditLogForm form)
     {
         byte[] line = form.IsLegacy ? Encoding.UTF8.GetBytes(Legacy(record)) : JsonBytes.Of(record);
@@ -22,8 +22,8 @@ internal static class AuditLine
         return Truncate(shorter) <= form.RecordBytesMax ? JsonBytes.Of(shorter) : null;
     }
 
-    /// <summary>Takes the objects out of a record, and marks it as truncated.</summary>
-    /// <returns>Its new size in bytes.</returns>
+    /// <summary>Removes the request and response objects from an audit event, and marks it as truncated.</summary>
+    /// <returns>The event's new size in bytes.</returns>
     public static int Truncate(JsonObject record)
     {
         record.Remove("requestObject");
@@ -32,7 +32,7 @@ internal static class AuditLine
         return JsonBytes.Of(record).Length;
     }
 
-    // upstream: audit/format.go EventString
+    // Kubernetes: apiserver/pkg/audit/format.go EventString
     private static string Legacy(JsonObject record)
     {
         static string Groups(JsonNode? user) => string.Join(',', (user.Array("groups") ?? []).Select(static g => GoQuote.Of($"{g}")));

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>Where the file of <c>--audit-log-path</c> is, and when a new one begins.</summary>
+/// <summary>The path and the rotation limits of the audit log (<c>--audit-log-*</c>).</summary>
 internal sealed record AuditLogOptions(string Path, int MegabytesMax, int FilesMax, int DaysMax)
 {
     public AuditLogForm Form { get; init; } = new();
@@ -17,9 +17,7 @@ internal sealed record AuditLogOptions(string Path, int MegabytesMax, int FilesM
     public bool IsFile => Path != "-";
 }
 
-/// <summary>
-/// Writes records to a file, one JSON object a line, and begins a new file when that one is full. Requests never wait for the disk.
-/// </summary>
+/// <summary>Writes audit events to a file, one per line, and rotates it by size. Requests never wait for the disk.</summary>
 internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogger log) : IAuditSink
 {
     private const int WaitingMax = 10_000;
@@ -27,7 +25,7 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
     private readonly Channel<JsonObject> _records = Channel.CreateBounded<JsonObject>(
         new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.Wait, SingleReader = true });
 
-    /// <summary>A record is lost when ten thousand wait for the disk; the lost ones are counted.</summary>
+    /// <summary>Queues an event. If the queue is full, the event is dropped and counted as a failure.</summary>
     public ValueTask<bool> WriteAsync(JsonObject record, CancellationToken cancellation)
     {
         if (!_records.Writer.TryWrite(record))
@@ -105,7 +103,7 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
         File.Delete(path);
     }
 
-    /// <summary>The full file gets the time into its name; the oldest ones go.</summary>
+    /// <summary>Renames the log file with a timestamp, and deletes backups beyond the count and age limits.</summary>
     private void Rotate()
     {
         string folder = Path.GetDirectoryName(Path.GetFullPath(options.Path))!, name = Path.GetFileNameWithoutExtension(options.Path),

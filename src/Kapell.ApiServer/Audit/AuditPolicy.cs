@@ -5,7 +5,7 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>How much of a request is written down.</summary>
+/// <summary>The audit level: how much of a request is recorded.</summary>
 internal enum AuditLevel
 {
     None,
@@ -14,13 +14,14 @@ internal enum AuditLevel
     RequestResponse,
 }
 
-/// <summary>What the policy says of one request.</summary>
+/// <summary>The result of the audit policy for one request.</summary>
 internal sealed record AuditDecision(AuditLevel Level, IReadOnlySet<string> OmitStages, bool OmitManagedFields)
 {
     public static readonly AuditDecision Nothing = new(AuditLevel.None, new HashSet<string>(), false);
 }
 
-/// <summary>The rules of <c>--audit-policy-file</c>: the first one that matches a request counts (apiserver/pkg/audit/policy).</summary>
+/// <summary>The rules of <c>--audit-policy-file</c>. The first rule that matches a request applies.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/audit/policy</remarks>
 internal sealed class AuditPolicy
 {
     private readonly (JsonObject Rule, AuditDecision Decision)[] _rules;
@@ -29,7 +30,7 @@ internal sealed class AuditPolicy
 
     /// <param name="path">The file, for messages.</param>
     /// <param name="content">An audit.k8s.io/v1 Policy, YAML or JSON.</param>
-    /// <exception cref="FormatException">Something is wrong in it; the message names the field.</exception>
+    /// <exception cref="FormatException">The policy is invalid; the message names the field.</exception>
     public static AuditPolicy Parse(string path, ReadOnlySpan<byte> content)
     {
         if (YamlToJson.Convert(content, out _) is not JsonObject file || file.Text("kind") != "Policy"

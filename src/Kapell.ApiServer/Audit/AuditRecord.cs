@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>What is written down of one request, stage by stage.</summary>
+/// <summary>Builds the audit events of one request, one per stage.</summary>
 internal sealed class AuditRecord
 {
     private const int BodyBytesMax = 3 << 20;
@@ -24,7 +24,7 @@ internal sealed class AuditRecord
 
     public bool Wants(string stage) => !_decision.OmitStages.Contains(stage);
 
-    /// <summary>Keeps copies of the bodies where the policy asks for them. Streams are not copied.</summary>
+    /// <summary>Captures the request and response bodies if the audit level requires them. Streams are not captured.</summary>
     public async Task PrepareAsync(bool isStream, CancellationToken cancellation)
     {
         if (_decision.Level >= AuditLevel.Request && !isStream && _context.Request.ContentLength is not 0
@@ -123,7 +123,7 @@ internal sealed class AuditRecord
         }
         catch (Exception e) when (e is JsonException or StatusException)
         {
-            // What is no object is not written down.
+            // A body that is not a JSON object is left out of the event.
         }
     }
 }

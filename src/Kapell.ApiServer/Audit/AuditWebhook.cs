@@ -7,15 +7,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>
-/// Sends records to another server: many at a time while requests go on, or each before the answer to its request
-/// (apiserver/plugin/pkg/audit: webhook, buffered and truncate).
-/// </summary>
+/// <summary>Sends audit events to a webhook: in background batches, or in the blocking modes one by one while the request waits.</summary>
+/// <remarks>Kubernetes: apiserver/plugin/pkg/audit webhook, buffered and truncate</remarks>
 internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions options, TimeProvider time, ILogger log) : IAuditSink
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    // What waits when the server stops gets so much time.
+    // The time allowed for sending the remaining events at shutdown.
     private static readonly TimeSpan LastPatience = TimeSpan.FromSeconds(5);
 
     private readonly Channel<JsonObject> _records =
@@ -40,7 +38,7 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
         return true;
     }
 
-    /// <summary>Sends batches until stopped, and then what is left.</summary>
+    /// <summary>Sends batches until stopped, then flushes the queue.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         HashSet<Task> sending = [];
@@ -68,7 +66,7 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
         }
     }
 
-    /// <summary>A full batch, or what has come until the time is up.</summary>
+    /// <summary>Collects events until the batch is full or the batch wait has passed.</summary>
     private async Task<List<JsonObject>> CollectAsync(CancellationToken stopping)
     {
         List<JsonObject> batch = [await _records.Reader.ReadAsync(stopping)];
@@ -83,7 +81,7 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
         }
         catch (OperationCanceledException)
         {
-            // The time is up, or the server stops: either way these are sent now.
+            // The batch wait has passed or the server is stopping: send the partial batch.
             return batch;
         }
 

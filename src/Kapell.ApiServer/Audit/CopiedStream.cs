@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>Writes on, and keeps a copy up to a limit; beyond it there is none.</summary>
+/// <summary>A write-through stream that keeps a copy of the data. Beyond <c>bytesMax</c> the copy is empty.</summary>
 internal sealed class CopiedStream(Stream inner, int bytesMax) : FlowingStream
 {
     private readonly MemoryStream _copy = new();

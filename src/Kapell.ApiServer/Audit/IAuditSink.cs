@@ -2,9 +2,9 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.ApiServer.Audit;
 
-/// <summary>Where records go (production: a file, a webhook).</summary>
+/// <summary>An audit backend: the log file or a webhook.</summary>
 internal interface IAuditSink
 {
-    /// <returns>False when the request must not go on without its record.</returns>
+    /// <returns>False if the event was not recorded and the request must therefore fail (mode blocking-strict).</returns>
     ValueTask<bool> WriteAsync(JsonObject record, CancellationToken cancellation);
 }

@@ -9,12 +9,13 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>Reads an AuthenticationConfiguration and finds what is wrong in it (apiserver/pkg/apis/apiserver/validation).</summary>
+/// <summary>Parses and validates an AuthenticationConfiguration.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/apis/apiserver/validation</remarks>
 internal sealed partial class AuthenticationFile
 {
     private const int IssuersMax = 64;
 
-    /// <summary>What an expression may ask of <c>user</c>.</summary>
+    /// <summary>The schema of the CEL variable <c>user</c>.</summary>
     public static readonly StructuralSchema User = StructuralSchema.Read(JsonNode.Parse("""
         {"type":"object","properties":{"username":{"type":"string"},"uid":{"type":"string"},"groups":{"type":"array","items":{"type":"string"}},
          "extra":{"type":"object","additionalProperties":{"type":"array","items":{"type":"string"}}}}}
@@ -26,15 +27,15 @@ internal sealed partial class AuthenticationFile
 
     /// <param name="path">The file, for messages.</param>
     /// <param name="content">YAML or JSON.</param>
-    /// <param name="ownIssuers">Whose tokens are those of service accounts.</param>
-    /// <exception cref="FormatException">With every field that is wrong.</exception>
+    /// <param name="ownIssuers">The service account issuers, which the file must not name.</param>
+    /// <exception cref="FormatException">The configuration is invalid; the message lists every invalid field.</exception>
     public static AuthenticationSettings Parse(string path, ReadOnlySpan<byte> content, IReadOnlyList<string> ownIssuers) =>
         Read(path, ConfigurationFile.Parse(path, content, "AuthenticationConfiguration", "v1", "v1beta1", "v1alpha1"), ownIssuers);
 
     /// <param name="source">The file or the flags, for messages.</param>
-    /// <param name="file">Its content.</param>
-    /// <param name="ownIssuers">Whose tokens are those of service accounts.</param>
-    /// <exception cref="FormatException">With every field that is wrong.</exception>
+    /// <param name="file">The parsed configuration.</param>
+    /// <param name="ownIssuers">The service account issuers, which the configuration must not name.</param>
+    /// <exception cref="FormatException">The configuration is invalid; the message lists every invalid field.</exception>
     public static AuthenticationSettings Read(string source, JsonObject file, IReadOnlyList<string> ownIssuers)
     {
         AuthenticationFile reading = new();
@@ -230,7 +231,7 @@ internal sealed partial class AuthenticationFile
             }
         }
 
-        // Whoever takes the address for a name must see that the issuer has checked it.
+        // A configuration that uses claims.email as the user name must also check claims.email_verified.
         if (username?.Expression is { } expression && Email().IsMatch(expression.Text)
             && !Verified().IsMatch(expression.Text + rules + string.Concat(extra.Select(static e => e.Value.Text))))
         {
@@ -297,10 +298,10 @@ internal sealed partial class AuthenticationFile
         }
     }
 
-    /// <param name="at">Its place.</param>
-    /// <param name="text">The expression.</param>
-    /// <param name="known">Its variables.</param>
-    /// <param name="kind">The type of one result; lists have none that is known before.</param>
+    /// <summary>
+    /// Compiles a CEL expression with the variables in <paramref name="known"/>, and records errors at <paramref name="at"/>.
+    /// <paramref name="kind"/> is the required scalar result type; list results have no static type and pass.
+    /// </summary>
     private CelProgram? Compile(FieldPath at, string text, Dictionary<string, CelDeclaration> known, string kind)
     {
         try

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>Answers TokenReview: is this token good, and whose.</summary>
+/// <summary>Serves TokenReview: authenticates a bearer token and returns its user.</summary>
 internal sealed class TokenReviewEndpoint(BearerTokens tokens) : ISubresourceEndpoint
 {
     private const string ApiGroup = "authentication.k8s.io";
@@ -60,7 +60,7 @@ internal sealed class TokenReviewEndpoint(BearerTokens tokens) : ISubresourceEnd
     }
 }
 
-/// <summary>Answers SelfSubjectReview: who am I (kubectl auth whoami).</summary>
+/// <summary>Serves SelfSubjectReview: returns the caller's user info (kubectl auth whoami).</summary>
 internal sealed class SelfReviewEndpoint(TimeProvider time) : ISubresourceEndpoint
 {
     private const string ApiGroup = "authentication.k8s.io";
@@ -86,7 +86,9 @@ internal sealed class SelfReviewEndpoint(TimeProvider time) : ISubresourceEndpoi
     }
 }
 
-/// <summary>/.well-known/openid-configuration and /openid/v1/jwks, so that others can verify our tokens.</summary>
+/// <summary>
+/// Serves /.well-known/openid-configuration and /openid/v1/jwks, so that third parties can verify service account tokens.
+/// </summary>
 internal sealed class IssuerDiscoveryEndpoint(string path, string mediaType, JsonObject document) : IPathEndpoint
 {
     private readonly byte[] _body = JsonBytes.Of(document);

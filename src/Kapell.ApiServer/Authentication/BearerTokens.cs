@@ -12,7 +12,8 @@ internal sealed class BearerTokens(
     ServiceAccountTokens accounts, BootstrapTokens? bootstrap, StaticTokens? fixedTokens, TokenIssuers issuers, WebhookTokens? webhook,
     TimeProvider time)
 {
-    /// <summary>Upstream keeps successes for ten seconds (cached_token_authenticator.go); a deleted pod's token dies within that.</summary>
+    /// <summary>How long a successful authentication is cached, and so how long a deleted pod's token can still work.</summary>
+    /// <remarks>Kubernetes: cached_token_authenticator.go</remarks>
     private static readonly TimeSpan Kept = TimeSpan.FromSeconds(10);
 
     private readonly TimedCache<AuthenticationResult> _verdicts = new(time);
@@ -54,7 +55,7 @@ internal sealed class BearerTokens(
                 : await accounts.UserOfAsync(jwt, cancellation);
         }
 
-        // All others are for this server only.
+        // Tokens other than service account tokens are valid only for the API server's own audiences.
         if (!audiences.Any(accounts.ApiAudiences.Contains) && accounts.ApiAudiences.Count > 0)
         {
             return AuthenticationResult.Fail("token is not for the audiences");
@@ -74,7 +75,7 @@ internal sealed class BearerTokens(
     }
 }
 
-/// <summary>--token-auth-file: lines of <c>token,user,uid,"group1,group2"</c>.</summary>
+/// <summary>The static tokens of --token-auth-file: lines of <c>token,user,uid,"group1,group2"</c>.</summary>
 internal sealed class StaticTokens
 {
     private readonly Dictionary<string, UserInfo> _byDigest = new(StringComparer.Ordinal);
@@ -95,7 +96,7 @@ internal sealed class StaticTokens
         }
     }
 
-    // Found by digest, so that the time of a look-up tells nothing about a token.
+    // Tokens are looked up by their SHA-256 digest, to prevent timing attacks.
     public UserInfo? Find(string token) => _byDigest.GetValueOrDefault(Digest(token));
 
     private static string Digest(string token) => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(token)));

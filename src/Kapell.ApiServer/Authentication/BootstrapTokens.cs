@@ -7,7 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>Tokens kept as secrets kube-system/bootstrap-token-ID (upstream: plugin/pkg/auth/authenticator/token/bootstrap).</summary>
+/// <summary>Authenticates bootstrap tokens, which are stored as secrets kube-system/bootstrap-token-ID.</summary>
+/// <remarks>Kubernetes: plugin/pkg/auth/authenticator/token/bootstrap</remarks>
 internal sealed partial class BootstrapTokens(IObjectLookup objects, TimeProvider time)
 {
     public const string UserPrefix = "system:bootstrap:";

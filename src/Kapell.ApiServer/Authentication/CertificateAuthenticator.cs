@@ -5,11 +5,12 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>The client certificate's subject: CN is the user, each O a group (upstream: authentication/request/x509).</summary>
-/// <param name="removed">Null: no node is ever refused.</param>
+/// <summary>Authenticates client certificates: the subject's CN is the user, and each O is a group.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/authentication/request/x509</remarks>
+/// <param name="removed">Refuses the certificates of removed nodes; null disables that check.</param>
 internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvider time) : IAuthenticator
 {
-    // A connection may outlive its certificate.
+    // The validity period is checked per request, because a connection can outlive its certificate.
     private readonly ClientCertificateCheck _dates = new([], time);
 
     public async ValueTask<AuthenticationResult> AuthenticateAsync(HttpContext context, CancellationToken cancellation)

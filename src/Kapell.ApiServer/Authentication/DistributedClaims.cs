@@ -7,13 +7,13 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Claims that an issuer keeps elsewhere (OpenID Connect Core, 5.6.2): the token says where, and there lies another token with the claim,
-/// which may have an issuer of its own.
+/// Resolves distributed claims (OpenID Connect Core, 5.6.2): the ID token names an endpoint that returns another JWT with the claim,
+/// possibly from another issuer.
 /// </summary>
-/// <param name="remote">The way there, with the authorities of the first issuer.</param>
-/// <param name="faultOf">What is wrong with a token, given the keys of its issuer.</param>
-/// <param name="time">For the keys.</param>
-/// <param name="log">For failures.</param>
+/// <param name="remote">The HTTP client, which trusts the CAs of the ID token's issuer.</param>
+/// <param name="faultOf">Verifies a token with its issuer's keys; returns the error, or null.</param>
+/// <param name="time">The clock for refreshing the keys.</param>
+/// <param name="log">Logs failures to fetch keys.</param>
 internal sealed class DistributedClaims(RemoteServer remote, Func<Jwt, IssuerKeys, CancellationToken, ValueTask<string?>> faultOf,
     TimeProvider time, ILogger log)
 {
@@ -21,8 +21,8 @@ internal sealed class DistributedClaims(RemoteServer remote, Func<Jwt, IssuerKey
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private readonly ConcurrentDictionary<string, IssuerKeys> _keys = new(StringComparer.Ordinal);
 
-    /// <summary>Null when the token does not say that the claim is elsewhere.</summary>
-    /// <exception cref="FormatException">It is not to be had.</exception>
+    /// <summary>Fetches a distributed claim; null if the token does not list the claim as distributed.</summary>
+    /// <exception cref="FormatException">The claim cannot be fetched or verified.</exception>
     public async ValueTask<JsonNode?> FindAsync(JsonObject claims, string claim, CancellationToken cancellation)
     {
         string source = claims.Object("_claim_names").Text(claim);

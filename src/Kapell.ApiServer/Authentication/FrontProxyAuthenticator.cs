@@ -6,9 +6,9 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// A front proxy with a certificate of --requestheader-client-ca-file names the user in headers (upstream:
-/// authentication/request/headerrequest).
+/// Authenticates the user in the request headers of a front proxy whose certificate chains to --requestheader-client-ca-file.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/authentication/request/headerrequest</remarks>
 internal sealed class FrontProxyAuthenticator(ServerOptions options, TimeProvider time) : IAuthenticator
 {
     private readonly ClientCertificateCheck _dates = new([], time);

@@ -14,7 +14,7 @@ internal interface IObjectLookup
     ValueTask<KubeObject?> FindAsync(string group, string resource, ObjectKey key, CancellationToken cancellation);
 }
 
-/// <summary>Looks in the mirrors first and asks the store when they have nothing, or for resources without a mirror.</summary>
+/// <summary>Looks objects up in the in-memory mirrors, and reads the store on a miss or for resources without a mirror.</summary>
 internal sealed class StoreLookup(ResourceSet resources, IObjectStore store, IReadOnlyList<ObjectMirror> mirrors) : IObjectLookup
 {
     public async ValueTask<KubeObject?> FindAsync(string group, string resource, ObjectKey key, CancellationToken cancellation)

@@ -7,9 +7,10 @@ using Microsoft.Extensions.Primitives;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Stands before the other authenticators: finds the real caller with them and, when <c>Impersonate-*</c> headers are there and
-/// the caller may, answers with the user they name (upstream: endpoints/filters/impersonation).
+/// Wraps the other authenticators: authenticates the caller with them, then returns the user in the <c>Impersonate-*</c> headers if the
+/// caller may impersonate that user.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/impersonation</remarks>
 internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> inner, IAuthorizer access) : IAuthenticator
 {
     private const string UserHeader = "Impersonate-User";
@@ -44,7 +45,7 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
         Dictionary<string, IReadOnlyList<string>> extra = ExtraOf(headers);
         if (name.Length == 0)
         {
-            // kubectl always sends the user first; the others alone are a mistake.
+            // The other Impersonate-* headers are an error without Impersonate-User.
             return groups.Length == 0 && uid.Length == 0 && extra.Count == 0
                 ? caller
                 : throw new StatusException(Status.InternalError("requested [{...}] without impersonating a user"));

@@ -5,10 +5,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>One public key of an issuer's key set (RFC 7517), and the signatures that it can judge (RFC 7518).</summary>
+/// <summary>One public key of an issuer's JWKS (RFC 7517), which verifies JWS signatures (RFC 7518).</summary>
 internal sealed class IssuerKey
 {
-    /// <summary>What --oidc-signing-algs may name. None of them works with a shared secret.</summary>
+    /// <summary>The algorithms that --oidc-signing-algs accepts. All are asymmetric.</summary>
     public static readonly IReadOnlyList<string> Algorithms = ["ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384",
         "RS512"];
 
@@ -20,7 +20,7 @@ internal sealed class IssuerKey
 
     public string Id { get; }
 
-    /// <summary>Null for keys that sign nothing, or in a way that no token may use.</summary>
+    /// <summary>Parses a JWK; null if it is invalid, not a signing key, or of an unsupported type.</summary>
     public static IssuerKey? TryRead(JsonObject jwk)
     {
         if (jwk.Text("use") is not ("" or "sig"))
@@ -45,14 +45,14 @@ internal sealed class IssuerKey
         }
         catch (Exception e) when (e is CryptographicException or FormatException or ArgumentException)
         {
-            // The issuer's other keys may be good.
+            // Skip the invalid key; the issuer's other keys may still be usable.
             return null;
         }
     }
 
-    /// <param name="algorithm">One of <see cref="Algorithms"/>, as the token names it. It must suit the key.</param>
-    /// <param name="signed">Header and claims as they came.</param>
-    /// <param name="signature">Behind them.</param>
+    /// <param name="algorithm">The token's <c>alg</c>, which must be in <see cref="Algorithms"/> and match the key.</param>
+    /// <param name="signed">The signing input: the encoded header and claims.</param>
+    /// <param name="signature">The decoded signature.</param>
     public bool Verify(string algorithm, byte[] signed, byte[] signature)
     {
         if (!Algorithms.Contains(algorithm) || (_algorithm.Length > 0 && _algorithm != algorithm))

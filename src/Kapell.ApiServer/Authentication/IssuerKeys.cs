@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// The keys of one issuer, found through its discovery document. They are fetched when they are first needed, again after an hour, and when
-/// a token names a key that is not among them. While the issuer does not answer, the known ones stay good.
+/// The signing keys of one OIDC issuer, found through its discovery document. They are fetched on first use, after an hour, and when no
+/// cached key verifies a token. While the issuer is unreachable, the cached keys stay valid.
 /// </summary>
 internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServer remote, TimeProvider time, ILogger log)
 {
@@ -15,7 +15,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan Age = TimeSpan.FromHours(1);
 
-    // So often at most, whatever tokens say.
+    // The minimum interval between fetches, so that invalid tokens cannot flood the issuer.
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(10);
 
     private readonly Lock _gate = new();
@@ -24,7 +24,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
     private long _fetchedAt;
     private volatile IssuerKey[]? _keys;
 
-    /// <summary>Null when one of the issuer's keys has signed it, else why it is not to be believed.</summary>
+    /// <summary>Verifies the token's signature with the issuer's keys; returns the error, or null.</summary>
     public async ValueTask<string?> FaultAsync(Jwt token, CancellationToken cancellation)
     {
         if (_keys is null || time.GetElapsedTime(Volatile.Read(ref _fetchedAt)) > Age)
@@ -46,7 +46,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
         return IsSigned(token) ? null : "oidc: verify token: failed to verify signature: failed to verify id token signature";
     }
 
-    /// <summary>Asks the issuer, unless that was just done. Several callers wait for one answer.</summary>
+    /// <summary>Fetches the keys, unless the last attempt was too recent. Concurrent callers share one fetch.</summary>
     public async Task FetchAsync(CancellationToken cancellation)
     {
         Task fetching;

@@ -7,8 +7,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// JSON web tokens in compact form (RFC 7515, 7519), bounded in size. Those of service accounts are signed with a key whose algorithm the
-/// token cannot choose; for others the settings of their issuer say which algorithms there are.
+/// A JSON Web Token in compact form (RFC 7515, 7519), limited in size. For service account tokens the key determines the algorithm; for
+/// other tokens the issuer's settings list the allowed ones.
 /// </summary>
 internal sealed class Jwt
 {
@@ -28,10 +28,10 @@ internal sealed class Jwt
         _signature = signature;
     }
 
-    /// <summary>The token as it came.</summary>
+    /// <summary>The encoded token, as received.</summary>
     public string Text => _text;
 
-    /// <summary>Not to be believed before <see cref="IsSignedBy"/>.</summary>
+    /// <summary>The claims, which must not be trusted before the signature is verified.</summary>
     public JsonElement Claims { get; }
 
     public string Issuer => Claims.Text("iss");
@@ -73,7 +73,8 @@ internal sealed class Jwt
     }
 
     /// <summary>
-    /// A <c>kid</c> narrows the choice of keys; the key alone decides the algorithm, so <c>alg: none</c> and HMAC confusion cannot pass.
+    /// True if one of the keys verifies the signature. <c>kid</c> narrows the keys, and the key alone determines the algorithm, which rules
+    /// out <c>alg: none</c> and HMAC key confusion.
     /// </summary>
     public bool IsSignedBy(IReadOnlyList<TokenKey> keys)
     {
@@ -91,11 +92,11 @@ internal sealed class Jwt
         return false;
     }
 
-    /// <param name="verify">Gets what is signed, and the signature.</param>
+    /// <param name="verify">Called with the signing input and the signature.</param>
     public bool IsSigned(Func<byte[], byte[], bool> verify) =>
         verify(Encoding.ASCII.GetBytes(_text, 0, _text.LastIndexOf('.')), _signature);
 
-    /// <summary>One text or a list of texts, as <c>aud</c> may be.</summary>
+    /// <summary>The <c>aud</c> claim, which may be a string or a list of strings.</summary>
     public IReadOnlyList<string> Audiences
     {
         get

@@ -8,12 +8,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>Judges the tokens of one issuer, and makes users of their claims (apiserver/plugin/pkg/authenticator/token/oidc).</summary>
+/// <summary>Verifies the JWTs of one OIDC issuer, and maps their claims to users.</summary>
+/// <remarks>Kubernetes: apiserver/plugin/pkg/authenticator/token/oidc</remarks>
 internal sealed class JwtAuthenticator
 {
     private const long CostMax = 10_000_000;
 
-    // The clocks of issuers may be ahead by so much.
+    // The allowed clock skew for the nbf claim.
     private static readonly TimeSpan Leeway = TimeSpan.FromMinutes(1);
 
     private readonly JwtSettings _settings;
@@ -148,7 +149,7 @@ internal sealed class JwtAuthenticator
             mapping.Expression is null ? $"parse {what} claims \"{mapping.Claim}\": claim not present, or no text"
                 : $"{what} claim expression must return a string");
 
-    /// <summary>One text, a list of them, or none; empty ones say nothing.</summary>
+    /// <summary>Reads a value that is a string, a list of strings or null. Empty strings are dropped.</summary>
     private static string[] Texts(object? value, string what) => value switch
     {
         null or "" => [],

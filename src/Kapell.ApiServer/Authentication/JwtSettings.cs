@@ -3,24 +3,24 @@ using Kapell.Cel;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>Where a part of the user comes from: a claim behind a prefix, or an expression over all claims.</summary>
+/// <summary>Maps claims to one user attribute: either a claim with a prefix, or a CEL expression.</summary>
 internal sealed record ClaimMapping(string Claim, string Prefix, CelProgram? Expression);
 
-/// <summary>What must hold for a token or a user, and what is said when it does not.</summary>
+/// <summary>A CEL validation rule for claims or a user, with the message for its failure.</summary>
 internal sealed record TokenRule(CelProgram Expression, string Message);
 
-/// <summary>One issuer whose tokens are credentials, checked and ready for use.</summary>
+/// <summary>The validated settings of one JWT issuer.</summary>
 internal sealed record JwtSettings
 {
     public required string Issuer { get; init; }
 
-    /// <summary>Where the discovery document is; empty: at its usual place below the issuer.</summary>
+    /// <summary>The URL of the discovery document. Empty: /.well-known/openid-configuration below the issuer URL.</summary>
     public string DiscoveryUrl { get; init; } = "";
 
-    /// <summary>Null: the machine's.</summary>
+    /// <summary>The CAs that verify the issuer's TLS certificate. Null: the system's trust store.</summary>
     public X509Certificate2Collection? Authorities { get; init; }
 
-    /// <summary>A token must be for one of them.</summary>
+    /// <summary>The accepted audiences; a token must name at least one.</summary>
     public required IReadOnlyList<string> Audiences { get; init; }
 
     public IReadOnlyList<string> Algorithms { get; init; } = IssuerKey.Algorithms;
@@ -40,11 +40,10 @@ internal sealed record JwtSettings
     public IReadOnlyList<TokenRule> UserRules { get; init; } = [];
 }
 
-/// <summary>An AuthenticationConfiguration, or what the flags --oidc-* say in its words.</summary>
-/// <param name="Issuers">Each with a URL of its own.</param>
-/// <param name="AnonymousPaths">The only paths that are open without credentials; empty: all.
-/// Null: the flag --anonymous-auth decides.</param>
-/// <param name="Anonymous">Whether anything is open without credentials; null as above.</param>
+/// <summary>A parsed AuthenticationConfiguration, or its equivalent from the --oidc-* flags.</summary>
+/// <param name="Issuers">The JWT issuers, with unique URLs.</param>
+/// <param name="AnonymousPaths">The only paths that allow anonymous requests. Empty: all paths.</param>
+/// <param name="Anonymous">Whether anonymous requests are allowed. Null: --anonymous-auth decides.</param>
 internal sealed record AuthenticationSettings(IReadOnlyList<JwtSettings> Issuers, bool? Anonymous, IReadOnlyList<string> AnonymousPaths)
 {
     public static readonly AuthenticationSettings None = new([], null, []);

@@ -5,9 +5,9 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Refuses the certificates of nodes that <c>kapell remove</c> took out of the cluster. Certificates cannot be called back, so the
-/// ConfigMap kube-system/kapell-removed-nodes has the time of each removal, and a certificate of an earlier time is worth nothing. A node
-/// that is invited again gets a newer one.
+/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster. There is no certificate revocation, so the
+/// ConfigMap kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are refused. A node that
+/// is invited again gets a newer certificate.
 /// </summary>
 internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
 {

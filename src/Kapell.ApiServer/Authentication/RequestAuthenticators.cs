@@ -18,7 +18,7 @@ internal sealed class TokenAuthenticator(BearerTokens tokens) : IAuthenticator
     }
 
     /// <summary>
-    /// The client's address for users of bootstrap tokens. Certificate requests keep it, so an approver sees which machine asks.
+    /// Adds the client's IP address to a bootstrap token's user. CSRs record it, so an approver sees the requesting machine.
     /// </summary>
     private static UserInfo WithAddress(UserInfo user, HttpContext context) => user with
     {
@@ -54,17 +54,17 @@ internal sealed class TokenAuthenticator(BearerTokens tokens) : IAuthenticator
         return null;
     }
 
-    /// <summary>A text that is not base64url stays as it is: it is then an unknown token, and the answer is 401.</summary>
+    /// <summary>Decodes base64url. Invalid text is returned unchanged, and then fails as an unknown token with 401.</summary>
     private static string Decode(string text) => System.Buffers.Text.Base64Url.IsValid(text)
         ? System.Text.Encoding.UTF8.GetString(System.Buffers.Text.Base64Url.DecodeFromChars(text)) : text;
 }
 
 /// <summary>
-/// Requests without credentials are those of system:anonymous, whom authorization judges, when it judges at all: with AlwaysAllow
-/// only health and version are answered (upstream: AnonymousAuth is not allowed with the AlwaysAllow authorizer). Must stand last.
+/// The last authenticator: decides whether a request without credentials continues as system:anonymous or fails with 401. With the
+/// AlwaysAllow authorizer only the health and version paths are open; upstream disables anonymous requests there.
 /// </summary>
 /// <param name="anonymous">Whether a path is open to system:anonymous.</param>
-/// <param name="everythingAllowed">Authorization refuses nobody.</param>
+/// <param name="everythingAllowed">True if the authorizers allow every request.</param>
 internal sealed class NoCredentialsAuthenticator(Func<string, bool> anonymous, bool everythingAllowed) : IAuthenticator
 {
     public ValueTask<AuthenticationResult> AuthenticateAsync(HttpContext context, CancellationToken cancellation) =>

@@ -5,9 +5,8 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>
-/// One public key that service account tokens may be signed with, RSA or ECDSA, and its id (upstream: keyIDFromPublicKey).
-/// </summary>
+/// <summary>An RSA or ECDSA key that signs or verifies service account tokens, with its key ID.</summary>
+/// <remarks>Kubernetes: keyIDFromPublicKey</remarks>
 internal sealed class TokenKey
 {
     private readonly RSA? _rsa;
@@ -44,7 +43,7 @@ internal sealed class TokenKey
             ? _rsa.VerifyData(data, signature, Hash, RSASignaturePadding.Pkcs1)
             : _ecdsa!.VerifyData(data, signature, Hash);
 
-    /// <summary>RFC 7517.</summary>
+    /// <summary>Returns the public key as a JWK (RFC 7517).</summary>
     public JsonObject ToJwk()
     {
         JsonObject jwk = new() { ["use"] = "sig", ["kty"] = _rsa is not null ? "RSA" : "EC", ["kid"] = Id };

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>What a new token is to say.</summary>
+/// <summary>The contents of a service account token to be issued.</summary>
 internal sealed record TokenOrder
 {
     public required KubeObject ServiceAccount { get; init; }
@@ -14,18 +14,19 @@ internal sealed record TokenOrder
 
     public KubeObject? Secret { get; init; }
 
-    /// <summary>Name and uid of the node; the uid is empty when the node object is gone.</summary>
+    /// <summary>The node's name and UID. The UID is empty if the Node object does not exist.</summary>
     public (string Name, string Uid)? Node { get; init; }
 
     public required IReadOnlyList<string> Audiences { get; init; }
 
     public required TimeSpan Life { get; init; }
 
-    /// <summary>When the client should have renewed it, for a life extended beyond what was asked.</summary>
+    /// <summary>The requested lifetime of a token whose expiration was extended; becomes the warnafter claim.</summary>
     public TimeSpan? WarnAfter { get; init; }
 }
 
-/// <summary>Issues and judges service account tokens; claims as upstream's pkg/serviceaccount (claims.go, legacy.go).</summary>
+/// <summary>Issues and validates service account tokens, with upstream's claims.</summary>
+/// <remarks>Kubernetes: pkg/serviceaccount claims.go, legacy.go</remarks>
 internal sealed class ServiceAccountTokens(
     ServiceAccountKeys keys, IReadOnlyList<string> issuers, IReadOnlyList<string> audiences, IObjectLookup objects, TimeProvider time)
 {
@@ -43,12 +44,12 @@ internal sealed class ServiceAccountTokens(
     private const string NodeUidExtra = "authentication.kubernetes.io/node-uid";
     private const string CredentialIdExtra = "authentication.kubernetes.io/credential-id";
 
-    /// <summary>A token may outlive its deleted object by this much (upstream: jwt leeway of one minute).</summary>
+    /// <summary>The allowed clock skew, and how long a token stays valid after its object's deletionTimestamp; as upstream.</summary>
     private static readonly TimeSpan Leeway = TimeSpan.FromMinutes(1);
 
     public ServiceAccountKeys Keys { get; } = keys;
 
-    /// <summary>What a token is for when it names no audience, and what callers of this server must be for.</summary>
+    /// <summary>The default audiences of new tokens. A token sent to this server must name one of them.</summary>
     public IReadOnlyList<string> ApiAudiences { get; } = audiences;
 
     public string Issuer => issuers.Count > 0 ? issuers[0] : "";
@@ -104,14 +105,14 @@ internal sealed class ServiceAccountTokens(
         return parts.Length == 2 ? new ObjectKey(parts[0], parts[1]) : null;
     }
 
-    /// <summary>True when the text claims to be one of this server's tokens; others are left to other authenticators.</summary>
+    /// <summary>True if the token's unverified issuer is one of this server's. Other tokens are left to other authenticators.</summary>
     public bool IsOurs(Jwt token)
     {
         string issuer = token.Claims.Text("iss");
         return issuer == LegacyIssuer || issuers.Contains(issuer);
     }
 
-    /// <summary>Everything but the state of the objects: signature, times, audience. Null when good, else why not.</summary>
+    /// <summary>Checks a token's signature, times and audience, but not its bound objects; returns the error, or null.</summary>
     public string? Fault(Jwt token, IReadOnlyList<string> wanted)
     {
         if (!token.IsSignedBy(Keys.Verifying))
@@ -147,7 +148,7 @@ internal sealed class ServiceAccountTokens(
             : $"token audiences [{string.Join(' ', token.Audiences)}] is invalid for the target audiences [{string.Join(' ', wanted)}]";
     }
 
-    /// <summary>The user of a token whose <see cref="Fault"/> is null: its objects must still live, with the same uids.</summary>
+    /// <summary>Returns the user of a token that passed <see cref="Fault"/>, if its bound objects still exist with the same UIDs.</summary>
     public ValueTask<AuthenticationResult> UserOfAsync(Jwt token, CancellationToken cancellation) =>
         token.Claims.Text("iss") == LegacyIssuer ? LegacyUserAsync(token, cancellation) : BoundUserAsync(token.Claims, cancellation);
 
@@ -218,7 +219,7 @@ internal sealed class ServiceAccountTokens(
             return AuthenticationResult.Fail("legacy token misses claims");
         }
 
-        // The token lives as long as the secret that holds it (upstream: legacyValidator with lookup).
+        // A legacy token is valid only while its secret exists, as with upstream's --service-account-lookup.
         KubeObject? secret = await objects.FindAsync("", "secrets", new ObjectKey(space, secretName), cancellation);
         if (secret is null || secret.IsDeleting)
         {
@@ -234,7 +235,7 @@ internal sealed class ServiceAccountTokens(
                 + $"allow use of this token");
         }
 
-        // One that was exchanged in its secret is void, whatever its signature says.
+        // A token that was replaced in its secret is revoked, even though its signature is valid.
         if (!IsTokenOf(secret, token.Text))
         {
             return AuthenticationResult.Fail("service account token does not match server's copy");

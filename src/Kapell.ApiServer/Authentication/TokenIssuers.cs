@@ -34,14 +34,14 @@ internal sealed class TokenIssuers
 
     private State Current => _file?.Current ?? _fixed;
 
-    /// <summary>Whether a request without credentials may be that of system:anonymous.</summary>
+    /// <summary>Whether a request without credentials for this path is treated as system:anonymous.</summary>
     public bool AllowsAnonymous(string path)
     {
         AuthenticationSettings settings = Current.Settings;
         return (settings.Anonymous ?? _anonymous) && (settings.AnonymousPaths.Count == 0 || settings.AnonymousPaths.Contains(path));
     }
 
-    /// <summary>Not mine when nobody here knows the issuer.</summary>
+    /// <summary>Authenticates a JWT with its issuer's authenticator; <c>NotMine</c> if the issuer is not configured.</summary>
     public ValueTask<AuthenticationResult> AuthenticateAsync(Jwt token, CancellationToken cancellation)
     {
         // Google's older tokens leave the scheme out.
@@ -50,7 +50,7 @@ internal sealed class TokenIssuers
             : ValueTask.FromResult(AuthenticationResult.NotMine);
     }
 
-    /// <summary>Fetches the keys before the first token comes, and follows the file.</summary>
+    /// <summary>Prefetches the issuers' keys, and reloads the configuration file when it changes.</summary>
     public Task RunAsync(CancellationToken stopping) =>
         Task.WhenAll([.. Current.Issuers.Select(i => i.Keys.FetchAsync(stopping)), _file?.RunAsync(stopping) ?? Task.CompletedTask]);
 
@@ -65,10 +65,10 @@ internal sealed class TokenIssuers
             $"{path}: anonymous: --anonymous-auth flag cannot be set when anonymous field is configured in authentication configuration "
                 + $"file; leave the flag out") : settings;
 
-    /// <summary>The flags are a short form of the file.</summary>
+    /// <summary>Converts the --oidc-* flags to the equivalent AuthenticationConfiguration.</summary>
     private static AuthenticationSettings FromFlags(OidcOptions flags, IReadOnlyList<string> ownIssuers)
     {
-        // Without a prefix, names of two issuers could mean one user. Addresses are unique already.
+        // The default prefix keeps the user names of different issuers apart. Email addresses are unique without one.
         string prefix = flags.UsernamePrefix switch { "-" => "", "" when flags.UsernameClaim != "email" => flags.IssuerUrl + "#",
             var given => given };
         JsonObject mappings = new() { ["username"] = new JsonObject { ["claim"] = flags.UsernameClaim, ["prefix"] = prefix } };

@@ -7,15 +7,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>
-/// Asks the server of <c>--authentication-token-webhook-config-file</c> whose a token is
-/// (apiserver/plugin/pkg/authenticator/token/webhook).
-/// </summary>
-/// <param name="server">Who is asked.</param>
-/// <param name="options">In which words, and how long answers are kept.</param>
-/// <param name="own">What tokens are for when the other server does not say.</param>
-/// <param name="time">For the cache.</param>
-/// <param name="log">For failures.</param>
+/// <summary>Authenticates tokens by sending TokenReviews to the webhook of <c>--authentication-token-webhook-config-file</c>.</summary>
+/// <remarks>Kubernetes: apiserver/plugin/pkg/authenticator/token/webhook</remarks>
+/// <param name="server">The webhook.</param>
+/// <param name="options">The TokenReview version and the cache TTLs.</param>
+/// <param name="own">The audiences assumed if the response names none.</param>
+/// <param name="time">The cache's clock.</param>
+/// <param name="log">Logs failed calls.</param>
 internal sealed class WebhookTokens(RemoteServer server, WebhookOptions options, IReadOnlyList<string> own, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);

@@ -5,10 +5,10 @@ using Kapell.Machinery.Structural;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>A question about rights in the words of authorization.k8s.io/v1 SubjectAccessReviewSpec.</summary>
+/// <summary>Builds an authorization.k8s.io/v1 SubjectAccessReviewSpec from authorization attributes.</summary>
 internal static class AccessReviewSpec
 {
-    /// <summary>What an expression may ask of <c>request</c>.</summary>
+    /// <summary>The schema of the CEL variable <c>request</c>.</summary>
     public static readonly StructuralSchema Schema = StructuralSchema.Read(JsonNode.Parse("""
         {"type":"object","properties":{"user":{"type":"string"},"uid":{"type":"string"},"groups":{"type":"array","items":{"type":"string"}},
          "extra":{"type":"object","additionalProperties":{"type":"array","items":{"type":"string"}}},
@@ -21,8 +21,7 @@ internal static class AccessReviewSpec
          "requirements":{"type":"array","items":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}}
         """, StringComparison.Ordinal))!.AsObject());
 
-    /// <param name="request">The question.</param>
-    /// <param name="isWhole">With empty fields too, for expressions; others leave them out.</param>
+    /// <summary>Builds the spec. <paramref name="isWhole"/> includes empty fields, which CEL expressions need.</summary>
     public static JsonObject Of(AuthorizationAttributes request, bool isWhole)
     {
         JsonObject user = UserJson.Of(request.User);
@@ -60,7 +59,7 @@ internal static class AccessReviewSpec
         }
     }
 
-    /// <summary>Null for comparisons of numbers: the form has no words for them, and a wider question is a safe one.</summary>
+    /// <summary>Null for gt and lt, which the spec cannot express. Dropping a requirement only widens the request, so it is safe.</summary>
     private static JsonNode? OfLabel(LabelRequirement r) => r.Operator switch
     {
         LabelOperator.Equal or LabelOperator.DoubleEqual or LabelOperator.In => Requirement(r.Key, "In", r.Values),

@@ -114,10 +114,10 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
         .Select(r => r.Text("key") + "=" + r.Array("values")![0].AsText()));
 }
 
-/// <summary>Answers SelfSubjectRulesReview: all rules of the caller in one namespace (kubectl auth can-i --list).</summary>
-/// <param name="index">The rules.</param>
-/// <param name="rbac">They count.</param>
-/// <param name="webhook">Others count too, and nobody can list those.</param>
+/// <summary>Serves SelfSubjectRulesReview: the caller's rules in one namespace (kubectl auth can-i --list).</summary>
+/// <param name="index">The RBAC roles and bindings.</param>
+/// <param name="rbac">True if the RBAC authorizer is enabled.</param>
+/// <param name="webhook">True if a webhook authorizer is enabled; its rules cannot be listed, so the result is incomplete.</param>
 internal sealed class RulesReviewEndpoint(RbacIndex index, bool rbac, bool webhook) : ISubresourceEndpoint
 {
     private const string ApiGroup = "authorization.k8s.io";
@@ -177,7 +177,7 @@ internal sealed class RulesReviewEndpoint(RbacIndex index, bool rbac, bool webho
     private static JsonArray Array(IEnumerable<PolicyRule> rules) => new([.. rules.Select(r => (JsonNode)r.ToJson())]);
 }
 
-/// <summary>What all review endpoints have in common.</summary>
+/// <summary>Checks that the review endpoints share.</summary>
 internal static class ReviewRequests
 {
     public static void DemandCreate(RequestInfo info, GroupResource resource)

@@ -54,7 +54,7 @@ internal sealed class AggregationLoop
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // Deleted or made anew meanwhile: the watch will say so.
+            // The role was deleted or recreated meanwhile; its watch event triggers another pass.
         }
     }
 }

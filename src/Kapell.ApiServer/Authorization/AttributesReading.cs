@@ -3,13 +3,14 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>Readings of <see cref="AuthorizationAttributes"/> that rules share.</summary>
+/// <summary>Extension methods on <see cref="AuthorizationAttributes"/> that the authorizers share.</summary>
 internal static class AttributesReading
 {
     public static string CombinedResource(this AuthorizationAttributes request) =>
         request.Subresource.Length == 0 ? request.Resource : request.Resource + "/" + request.Subresource;
 
-    /// <summary>Upstream's sentence of refusal (endpoints/handlers/responsewriters forbiddenMessage).</summary>
+    /// <summary>The message of a 403 response, in upstream's words.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/responsewriters forbiddenMessage</remarks>
     public static string Denial(this AuthorizationAttributes request)
     {
         string user = GoQuote.Of(request.User.Name);

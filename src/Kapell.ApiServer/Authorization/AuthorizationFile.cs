@@ -9,8 +9,9 @@ namespace Kapell.ApiServer.Authorization;
 /// <summary>One authorizer of an AuthorizationConfiguration; only those of type Webhook have settings.</summary>
 internal sealed record AuthorizerSettings(string Type, WebhookRuleSettings? Webhook);
 
-/// <summary>Reads an AuthorizationConfiguration and finds what is wrong in it (apiserver/pkg/apis/apiserver/validation).</summary>
-/// <param name="connect">Makes the way to the server of a kubeconfig.</param>
+/// <summary>Parses and validates an AuthorizationConfiguration.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/apis/apiserver/validation</remarks>
+/// <param name="connect">Creates a webhook client from the path of a kubeconfig.</param>
 internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
 {
     public const string Webhook = "Webhook";
@@ -23,7 +24,7 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
 
     /// <param name="path">The file, for messages.</param>
     /// <param name="content">YAML or JSON.</param>
-    /// <exception cref="FormatException">With every field that is wrong.</exception>
+    /// <exception cref="FormatException">The configuration is invalid; the message lists every invalid field.</exception>
     public IReadOnlyList<AuthorizerSettings> Parse(string path, ReadOnlySpan<byte> content)
     {
         JsonObject file = ConfigurationFile.Parse(path, content, "AuthorizationConfiguration", "v1", "v1beta1", "v1alpha1");
@@ -187,9 +188,7 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
         return "";
     }
 
-    /// <param name="at">Its place.</param>
-    /// <param name="text">Go's form.</param>
-    /// <param name="absent">Null: it must be there.</param>
+    /// <summary>Parses a positive Go duration. <paramref name="absent"/> is the default; null makes the field required.</summary>
     private TimeSpan Duration(FieldPath at, string text, TimeSpan? absent)
     {
         if (text.Length == 0)

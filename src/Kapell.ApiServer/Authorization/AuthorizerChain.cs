@@ -5,11 +5,11 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// The server's authorizers in order, as --authorization-mode says, or the file of --authorization-config, which is followed.
+/// The server's authorizers in order, from --authorization-mode or from the --authorization-config file, which is reloaded when it changes.
 /// </summary>
 internal sealed class AuthorizerChain : IAuthorizer
 {
-    // As upstream has it for the webhook of the flags.
+    // Upstream's timeout for the webhook of --authorization-webhook-config-file.
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private readonly ServerContext _context;
     private readonly ILogger _log;
@@ -39,13 +39,13 @@ internal sealed class AuthorizerChain : IAuthorizer
                     $"--authorization-mode: {mode} is not supported; choose from Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny"))]);
     }
 
-    /// <summary>The kinds of authorizers that there are. Only webhooks come and go while the server runs.</summary>
+    /// <summary>The authorizer types configured at startup. A reload can add or remove only webhooks.</summary>
     public IReadOnlyList<string> Types { get; private set; } = [];
 
     public ValueTask<AuthorizationResult> AuthorizeAsync(AuthorizationAttributes request, CancellationToken cancellation) =>
         (_file?.Current ?? _fixed!).AuthorizeAsync(request, cancellation);
 
-    /// <summary>Follows the file.</summary>
+    /// <summary>Reloads the configuration file when it changes.</summary>
     public Task RunAsync(CancellationToken stopping) => _file?.RunAsync(stopping) ?? Task.CompletedTask;
 
     private AuthorizerUnion Read(byte[] content)

@@ -2,7 +2,7 @@ using Kapell.ApiServer.Http;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>Decides from memory alone, so it never waits (production: RBAC, Node, AlwaysAllow).</summary>
+/// <summary>An authorizer that decides synchronously from in-memory state, such as RBAC and Node.</summary>
 internal interface IMemoryAuthorizer : IAuthorizer
 {
     AuthorizationResult Decide(AuthorizationAttributes request);
@@ -11,7 +11,8 @@ internal interface IMemoryAuthorizer : IAuthorizer
         ValueTask.FromResult(Decide(request));
 }
 
-/// <summary>Authorizers in order: the first yes or final no counts, reasons of the others are kept (upstream: union).</summary>
+/// <summary>Consults authorizers in order until one allows or denies, and collects their reasons.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/authorization/union</remarks>
 internal sealed class AuthorizerUnion(IReadOnlyList<IAuthorizer> rules) : IAuthorizer
 {
     public const string PrivilegedGroup = "system:masters";

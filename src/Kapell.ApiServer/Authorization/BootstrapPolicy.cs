@@ -21,7 +21,7 @@ internal static class BootstrapPolicy
         return [.. objects.OrderBy(o => o["roleRef"] is null ? 0 : 1)];
     }
 
-    /// <summary>What every kubelet may do; the Node authorizer narrows the rest by the graph.</summary>
+    /// <summary>The rules of the ClusterRole system:node. The Node authorizer applies them where it has no narrower check.</summary>
     public static List<PolicyRule> NodeRules()
     {
         List<JsonObject> objects = [];

@@ -1,11 +1,11 @@
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// The default roles and bindings as data (facts of upstream: plugin/pkg/auth/authorizer/rbac/bootstrappolicy). Read by
-/// <see cref="BootstrapPolicy"/>. Lines at the margin open an object, indented lines are its rules:
-/// <c>VERBS GROUPS RESOURCES [NAMES]</c> or <c>VERBS url PATHS</c>. <c>core</c> is the core group, <c>read</c>, <c>write</c> and
+/// The default roles and bindings as data, read by <see cref="BootstrapPolicy"/>. An unindented line opens an object, indented lines are
+/// its rules: <c>VERBS GROUPS RESOURCES [NAMES]</c> or <c>VERBS url PATHS</c>. <c>core</c> is the core group; <c>read</c>, <c>write</c> and
 /// <c>all</c> are sets of verbs. <c>controller X</c> is the role system:controller:X bound to the service account kube-system/X.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/auth/authorizer/rbac/bootstrappolicy</remarks>
 internal static class BootstrapPolicyData
 {
     public const string ClusterRoles = """

@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// Writes the default RBAC objects at start: makes missing ones, gives back rules and subjects that were taken away, and leaves
-/// alone what carries <c>autoupdate: "false"</c> (upstream: component-helpers auth/rbac/reconciliation).
+/// Reconciles the default RBAC objects at startup: creates missing ones and restores removed rules and subjects. Objects annotated with
+/// <c>autoupdate: "false"</c> are skipped.
 /// </summary>
+/// <remarks>Kubernetes: component-helpers/auth/rbac/reconciliation</remarks>
 internal sealed class BootstrapReconciler(IObjectStore store, ResourceSet resources)
 {
     private const string RbacGroup = "rbac.authorization.k8s.io";
@@ -46,7 +47,7 @@ internal sealed class BootstrapReconciler(IObjectStore store, ResourceSet resour
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another server of this cluster was faster, with the same data.
+                // Another API server created the same object first.
             }
 
             return;
@@ -69,7 +70,7 @@ internal sealed class BootstrapReconciler(IObjectStore store, ResourceSet resour
         }
     }
 
-    /// <summary>The current object with everything wanted in it, or null when nothing is missing.</summary>
+    /// <summary>Adds the missing parts of <paramref name="wanted"/> to <paramref name="current"/>; null if no update is needed.</summary>
     internal static JsonObject? Merge(JsonObject current, JsonObject wanted)
     {
         JsonObject metadata = current.ObjectOrNew("metadata");
@@ -93,7 +94,7 @@ internal sealed class BootstrapReconciler(IObjectStore store, ResourceSet resour
 
         if (wanted["aggregationRule"] is { } aggregation)
         {
-            // The rules of such a role are the aggregation's business.
+            // An aggregated role's rules are maintained by AggregationLoop; only its aggregationRule is reconciled here.
             if (!JsonNode.DeepEquals(aggregation, current["aggregationRule"]))
             {
                 current["aggregationRule"] = aggregation.DeepClone();

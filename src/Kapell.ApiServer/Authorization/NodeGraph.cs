@@ -4,9 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>
-/// What the pods bound to each node refer to, kept up to date by a watch on pods (upstream: plugin/pkg/auth/authorizer/node/graph.go).
-/// </summary>
+/// <summary>The objects that each node's pods reference, kept up to date by a watch on pods.</summary>
+/// <remarks>Kubernetes: plugin/pkg/auth/authorizer/node/graph.go</remarks>
 internal sealed class NodeGraph
 {
     private readonly Lock _writing = new();
@@ -26,7 +25,8 @@ internal sealed class NodeGraph
                 state = state.Without(pod.Key);
             }
 
-            // A finished pod keeps its rights until it is deleted: its node still cleans up (upstream: graph_populator.go).
+            // A finished pod's references stay until the pod is deleted, because the kubelet still cleans up after it.
+            // Kubernetes: plugin/pkg/auth/authorizer/node/graph_populator.go
             _state = node.Length == 0 ? state.Without(pod.Key) : state.With(node, pod.Key, MirrorPods.Is(pod) ? [] : PodReferences.Of(pod));
         }
     }

@@ -5,15 +5,16 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// Cluster-scoped objects that belong to a node: its volume attachments and resource slices, and the volumes bound to the claims of its
-/// pods (upstream: plugin/pkg/auth/authorizer/node/graph.go). Fed by watches; any thread may read.
+/// Cluster-scoped objects that belong to a node: its VolumeAttachments and ResourceSlices, and the PVs bound to its pods' claims. Updated
+/// by watches; reads are thread-safe.
 /// </summary>
+/// <remarks>Kubernetes: plugin/pkg/auth/authorizer/node/graph.go</remarks>
 /// <param name="pods">Knows which claims a node's pods use.</param>
 internal sealed class NodeObjects(NodeGraph pods)
 {
     public const string Volumes = "persistentvolumes";
 
-    /// <summary>Secrets of a volume that kubelets read. Those for attaching and resizing are for controllers only.</summary>
+    /// <summary>The secret references of a PV that kubelets read. Secrets for attaching and resizing are for controllers only.</summary>
     private static readonly (string Source, string Field)[] SecretFields =
     [
         ("csi", "nodePublishSecretRef"), ("csi", "nodeStageSecretRef"), ("csi", "nodeExpandSecretRef"), ("flexVolume", "secretRef"),

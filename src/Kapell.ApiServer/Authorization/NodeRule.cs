@@ -4,10 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>
-/// --authorization-mode=Node: a kubelet reads what the pods on its node need and writes what is its own
-/// (upstream: plugin/pkg/auth/authorizer/node/node_authorizer.go).
-/// </summary>
+/// <summary>The Node authorizer: a kubelet may read the objects that its pods need, and write its own objects.</summary>
+/// <remarks>Kubernetes: plugin/pkg/auth/authorizer/node/node_authorizer.go</remarks>
 internal sealed class NodeRule(NodeGraph graph, NodeObjects objects) : IMemoryAuthorizer
 {
     private const string UserPrefix = "system:node:";
@@ -15,7 +13,7 @@ internal sealed class NodeRule(NodeGraph graph, NodeObjects objects) : IMemoryAu
 
     private readonly List<PolicyRule> _rules = BootstrapPolicy.NodeRules();
 
-    /// <summary>The node a kubelet's credentials name, or null for everybody else.</summary>
+    /// <summary>The node name in a kubelet's credentials, or null if the user is not a node.</summary>
     public static string? NodeOf(string userName, IReadOnlyList<string> groups) =>
         userName.StartsWith(UserPrefix, StringComparison.Ordinal) && groups.Contains("system:nodes") ? userName[UserPrefix.Length..] : null;
 
@@ -115,7 +113,7 @@ internal sealed class NodeRule(NodeGraph graph, NodeObjects objects) : IMemoryAu
         ? AuthorizationResult.NoOpinion("can only access CSINode with the same name as the requesting node")
         : AuthorizationResult.Allow();
 
-    /// <summary>True if the request's field selector demands this value. Both forms of equality count.</summary>
+    /// <summary>True if the request's field selector requires this value, with either = or ==.</summary>
     private static bool Selects(AuthorizationAttributes request, string field, string value) =>
         request.FieldSelector.Split(',').Any(f => f == $"{field}={value}" || f == $"{field}=={value}");
 

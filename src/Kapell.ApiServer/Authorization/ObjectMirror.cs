@@ -7,15 +7,15 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// All objects of one resource in memory, kept up to date by list and watch. May lag behind the store by a moment: who finds
-/// nothing here asks the store itself (<see cref="FindAsync"/>). Listeners are called in order, from one task.
+/// An in-memory copy of one resource's objects, maintained by list and watch like an informer. It can lag behind the store, so
+/// <see cref="FindAsync"/> reads the store on a miss. Listeners are called in order, from one task.
 /// </summary>
 internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore store, TimeProvider time)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan CatchUpPause = TimeSpan.FromMilliseconds(10);
 
-    // Held while the listeners hear of a change.
+    // Held while a change is applied and the listeners are notified.
     private readonly Lock _telling = new();
     private readonly ConcurrentDictionary<ObjectKey, KubeObject> _objects = new();
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -23,21 +23,21 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
 
     public ResourceDefinition Resource => resource;
 
-    /// <summary>Done when the first list has been read.</summary>
+    /// <summary>Completes when the initial list has been loaded.</summary>
     public Task Synced => _synced.Task;
 
     public IEnumerable<KubeObject> All => _objects.Values;
 
-    /// <summary>Before <see cref="RunAsync"/> only.</summary>
+    /// <summary>Registers a listener. Must be called before <see cref="RunAsync"/>.</summary>
     public void Listen(Action<KubeObject> set, Action<ObjectKey> remove) => _listeners.Add((set, remove));
 
     public KubeObject? Find(ObjectKey key) => _objects.GetValueOrDefault(key);
 
-    /// <summary>From memory, or from the store when memory has none yet.</summary>
+    /// <summary>Finds an object in memory, or reads it from the store on a miss.</summary>
     public async ValueTask<KubeObject?> FindAsync(ObjectKey key, CancellationToken cancellation) =>
         Find(key) ?? await store.GetAsync(resource, key, cancellation);
 
-    /// <summary>Waits until memory and the listeners have all that the store has now.</summary>
+    /// <summary>Waits until the mirror and its listeners have seen every object that is in the store now.</summary>
     public async Task CatchUpAsync(CancellationToken cancellation)
     {
         while (!Has((await store.ListAsync(resource, "", cancellation)).Items))
@@ -64,7 +64,7 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
             }
             catch (StatusException)
             {
-                // Too old (410) or the store is away: list again after a pause. What is in memory stays usable.
+                // The revision was compacted (410) or the store is unavailable: relist after a pause. The cached objects stay usable.
             }
 
             await time.DelayAsync(RetryPause, cancellation);

@@ -6,19 +6,26 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>One rule of a Role or ClusterRole. Matching as upstream: pkg/apis/rbac/v1/evaluation_helpers.go.</summary>
+/// <summary>One rule of a Role or ClusterRole.</summary>
+/// <remarks>Kubernetes: pkg/apis/rbac/v1/evaluation_helpers.go</remarks>
 public sealed record PolicyRule
 {
+    /// <summary>The verbs that the rule grants; "*" matches all.</summary>
     public IReadOnlyList<string> Verbs { get; init; } = [];
 
+    /// <summary>The API groups that the rule applies to; "" is the core group, and "*" matches all.</summary>
     public IReadOnlyList<string> ApiGroups { get; init; } = [];
 
+    /// <summary>The resources that the rule applies to, such as "pods", "pods/log", "*/scale" or "*".</summary>
     public IReadOnlyList<string> Resources { get; init; } = [];
 
+    /// <summary>The object names that the rule is restricted to. Empty: all objects.</summary>
     public IReadOnlyList<string> ResourceNames { get; init; } = [];
 
+    /// <summary>The non-resource paths that the rule applies to; a trailing "*" matches any suffix.</summary>
     public IReadOnlyList<string> NonResourceUrls { get; init; } = [];
 
+    /// <summary>Reads a rule from its rbac.authorization.k8s.io/v1 JSON.</summary>
     public static PolicyRule From(JsonElement json) => new()
     {
         Verbs = Texts(json, "verbs"),
@@ -28,8 +35,10 @@ public sealed record PolicyRule
         NonResourceUrls = Texts(json, "nonResourceURLs"),
     };
 
+    /// <summary>Reads the <c>rules</c> of a Role or ClusterRole.</summary>
     public static List<PolicyRule> ListFrom(JsonElement holder) => [.. holder.Items("rules").Select(From)];
 
+    /// <summary>Returns the rule as rbac.authorization.k8s.io/v1 JSON.</summary>
     public JsonObject ToJson()
     {
         JsonObject json = [];
@@ -41,6 +50,7 @@ public sealed record PolicyRule
         return json;
     }
 
+    /// <summary>True if the rule grants the request's verb on its resource or path.</summary>
     public bool Allows(AuthorizationAttributes request)
     {
         if (!Has(Verbs, "*") && !Has(Verbs, request.Verb))
@@ -69,7 +79,7 @@ public sealed record PolicyRule
             && names;
     }
 
-    /// <summary>The text upstream names a rule with in refusals (CompactString).</summary>
+    /// <summary>The rule as it appears in upstream's error messages (CompactString).</summary>
     public string CompactText
     {
         get
@@ -84,7 +94,7 @@ public sealed record PolicyRule
         }
     }
 
-    /// <summary>Splits into rules of one verb and one target each, the grain at which rights are compared.</summary>
+    /// <summary>Splits the rule into rules of one verb and one target each, the unit in which permissions are compared.</summary>
     public IEnumerable<PolicyRule> BreakDown()
     {
         foreach (string verb in Verbs)

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>The union of rules that an aggregated ClusterRole is to carry (upstream: clusterroleaggregation controller).</summary>
+/// <summary>Computes the rules of an aggregated ClusterRole, as upstream's clusterroleaggregation controller does.</summary>
 internal static class RbacAggregation
 {
     public const string LabelPrefix = "rbac.authorization.k8s.io/aggregate-to-";
@@ -11,7 +11,7 @@ internal static class RbacAggregation
     public static bool IsAggregated(JsonElement role) =>
         role.Get("aggregationRule").Get("clusterRoleSelectors").ValueKind == JsonValueKind.Array;
 
-    /// <summary>Rules of all selected roles in order of their names, each rule once; the role itself never feeds itself.</summary>
+    /// <summary>The distinct rules of all selected roles, ordered by role name. The role itself is excluded.</summary>
     public static List<PolicyRule> Union(KubeObject role, IEnumerable<KubeObject> all)
     {
         LabelSelector[] selectors = [.. role.Root.Get("aggregationRule").Items("clusterRoleSelectors").Select(LabelSelector.FromJson)];

@@ -6,8 +6,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// Roles and bindings in memory, indexed by whom they bind. Fed by a watch through <see cref="Set"/> and <see cref="Remove"/>;
-/// any thread may read at any time and sees one consistent state.
+/// Roles and bindings in memory, indexed by subject. A watch updates it through <see cref="Set"/> and <see cref="Remove"/>; readers on any
+/// thread see a consistent snapshot.
 /// </summary>
 internal sealed class RbacIndex
 {
@@ -54,12 +54,11 @@ internal sealed class RbacIndex
     }
 
     /// <summary>
-    /// Walks all rules that apply to a user, cluster-wide first, then in the namespace; stops when the visitor says so. Bindings to
-    /// roles that do not exist are told in <paramref name="errors"/> (upstream: DefaultRuleResolver.VisitRulesFor).
+    /// Visits the rules that apply to a user, cluster-wide first, then in the namespace, until the visitor returns true. Bindings to
+    /// missing roles are reported in <paramref name="errors"/>.
     /// </summary>
-    /// <returns>
-    /// What the authorizer says of the binding that the last rule came from; null when the visitor has seen all rules.
-    /// </returns>
+    /// <remarks>Kubernetes: DefaultRuleResolver.VisitRulesFor</remarks>
+    /// <returns>The authorization reason, which names the binding of the matching rule; null if no rule matched.</returns>
     public string? Visit(string userName, IReadOnlyList<string> groups, string space, Func<PolicyRule, bool> visit, List<string>? errors)
     {
         State state = _state;
@@ -135,20 +134,21 @@ internal sealed class RbacIndex
 
     private readonly record struct Subject(string Namespace, string Kind, string Name);
 
-    /// <summary>A binding as it concerns one subject.</summary>
+    /// <summary>A binding paired with one of its subjects.</summary>
     private sealed class Grant(Binding binding, Subject subject)
     {
         private string? _reason;
 
         public Binding Binding => binding;
 
-        /// <summary>Why the subject may do something: one text for all requests, because much keeps it (audit log, history).</summary>
+        /// <summary>The authorization reason. All requests share one string, because the audit log and the history retain it.</summary>
         public string Reason => _reason ??= "RBAC: allowed by " + binding.Describe(subject);
     }
 
     private sealed record Binding(ObjectKey Key, ObjectKey Role, string RoleKind, ImmutableArray<Subject> Subjects)
     {
-        /// <summary>Upstream's words: plugin/pkg/auth/authorizer/rbac, the describers.</summary>
+        /// <summary>Describes the binding and subject in upstream's words.</summary>
+        /// <remarks>Kubernetes: plugin/pkg/auth/authorizer/rbac</remarks>
         public string Describe(Subject subject)
         {
             const string Account = "system:serviceaccount:";

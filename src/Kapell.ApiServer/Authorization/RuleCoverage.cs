@@ -2,12 +2,11 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>Compares rights held with rights about to be granted (upstream: component-helpers auth/rbac/validation Covers).</summary>
+/// <summary>Compares the permissions that a user holds with those that the user wants to grant.</summary>
+/// <remarks>Kubernetes: component-helpers/auth/rbac/validation Covers</remarks>
 internal static class RuleCoverage
 {
-    /// <summary>
-    /// The rights in <paramref name="wanted"/> that no rule in <paramref name="held"/> grants, verbs of one target together.
-    /// </summary>
+    /// <summary>The permissions in <paramref name="wanted"/> that no rule in <paramref name="held"/> grants, grouped by target.</summary>
     public static List<PolicyRule> Missing(IReadOnlyCollection<PolicyRule> held, IEnumerable<PolicyRule> wanted)
     {
         List<PolicyRule> missing = [];
@@ -34,7 +33,8 @@ internal static class RuleCoverage
         return missing;
     }
 
-    /// <summary>Upstream's refusal (pkg/registry/rbac/validation/rule.go ConfirmNoEscalation), or null when nothing is missing.</summary>
+    /// <summary>Upstream's escalation error, or null if the user holds all wanted permissions.</summary>
+    /// <remarks>Kubernetes: pkg/registry/rbac/validation/rule.go ConfirmNoEscalation</remarks>
     public static string? Refusal(
         string userName, IReadOnlyList<string> groups, IReadOnlyCollection<PolicyRule> held, IEnumerable<PolicyRule> wanted,
         IReadOnlyList<string> errors)

@@ -8,24 +8,25 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>Whom a webhook rule asks, about what, and what a failure means.</summary>
+/// <summary>The settings of one webhook authorizer.</summary>
 internal sealed record WebhookRuleSettings(RemoteServer Server, WebhookOptions Options, TimeSpan Timeout)
 {
     public string Name { get; init; } = "default";
 
-    /// <summary>A webhook that does not answer means no; otherwise the next authorizer decides.</summary>
+    /// <summary>True for failurePolicy Deny: a failed call denies the request. Otherwise the next authorizer decides.</summary>
     public bool IsFailureNo { get; init; }
 
-    /// <summary>It is asked only when all of them hold.</summary>
+    /// <summary>The matchConditions. The webhook is called only if all are true.</summary>
     public IReadOnlyList<CelProgram> Conditions { get; init; } = [];
 }
 
-/// <summary>Asks another server what a user may do (apiserver/plugin/pkg/authorizer/webhook).</summary>
+/// <summary>The webhook authorizer: sends SubjectAccessReviews to a remote server and caches the results.</summary>
+/// <remarks>Kubernetes: apiserver/plugin/pkg/authorizer/webhook</remarks>
 internal sealed class WebhookRule(WebhookRuleSettings settings, TimeProvider time, ILogger log) : IAuthorizer
 {
     private const long CostMax = 10_000_000;
 
-    // Whoever sends longer questions wants to fill the cache.
+    // Larger reviews are not cached, so that a caller cannot fill the cache with them.
     private const int KeptBytesMax = 10_000;
     private readonly TimedCache<AuthorizationResult> _answers = new(time);
 
@@ -78,7 +79,7 @@ internal sealed class WebhookRule(WebhookRuleSettings settings, TimeProvider tim
             : AuthorizationResult.NoOpinion(reason);
     }
 
-    /// <summary>A condition that does not hold decides, even when another fails.</summary>
+    /// <summary>True if all matchConditions hold. An evaluation error is thrown only if no other condition is false.</summary>
     private bool Concerns(JsonObject spec)
     {
         CelException? failure = null;

@@ -3,14 +3,14 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Aggregation;
 
-/// <summary>One version of a group that another server in the cluster serves.</summary>
-/// <param name="Service">Where that server is.</param>
-/// <param name="Bundle">The authority of its certificate, base64 of PEM; empty for the machine's own.</param>
-/// <param name="Resources">Its answer to discovery; null until it has given one.</param>
+/// <summary>A group version that an aggregated API server serves.</summary>
+/// <param name="Service">The Service in front of that server.</param>
+/// <param name="Bundle">The CA bundle for its certificate, as base64-encoded PEM. Empty: the system's trust store.</param>
+/// <param name="Resources">Its discovery document; null until it has been fetched.</param>
 public sealed record AggregatedApi(string Group, string Version, ObjectKey Service, int Port, string Bundle, bool SkipVerify,
     JsonObject? Resources)
 {
-    /// <summary>Null for an APIService that stands for what this server serves itself.</summary>
+    /// <summary>Reads an APIService; null if the APIService is local.</summary>
     public static AggregatedApi? Of(KubeObject apiService)
     {
         JsonObject spec = apiService.ToNode().Object("spec") ?? [];
@@ -20,6 +20,6 @@ public sealed record AggregatedApi(string Group, string Version, ObjectKey Servi
             spec.Bool("insecureSkipTLSVerify"), null);
     }
 
-    /// <summary>The name in its certificate.</summary>
+    /// <summary>The DNS name that the aggregated API server's certificate must have.</summary>
     public string ServerName => $"{Service.Name}.{Service.Namespace}.svc";
 }

@@ -7,7 +7,8 @@ using Kapell.ApiServer.Registry;
 namespace Kapell.ApiServer;
 
 /// <summary>
-/// Everything that the server serves at one time, with the documents that say so. Immutable: a request uses one from start to end.
+/// An immutable snapshot of the served resources, with their discovery and OpenAPI documents. A request uses one snapshot from start to
+/// end.
 /// </summary>
 public sealed class Catalogue
 {
@@ -23,8 +24,10 @@ public sealed class Catalogue
         OpenApi = openApi;
     }
 
+    /// <summary>The served built-in and custom resources.</summary>
     public ResourceSet Resources { get; }
 
+    /// <summary>The OpenAPI documents of the served resources.</summary>
     public OpenApiDocuments OpenApi { get; }
 
     internal DiscoveryDocuments Discovery { get; }

@@ -4,7 +4,7 @@ using Kapell.ApiServer.Registry;
 
 namespace Kapell.ApiServer;
 
-/// <summary>Where requests find the present catalogue. A new definition of a custom resource makes a new one.</summary>
+/// <summary>Holds the current <see cref="Catalogue"/>, and replaces it when CRDs or aggregated APIs change.</summary>
 public sealed class CatalogueSource(IReadOnlyList<ResourceDefinition> builtin, IReadOnlyList<ISubresourceEndpoint> endpoints)
 {
     private static readonly IEqualityComparer<ResourceDefinition> ByReference = ReferenceEqualityComparer.Instance;
@@ -15,12 +15,13 @@ public sealed class CatalogueSource(IReadOnlyList<ResourceDefinition> builtin, I
     private IReadOnlyList<ResourceDefinition> _custom = [];
     private IReadOnlyList<AggregatedApi> _aggregated = [];
 
+    /// <summary>The current snapshot of the served resources.</summary>
     public Catalogue Current => _current;
 
-    /// <summary>Serves these custom resources from now on, beside the built-in ones.</summary>
+    /// <summary>Replaces the custom resources that are served in addition to the built-in ones.</summary>
     public void Serve(IReadOnlyList<ResourceDefinition> custom) => Serve([.. custom.Select(static d => (d, CancellationToken.None))]);
 
-    /// <param name="custom">Each with the token of <see cref="RetirementOf"/>.</param>
+    /// <param name="custom">The custom resources, each with the token that <see cref="RetirementOf"/> returns for it.</param>
     internal void Serve(IReadOnlyList<(ResourceDefinition Definition, CancellationToken Retirement)> custom)
     {
         lock (_gate)
@@ -31,11 +32,11 @@ public sealed class CatalogueSource(IReadOnlyList<ResourceDefinition> builtin, I
         }
     }
 
-    /// <summary>Cancelled when the definition of a custom resource is gone or has changed; never for a built-in resource.</summary>
+    /// <summary>A token that is cancelled when the resource's CRD is deleted or changed; never cancelled for a built-in resource.</summary>
     internal CancellationToken RetirementOf(ResourceDefinition definition) => _builtin.Contains(definition) ? CancellationToken.None
         : _retirements.GetValueOrDefault(definition, new CancellationToken(canceled: true));
 
-    /// <summary>Names in discovery what other servers serve.</summary>
+    /// <summary>Replaces the aggregated APIs that discovery lists.</summary>
     public void Aggregate(IReadOnlyList<AggregatedApi> apis)
     {
         lock (_gate)

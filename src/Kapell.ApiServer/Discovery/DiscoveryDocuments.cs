@@ -7,10 +7,11 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Discovery;
 
-/// <summary>What the server serves: /api, /apis and below, each also as one aggregated document (KEP-3352).</summary>
+/// <summary>Serves the discovery documents at /api, /apis and below, including aggregated discovery (KEP-3352).</summary>
 internal sealed class DiscoveryDocuments
 {
-    // upstream's group priorities (controlplane/apiserver/aggregator.go), highest first; others follow by name.
+    // API groups in upstream's priority order, highest first; other groups follow by name.
+    // Kubernetes: pkg/controlplane/apiserver/aggregator.go
     private static readonly string[] GroupOrder =
     [
         "", "apiregistration.k8s.io", "apps", "events.k8s.io", "authentication.k8s.io", "authorization.k8s.io", "autoscaling", "batch",
@@ -149,7 +150,8 @@ internal sealed class DiscoveryDocuments
         return _resources[(group, version)] = [];
     }
 
-    // apimachinery: version.CompareKubeAwareVersionStrings, newest and most stable first.
+    // Orders versions by stability, then newest first.
+    // Kubernetes: apimachinery/pkg/version CompareKubeAwareVersionStrings
     private static int CompareVersions(string x, string y)
     {
         (int Stage, int Major, int Minor) a = Parse(x);

@@ -6,12 +6,11 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.FlowControl;
 
-/// <summary>
-/// The levels and schemas that each cluster begins with (apiserver: flowcontrol/bootstrap/default.go). Changed ones stay as they are.
-/// </summary>
+/// <summary>Creates the default PriorityLevelConfigurations and FlowSchemas. Existing ones are not modified.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/apis/flowcontrol/bootstrap/default.go</remarks>
 internal static class FlowBootstrap
 {
-    // NAME SHARES QUEUES HAND LENGTH; without queues requests are refused at once.
+    // Columns: NAME SHARES QUEUES HAND_SIZE QUEUE_LENGTH. A level without queues rejects excess requests at once.
     private const string Levels = """
         exempt
         catch-all 5
@@ -66,7 +65,7 @@ internal static class FlowBootstrap
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Made before, and perhaps changed by somebody since.
+            // The object exists and may have been edited: keep it.
         }
     }
 

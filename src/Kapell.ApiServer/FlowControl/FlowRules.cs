@@ -4,13 +4,12 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.FlowControl;
 
-/// <summary>Where a request belongs.</summary>
-/// <param name="Flow">Requests of one flow wait for one another; others do not wait for them.</param>
+/// <summary>The FlowSchema, priority level and flow of a request.</summary>
+/// <param name="Flow">The schema name and distinguisher. Requests of one flow share a queue.</param>
 internal readonly record struct FlowMatch(KubeObject Schema, string Level, string Flow);
 
-/// <summary>
-/// Finds the flow schema of a request: the first by precedence and name that matches (util/flowcontrol/rule.go). Immutable.
-/// </summary>
+/// <summary>Finds the first FlowSchema, by precedence and name, that matches a request. Immutable.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/util/flowcontrol/rule.go</remarks>
 internal sealed class FlowRules(IEnumerable<KubeObject> schemas)
 {
     private const string AccountPrefix = "system:serviceaccount:";

@@ -6,16 +6,15 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.FlowControl;
 
-/// <summary>
-/// Lets requests through by their priority level (util/flowcontrol/apf_controller.go). Until the levels are known all may pass.
-/// </summary>
+/// <summary>API Priority and Fairness: admits requests by priority level. Until the levels are loaded, all requests are admitted.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/util/flowcontrol/apf_controller.go</remarks>
 internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
 {
     private readonly Lock _gate = new();
     private volatile FlowRules _rules = new([]);
     private ImmutableDictionary<string, PriorityLevel> _levels = ImmutableDictionary<string, PriorityLevel>.Empty;
 
-    /// <summary>Takes schemas and levels as they are now.</summary>
+    /// <summary>Applies the current FlowSchemas and priority levels, dividing the server's seats by their shares.</summary>
     public void Configure(IEnumerable<KubeObject> schemas, IReadOnlyList<KubeObject> levels)
     {
         lock (_gate)
@@ -35,8 +34,8 @@ internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
         }
     }
 
-    /// <returns>Null when no level is responsible.</returns>
-    /// <exception cref="StatusException">429: the level is full.</exception>
+    /// <returns>The seat, to be disposed after the request; null if no priority level matches.</returns>
+    /// <exception cref="StatusException">429: the level's queues are full, or the wait timed out.</exception>
     public async Task<IDisposable?> EnterAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
         if (_rules.Find(info, user) is not { } match || !_levels.TryGetValue(match.Level, out PriorityLevel? level))

@@ -3,8 +3,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.FlowControl;
 
 /// <summary>
-/// The requests of one priority level: so many are served at a time, the others wait in the queue of their flow. The queues take turns, so
-/// that one busy client does not keep the others waiting. Safe for concurrent use.
+/// One priority level: runs a limited number of requests at a time and queues the others per flow. The queues are served round-robin, so
+/// that one busy client cannot starve the others. Safe for concurrent use.
 /// </summary>
 internal sealed class PriorityLevel
 {
@@ -19,7 +19,7 @@ internal sealed class PriorityLevel
 
     public string Uid { get; private set; } = "";
 
-    /// <param name="seats">How many may be served at a time.</param>
+    /// <param name="seats">The level's concurrency limit.</param>
     public void Configure(KubeObject level, int seats)
     {
         lock (_gate)
@@ -34,8 +34,8 @@ internal sealed class PriorityLevel
         }
     }
 
-    /// <summary>Waits for a seat. Whoever got one calls <see cref="Leave"/>.</summary>
-    /// <returns>False when too many wait already, or it took too long.</returns>
+    /// <summary>Waits for a seat. After a true result the caller must call <see cref="Leave"/>.</summary>
+    /// <returns>False if the queue is full or the wait timed out.</returns>
     public async Task<bool> EnterAsync(string flow, TimeSpan patience, TimeProvider time, CancellationToken cancellation)
     {
         TaskCompletionSource turn = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -64,7 +64,7 @@ internal sealed class PriorityLevel
         }
         catch (Exception e) when (e is TimeoutException or OperationCanceledException)
         {
-            // Its place in the queue is passed over. A seat that it got this very moment goes on to the next.
+            // Cancel the queue entry so that it is skipped. If it was just granted a seat, release that seat.
             if (!turn.TrySetCanceled(CancellationToken.None))
             {
                 Leave();

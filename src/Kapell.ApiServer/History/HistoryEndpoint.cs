@@ -6,8 +6,7 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.History;
 
 /// <summary>
-/// <c>/kapell/history/writes?...</c>: what changed, and who changed it. A line about an object comes only to those who may list such
-/// objects today.
+/// Serves <c>/kapell/history/writes</c>: the recorded writes and their authors, filtered to the resources that the caller may list now.
 /// </summary>
 internal sealed class HistoryEndpoint(HistoryServer history, IAuthorizer authorizer) : IPathEndpoint
 {

@@ -3,19 +3,17 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.History;
 
-/// <summary>
-/// The process part that keeps the cluster's history, reached through a socket of this machine (<c>--history-socket</c>).
-/// </summary>
+/// <summary>The client of the history service, which listens on the local socket of <c>--history-socket</c>.</summary>
 internal sealed class HistoryServer(string socket)
 {
-    /// <summary>The first moment that the history knows, in milliseconds since 1970.</summary>
+    /// <summary>The response header with the start of the history, in Unix milliseconds.</summary>
     public const string BeginHeader = "Kapell-History-Begin";
 
     private readonly HttpClient? _http = socket.Length == 0 ? null
         : new HttpClient(LocalSocket.Open(socket)) { BaseAddress = new Uri("http://history/") };
 
-    /// <param name="pathAndQuery">Without a slash in front.</param>
-    /// <exception cref="StatusException">There is no history, or its keeper does not answer.</exception>
+    /// <param name="pathAndQuery">The relative URL, without a leading slash.</param>
+    /// <exception cref="StatusException">No history is configured, or the history service is unreachable or failed.</exception>
     public async Task<HttpResponseMessage> AskAsync(string pathAndQuery, CancellationToken cancellation)
     {
         if (_http is null)

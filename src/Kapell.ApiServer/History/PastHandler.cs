@@ -10,10 +10,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.History;
 
-/// <summary>Answers get and list with the objects of an earlier moment.</summary>
+/// <summary>Serves get and list requests for a past point in time, from the history.</summary>
 internal sealed class PastHandler(HistoryServer history)
 {
-    /// <exception cref="StatusException">405 for every verb that is not get or list: nobody can change the past.</exception>
+    /// <exception cref="StatusException">405 for subresources and for verbs other than get and list.</exception>
     public async Task HandleAsync(HttpContext context, RequestInfo info, ResourceDefinition definition, PastMoment moment,
         CancellationToken cancellation)
     {
@@ -37,7 +37,7 @@ internal sealed class PastHandler(HistoryServer history)
             cancellation);
     }
 
-    /// <summary>Lets only questions about stored objects through.</summary>
+    /// <summary>Throws 405 for resource requests other than a get or list without a subresource.</summary>
     public static void Refuse(RequestInfo info)
     {
         if (info.IsResourceRequest && (info.Verb is not ("get" or "list") || info.Subresource.Length > 0))

@@ -4,14 +4,14 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.History;
 
 /// <summary>
-/// The moment that a request asks about: <c>/kapell/at/MILLISECONDS/api/v1/pods</c> answers as <c>/api/v1/pods</c> did then. With such an
-/// address as its server, <c>kubectl get</c> shows the past.
+/// The point in time of a history request: <c>/kapell/at/MILLISECONDS/api/v1/pods</c> returns what <c>/api/v1/pods</c> returned then. With
+/// such a server URL, <c>kubectl get</c> shows the past.
 /// </summary>
 internal sealed record PastMoment(DateTimeOffset Time)
 {
     private const string Prefix = "/kapell/at/";
 
-    /// <summary>Takes the moment out of the request's path, and notes it on the request. All later steps see an ordinary path.</summary>
+    /// <summary>Moves the time prefix from the request's path into a request feature, so that later steps see a normal path.</summary>
     public static void TakeFrom(HttpContext context)
     {
         if (context.Request.Path.Value is not { } path || !path.StartsWith(Prefix, StringComparison.Ordinal))

@@ -6,9 +6,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.History;
 
-/// <summary>
-/// <c>/kapell/store</c>: what the store's members say of themselves. Only the API server reaches them, so it passes the answers on.
-/// </summary>
+/// <summary>Serves <c>/kapell/store</c>: the status of the etcd members, for clients that cannot reach etcd themselves.</summary>
 internal sealed class StoreEndpoint(ServerOptions options, TimeProvider time) : IPathEndpoint
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.History;
 
-/// <summary><c>/kapell/writers?after=REVISION</c>: who made this server's latest writes.</summary>
+/// <summary>Serves <c>/kapell/writers?after=REVISION</c>: the user and user agent of this server's recent writes.</summary>
 internal sealed class WritersEndpoint(WriterLog writers) : IPathEndpoint
 {
     public string Path => "/kapell/writers";

@@ -5,54 +5,68 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What a request does to the object (admission.k8s.io's words, upper case on the wire).</summary>
+/// <summary>The operation of an admission request. admission.k8s.io writes these names in upper case.</summary>
 public enum AdmissionOperation
 {
+    /// <summary>An object is being created.</summary>
     Create,
+
+    /// <summary>An object is being updated or patched.</summary>
     Update,
+
+    /// <summary>An object is being deleted.</summary>
     Delete,
+
+    /// <summary>A connection is being opened: exec, attach, portforward or proxy.</summary>
     Connect,
 }
 
-/// <summary>One object on its way into the store. <see cref="Object"/> may be changed in the mutating phase only.</summary>
+/// <summary>A request as admission plugins see it. <see cref="Object"/> may be changed only in the mutating phase.</summary>
 public sealed class AdmissionRequest
 {
+    /// <summary>The operation to be admitted.</summary>
     public required AdmissionOperation Operation { get; init; }
 
+    /// <summary>The resource, in the version of the request's objects.</summary>
     public required ResourceDefinition Definition { get; init; }
 
-    /// <summary>Empty for the resource itself.</summary>
+    /// <summary>The requested subresource; empty for the resource itself.</summary>
     public string Subresource { get; init; } = "";
 
-    /// <summary>Empty for cluster-scoped resources.</summary>
+    /// <summary>The object's namespace; empty for cluster-scoped resources.</summary>
     public required string Namespace { get; init; }
 
+    /// <summary>The object's name. It can be empty on create, when generateName is used.</summary>
     public required string Name { get; init; }
 
-    /// <summary>Null on delete.</summary>
+    /// <summary>The new object; null on delete.</summary>
     public JsonObject? Object { get; set; }
 
-    /// <summary>Null on create. For reading only.</summary>
+    /// <summary>The stored object, which must not be modified; null on create.</summary>
     public JsonObject? OldObject { get; init; }
 
+    /// <summary>The user who makes the request, after impersonation.</summary>
     public required UserInfo User { get; init; }
 
+    /// <summary>True if the request will not be persisted, so plugins must have no side effects.</summary>
     public bool DryRun { get; init; }
 
-    /// <summary>Warnings for the caller (<c>Warning: 299</c>).</summary>
+    /// <summary>Warnings for the client, sent as <c>Warning: 299</c> headers.</summary>
     public List<string> Warnings { get; init; } = [];
 
-    /// <summary>What a plugin wants to stand in the audit log, also of a request that it refuses.</summary>
+    /// <summary>Annotations for the audit event. They are recorded even if the request is refused.</summary>
     public ConcurrentDictionary<string, string> AuditAnnotations { get => field ??= new(StringComparer.Ordinal); init; }
 
     /// <summary>
-    /// Run, newest first, when the request fails after this plugin let it pass (give back an address, a port). Not run on dry-run success.
+    /// Rollback actions, such as releasing an IP or a port. They run newest first if the request fails after the plugin admitted it, and
+    /// not after a successful dry run.
     /// </summary>
     public List<Func<CancellationToken, Task>> OnFailure { get; init; } = [];
 
-    /// <summary>What the client asked for, when this shows the request in another version; null when it does not.</summary>
+    /// <summary>The resource that the client requested, if this is a copy converted to another version; otherwise null.</summary>
     public ResourceDefinition? AskedAs { get; private init; }
 
+    /// <summary>The API group and plural name of the resource.</summary>
     public GroupResource Resource => Definition.GroupResource;
 
     /// <summary>
@@ -62,7 +76,9 @@ public sealed class AdmissionRequest
         (Subresource.Length > 0 || Operation == AdmissionOperation.Connect) && (Object ?? OldObject).Text("kind") is { Length: > 0 } kind
         ? GroupVersionKind.Of((Object ?? OldObject).Text("apiVersion"), kind) : Definition.GroupVersionKind;
 
-    /// <summary>The same request with its objects in another version. What is noted on one is noted on both.</summary>
+    /// <summary>
+    /// Copies the request with its objects in another version. Both share warnings, audit annotations and rollback actions.
+    /// </summary>
     public AdmissionRequest In(ResourceDefinition other, JsonObject? now, JsonObject? old) => new()
     {
         Operation = Operation, Definition = other, Subresource = Subresource, Namespace = Namespace, Name = Name, Object = now,
@@ -72,15 +88,17 @@ public sealed class AdmissionRequest
 }
 
 /// <summary>
-/// One admission plugin. All mutating phases run first, in order, then validation of the resource, then all validating phases.
-/// Refuses by throwing <see cref="StatusException"/>. On updates it may be called again with a fresh old object after a conflict.
+/// An admission plugin, which refuses a request by throwing <see cref="StatusException"/>. All mutating phases run first, in order, then
+/// the resource's validation, then all validating phases. After an update conflict the plugin is called again with the new stored object.
 /// </summary>
 public interface IAdmission
 {
-    /// <summary>Cheap filter: plugins that return false are not called.</summary>
+    /// <summary>True if the plugin applies to the request; otherwise neither phase is called. Must be cheap.</summary>
     bool Handles(AdmissionRequest request);
 
+    /// <summary>The mutating phase: may change <see cref="AdmissionRequest.Object"/> or refuse the request.</summary>
     ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancel);
 
+    /// <summary>The validating phase: may refuse the request, but must not change the object.</summary>
     ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancel);
 }

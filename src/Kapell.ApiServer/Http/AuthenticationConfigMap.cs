@@ -3,14 +3,14 @@ using System.Text.Json.Nodes;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Tells API servers that extend this one whom to trust: the ConfigMap <c>extension-apiserver-authentication</c>
-/// (upstream: controller/clusterauthenticationtrust).
+/// The ConfigMap <c>extension-apiserver-authentication</c>, from which aggregated API servers learn the client CAs and front proxy headers.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controlplane/controller/clusterauthenticationtrust</remarks>
 internal static class AuthenticationConfigMap
 {
     public const string Name = "extension-apiserver-authentication";
 
-    /// <summary>Empty when this server trusts no certificates.</summary>
+    /// <summary>The ConfigMap's data; empty if no client CA is configured.</summary>
     public static JsonObject Data(ServerOptions options)
     {
         JsonObject data = [];

@@ -4,7 +4,7 @@ using Kapell.ApiServer.Subresources;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The machine's own network.</summary>
+/// <summary>Resolves names and opens TCP connections with the operating system's network.</summary>
 internal sealed class BackendNetwork : IBackendNetwork
 {
     public async Task<IPAddress[]> ResolveAsync(string host, CancellationToken cancellation) =>

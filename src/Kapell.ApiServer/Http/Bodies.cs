@@ -9,13 +9,13 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Reads request bodies within upstream's limit.</summary>
+/// <summary>Reads request bodies up to upstream's size limit, and converts them to JSON.</summary>
 internal static class Bodies
 {
-    /// <summary>3 MiB (upstream: MaxRequestBodyBytes).</summary>
+    /// <summary>The size limit of a request body: 3 MiB, as upstream's MaxRequestBodyBytes.</summary>
     public const int BytesMax = 3 * 1024 * 1024;
 
-    /// <exception cref="StatusException">413 when there is more.</exception>
+    /// <exception cref="StatusException">413: the body exceeds <see cref="BytesMax"/>.</exception>
     public static async Task<byte[]> ReadAsync(HttpRequest request, CancellationToken cancellation)
     {
         if (request.ContentLength > BytesMax)
@@ -47,7 +47,7 @@ internal static class Bodies
         }
     }
 
-    /// <summary>Editors on Windows put a byte-order mark before the text: it is skipped.</summary>
+    /// <summary>Strips a UTF-8 byte order mark, which editors on Windows write.</summary>
     /// <exception cref="StatusException">400: the text is not UTF-8 but another Unicode encoding.</exception>
     private static byte[] AsUtf8(byte[] body)
     {
@@ -57,7 +57,7 @@ internal static class Bodies
             return body[3..];
         }
 
-        // A text in these encodings begins with a mark, or with an ASCII character beside a zero.
+        // UTF-16 text begins with a byte order mark, or with an ASCII character next to a zero byte.
         string? other = start.StartsWith((ReadOnlySpan<byte>)[0xFF, 0xFE]) || (start.Length > 1 && start[0] != 0 && start[1] == 0)
             ? "UTF-16 (little-endian)"
             : start.StartsWith((ReadOnlySpan<byte>)[0xFE, 0xFF]) || (start.Length > 1 && start[0] == 0 && start[1] != 0)
@@ -67,19 +67,19 @@ internal static class Bodies
             : throw new StatusException(Status.BadRequest($"the body of the request is {other} text: send it as UTF-8"));
     }
 
-    /// <summary>The media type without parameters; upstream takes an absent one for JSON.</summary>
+    /// <summary>The request's media type without parameters; JSON if there is none, as upstream assumes.</summary>
     public static string MediaType(HttpRequest request)
     {
         string type = (request.ContentType ?? "").Split(';')[0].Trim().ToLowerInvariant();
         return type.Length == 0 ? "application/json" : type;
     }
 
-    /// <summary>The body as JSON text, turned from YAML or protobuf when it says so.</summary>
-    /// <exception cref="StatusException">415 for other media types, 400 for what is not of the type it claims.</exception>
+    /// <summary>Converts a JSON, YAML or protobuf body to JSON.</summary>
+    /// <exception cref="StatusException">415 for other media types, 400 for a malformed body.</exception>
     public static byte[] ToJson(byte[] body, string mediaType) => ToJson(body, mediaType, out _);
 
-    /// <param name="repeated">Keys that stand twice in a YAML body, in upstream's words. Those of JSON are found by the decoder.</param>
-    /// <exception cref="StatusException">As above.</exception>
+    /// <param name="repeated">Upstream's messages for duplicate keys in a YAML body. The decoder finds those in JSON.</param>
+    /// <exception cref="StatusException">415 for other media types, 400 for a malformed body.</exception>
     public static byte[] ToJson(byte[] body, string mediaType, out List<string> repeated)
     {
         repeated = [];
@@ -94,7 +94,7 @@ internal static class Bodies
         };
     }
 
-    /// <exception cref="StatusException">400 with upstream's shape.</exception>
+    /// <exception cref="StatusException">400 in upstream's words: the text is not a JSON object.</exception>
     public static JsonObject ParseObject(byte[] json)
     {
         try
@@ -109,13 +109,15 @@ internal static class Bodies
         }
     }
 
-    /// <summary>Parses what another program has written. Of names that stand twice in one object the last counts, as in Go.</summary>
+    /// <summary>Parses a JSON object from another program. For duplicate keys the last value wins, as in Go.</summary>
     /// <exception cref="JsonException">Not a JSON object, or nested too deep.</exception>
     public static JsonObject ParseForeign(ReadOnlySpan<byte> json) =>
         NodeOf(JsonElement.Parse(json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner })) as JsonObject
             ?? throw new JsonException("a JSON object is expected");
 
-    /// <summary>JSON that comes as YAML needs no conversion; a flow mapping that only begins like it does.</summary>
+    /// <summary>
+    /// Converts YAML to JSON. Valid JSON is returned unchanged; a YAML flow mapping that only starts like JSON is converted.
+    /// </summary>
     public static byte[] YamlToJson(byte[] body, out List<string> repeated)
     {
         repeated = [];
@@ -174,7 +176,7 @@ internal static class Bodies
         }
     }
 
-    // DeleteOptions is one type that every group carries under its own version.
+    // DeleteOptions is a single type that clients send under the apiVersion of any group.
     public static TypeSchema? SchemaOf(string apiVersion, string kind) => kind == "DeleteOptions"
         ? BuiltinSchemas.Set.Find("io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions")
         : BuiltinSchemas.Set.Find(GroupVersionKind.Of(apiVersion, kind));

@@ -4,13 +4,14 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The headers that are meant for web browsers: CORS and HSTS (upstream: server/filters/cors.go and hsts.go).</summary>
+/// <summary>Adds the CORS and HSTS response headers.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/server/filters cors.go, hsts.go</remarks>
 internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyList<string> hsts)
 {
     private readonly Regex[] _origins = [.. origins.Select(Compile)];
     private readonly string _hsts = string.Join("; ", hsts);
 
-    /// <summary>Null when the options ask for no such header.</summary>
+    /// <summary>Null if neither CORS nor HSTS is configured.</summary>
     public static BrowserHeaders? Of(ServerOptions options) =>
         options.CorsAllowedOrigins.Count + options.HstsDirectives.Count == 0 ? null
             : new(options.CorsAllowedOrigins, options.HstsDirectives);
@@ -36,7 +37,7 @@ internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyLis
         }
     }
 
-    /// <returns>True for a preflight request, which is answered by this and needs no credentials.</returns>
+    /// <returns>True for a CORS preflight request, which this method has answered and which needs no credentials.</returns>
     public bool AddTo(HttpContext context)
     {
         IHeaderDictionary headers = context.Response.Headers;

@@ -2,9 +2,9 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The certificate that a connection's client has shown, and what our authorities say about it.</summary>
-/// <param name="Fault">Why it names no user; null when it does.</param>
-/// <param name="ProxyFault">Why it does not name a front proxy; null when it does.</param>
+/// <summary>A connection's client certificate, with the results of verifying it against the client CA and the front proxy CA.</summary>
+/// <param name="Fault">Why it is not a valid user certificate; null if it is.</param>
+/// <param name="ProxyFault">Why it is not a valid front proxy certificate; null if it is.</param>
 internal sealed record CallerCertificate(X509Certificate2 Certificate, string? Fault, string? ProxyFault)
 {
     public DateTimeOffset NotAfter { get; } = Certificate.NotAfter.ToUniversalTime();

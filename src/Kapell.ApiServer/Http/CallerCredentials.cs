@@ -3,19 +3,19 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Removes the caller's credentials from a request once authentication has read them, so that no proxy passes them to a kubelet, a pod, a
-/// service or an aggregated API server (upstream: endpoints/filters/authentication.go, headerrequest.ClearAuthenticationHeaders).
+/// Removes the caller's credentials from a request after authentication, so that no proxy passes them to a kubelet, a pod, a service or an
+/// aggregated API server.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/authentication.go, headerrequest.ClearAuthenticationHeaders</remarks>
 internal static class CallerCredentials
 {
     /// <summary>Prefix of the WebSocket subprotocol that carries a bearer token, base64url-encoded.</summary>
     public const string TokenProtocol = "base64url.bearer.authorization.k8s.io.";
 
-    /// <summary>Headers with this prefix name a user to whoever trusts the API server as a front proxy.</summary>
+    /// <summary>The prefix of the identity headers, which backends trust when the API server is their front proxy.</summary>
     private const string IdentityPrefix = "X-Remote-";
 
-    /// <param name="request">Its headers are changed.</param>
-    /// <param name="options">Names the headers in which front proxies name the user.</param>
+    /// <summary>Removes bearer tokens, X-Remote-* headers and the front proxy headers configured in the options.</summary>
     public static void Remove(HttpRequest request, ServerOptions options)
     {
         IHeaderDictionary headers = request.Headers;

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Judges the certificates that clients show, once a connection. No verdict ends the handshake.</summary>
+/// <summary>Verifies client certificates, once per connection. An invalid certificate does not fail the TLS handshake.</summary>
 internal sealed class ClientCertificates
 {
     private const int NotedMax = 1000;
@@ -16,7 +16,7 @@ internal sealed class ClientCertificates
     private readonly TimeProvider _time;
     private readonly ILogger _log;
 
-    /// <summary>When each bad certificate was last logged: clients come back every second.</summary>
+    /// <summary>When each invalid certificate was last logged. Clients retry every second, so the log is rate-limited.</summary>
     private readonly ConcurrentDictionary<string, long> _noted = new(StringComparer.Ordinal);
 
     public ClientCertificates(ServerOptions options, TimeProvider time, ILogger log)
@@ -27,7 +27,7 @@ internal sealed class ClientCertificates
         _log = log;
     }
 
-    /// <summary>False: no certificate would mean anything here.</summary>
+    /// <summary>True if a CA is configured, so that the handshake should request a client certificate.</summary>
     public bool Wanted => _users is not null || _proxies is not null;
 
     public CallerCertificate Judge(X509Certificate2 certificate, X509Chain? sent)

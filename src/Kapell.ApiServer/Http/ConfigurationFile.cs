@@ -4,16 +4,16 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Reads settings that are written like Kubernetes objects. A field that nobody knows is a mistake, not a comment.</summary>
+/// <summary>Reads configuration files of the group apiserver.config.k8s.io strictly: unknown and duplicate fields are errors.</summary>
 internal static class ConfigurationFile
 {
     private const string Group = "apiserver.config.k8s.io/";
 
     /// <param name="path">The file, for messages.</param>
     /// <param name="content">YAML or JSON.</param>
-    /// <param name="kind">What it must be.</param>
-    /// <param name="versions">Of <c>apiserver.config.k8s.io</c>.</param>
-    /// <exception cref="FormatException">It is something else.</exception>
+    /// <param name="kind">The required kind.</param>
+    /// <param name="versions">The accepted versions of <c>apiserver.config.k8s.io</c>.</param>
+    /// <exception cref="FormatException">The file is malformed, or has another kind or version.</exception>
     public static JsonObject Parse(string path, ReadOnlySpan<byte> content, string kind, params string[] versions)
     {
         JsonObject? file;
@@ -37,7 +37,7 @@ internal static class ConfigurationFile
                 $"{path}: kind and apiVersion: must be {kind} and {string.Join(" or ", versions.Select(static v => Group + v))}");
     }
 
-    /// <summary>Adds an error for each field that is not one of these.</summary>
+    /// <summary>Adds an error for each field that is not in <paramref name="known"/>.</summary>
     public static void Only(this List<FieldError> errors, FieldPath path, JsonObject? o, params ReadOnlySpan<string> known)
     {
         foreach ((string name, _) in o ?? [])
@@ -49,7 +49,7 @@ internal static class ConfigurationFile
         }
     }
 
-    /// <summary>The objects of a list with their places; anything else in it is an error.</summary>
+    /// <summary>Returns the objects of a list field with their paths, and adds an error for each item that is not an object.</summary>
     public static List<(FieldPath At, JsonObject Item)> Items(this List<FieldError> errors, FieldPath path, JsonObject? o, string name)
     {
         List<(FieldPath, JsonObject)> items = [];
@@ -79,7 +79,7 @@ internal static class ConfigurationFile
         return items;
     }
 
-    /// <exception cref="FormatException">With all errors, when there are any.</exception>
+    /// <exception cref="FormatException"><paramref name="errors"/> is not empty; the message lists them all.</exception>
     public static void Demand(string path, IReadOnlyList<FieldError> errors)
     {
         if (errors.Count > 0)

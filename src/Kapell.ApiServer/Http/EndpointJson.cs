@@ -7,7 +7,7 @@ namespace Kapell.ApiServer.Http;
 /// <summary>Reads and writes the JSON bodies of endpoints that are not stored objects.</summary>
 internal static class EndpointJson
 {
-    /// <summary>The body as an object of the given kind; an absent kind is taken as meant.</summary>
+    /// <summary>Reads the body as an object of the given kind. A missing kind or apiVersion is filled in.</summary>
     public static async Task<JsonObject> ReadAsync(HttpContext context, string apiVersion, string kind, CancellationToken cancellation)
     {
         byte[] body = Bodies.ToJson(await Bodies.ReadAsync(context.Request, cancellation), Bodies.MediaType(context.Request));

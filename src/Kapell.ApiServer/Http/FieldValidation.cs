@@ -1,6 +1,6 @@
 namespace Kapell.ApiServer.Http;
 
-/// <summary>How strictly a body is read (upstream: fieldValidation).</summary>
+/// <summary>The fieldValidation parameter: how unknown and duplicate fields in a body are handled.</summary>
 internal enum FieldValidation
 {
     Ignore,

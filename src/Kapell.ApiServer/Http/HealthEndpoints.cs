@@ -9,13 +9,13 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>One named check; the text says what is wrong, null that nothing is.</summary>
+/// <summary>A named health check. <c>Run</c> returns the failure, or null if healthy.</summary>
 internal sealed record HealthCheck(string Name, Func<CancellationToken, Task<string?>> Run);
 
-/// <summary>/healthz, /livez, /readyz (with ?verbose and exclude), single checks below them, /version and /metrics.</summary>
+/// <summary>Serves /healthz, /livez and /readyz (with ?verbose and ?exclude), their individual checks, /version and /metrics.</summary>
 internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnlyList<HealthCheck> ready, ServerMeter meter, BuildInfo build)
 {
-    /// <summary>Open to everyone (upstream: role system:public-info-viewer).</summary>
+    /// <summary>True for paths that need no authorization: those of upstream's role system:public-info-viewer.</summary>
     public static bool IsPublic(string path) => path is "/healthz" or "/livez" or "/readyz" or "/version" or "/version/";
 
     public async Task<bool> TryHandleAsync(HttpContext context, RequestInfo info, CancellationToken cancellation)
@@ -56,7 +56,7 @@ internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnly
         return false;
     }
 
-    // upstream: server/healthz handleRootHealth
+    // Kubernetes: apiserver/pkg/server/healthz handleRootHealth
     private static async Task AllAsync(HttpContext context, string name, IReadOnlyList<HealthCheck> checks, CancellationToken cancellation)
     {
         StringBuilder text = new();
@@ -86,10 +86,10 @@ internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnly
     }
 }
 
-/// <summary>What /version says.</summary>
+/// <summary>The response of /version.</summary>
 internal sealed class BuildInfo(ReportedVersion version)
 {
-    /// <summary>The compiler writes the commit behind the program's own version.</summary>
+    /// <summary>The commit hash, which the build appends to the informational version after a '+'.</summary>
     private static readonly string Commit =
         Assembly.GetEntryAssembly()?.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+')
             .ElementAtOrDefault(1) ?? "";

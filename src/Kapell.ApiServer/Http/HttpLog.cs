@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What the request path says to the operator.</summary>
+/// <summary>The API server's log messages, except those of storage.</summary>
 internal static partial class HttpLog
 {
     [LoggerMessage(4001, LogLevel.Error, "a request failed inside the server: {Verb} {Path}")]

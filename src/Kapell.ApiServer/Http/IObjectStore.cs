@@ -4,56 +4,62 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What must hold of the stored object for a write to happen; null means any.</summary>
+/// <summary>The UID and resourceVersion that the stored object must have for a write to succeed. Null matches any.</summary>
 public sealed record Preconditions(string? Uid = null, string? ResourceVersion = null);
 
-/// <summary>A consistent list with the revision it is of.</summary>
+/// <summary>A consistent list of objects and its resourceVersion.</summary>
 public sealed record ObjectList(IReadOnlyList<KubeObject> Items, string ResourceVersion);
 
 /// <summary>A watch event's type.</summary>
 public enum ObjectEventType
 {
+    /// <summary>The object was created.</summary>
     Added,
+
+    /// <summary>The object was updated.</summary>
     Modified,
+
+    /// <summary>The object was deleted.</summary>
     Deleted,
 
-    /// <summary>No object: only <see cref="ObjectEvent.ResourceVersion"/> has moved on.</summary>
+    /// <summary>A progress notification without an object; only <see cref="ObjectEvent.ResourceVersion"/> is set.</summary>
     Bookmark,
 }
 
-/// <summary>One change. For Deleted, <see cref="Object"/> is the last state, with the revision of the deletion.</summary>
+/// <summary>A watch event. For Deleted, <see cref="Object"/> is the last state, with the revision of the deletion.</summary>
 public sealed record ObjectEvent(ObjectEventType Type, KubeObject? Object, string ResourceVersion);
 
 /// <summary>
-/// The objects of the server below the generic verbs: no admission, validation or defaults. Objects come back with apiVersion,
-/// kind and metadata.resourceVersion set, in the stored version. Failures are <see cref="StatusException"/> (404, 409, 410, 5xx).
-/// Safe for concurrent use.
+/// Direct access to stored objects, without admission, validation or defaulting. Objects are returned in the stored version, with
+/// apiVersion, kind and metadata.resourceVersion set. Failures throw <see cref="StatusException"/> (404, 409, 410, 5xx). Safe for
+/// concurrent use.
 /// </summary>
 public interface IObjectStore
 {
-    /// <summary>A consistent read; null when there is none.</summary>
+    /// <summary>Reads an object consistently; null if it does not exist.</summary>
     Task<KubeObject?> GetAsync(ResourceDefinition resource, ObjectKey key, CancellationToken cancel);
 
-    /// <summary>A consistent list of one namespace, or of all with "".</summary>
+    /// <summary>Lists the objects of one namespace consistently; "" lists all namespaces.</summary>
     Task<ObjectList> ListAsync(ResourceDefinition resource, string ns, CancellationToken cancel);
 
-    /// <summary>The name and namespace come from the object's metadata; uid and creationTimestamp are set when absent.</summary>
+    /// <summary>Creates an object under the name and namespace in its metadata. Sets uid and creationTimestamp if absent.</summary>
     Task<KubeObject> CreateAsync(ResourceDefinition resource, JsonObject obj, CancellationToken cancel);
 
     /// <summary>
-    /// Read, change, compare-and-swap, again on conflict (GuaranteedUpdate). <paramref name="change"/> gets a private copy and
-    /// returns what is to be stored, or null to write nothing; it may run several times. An unchanged object is not written.
+    /// Updates an object by compare-and-swap and retries on conflict, like upstream's GuaranteedUpdate. <paramref name="change"/> gets a
+    /// private copy and returns the object to store, or null to write nothing; it may run several times. An unchanged object is not
+    /// written.
     /// </summary>
     Task<KubeObject> UpdateAsync(
         ResourceDefinition resource, ObjectKey key, Preconditions? preconditions, Func<JsonObject, JsonObject?> change,
         CancellationToken cancel);
 
-    /// <summary>Removes at once (no grace, no finalizers) and returns the last state.</summary>
+    /// <summary>Deletes an object at once, ignoring grace periods and finalizers, and returns its last state.</summary>
     Task<KubeObject> DeleteAsync(ResourceDefinition resource, ObjectKey key, Preconditions? preconditions, CancellationToken cancel);
 
     /// <summary>
-    /// Changes after <paramref name="resourceVersion"/> (of a list or an object), in order, until cancelled. Throws 410 when that
-    /// is too old or this reader too slow: list again.
+    /// Streams the changes after <paramref name="resourceVersion"/> in order, until cancelled. Throws 410 if that version is too old or the
+    /// reader too slow; the caller must then relist.
     /// </summary>
     IAsyncEnumerable<ObjectEvent> WatchAsync(ResourceDefinition resource, string ns, string resourceVersion, CancellationToken cancel);
 }

@@ -3,38 +3,41 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>How a resource that is only an endpoint (no stored object) or an endpoint subresource appears in discovery.</summary>
+/// <summary>The discovery entry of an <see cref="ISubresourceEndpoint"/>.</summary>
 /// <param name="Name">The subresource's or resource's plural name: <c>pods/log</c>, <c>selfsubjectaccessreviews</c>.</param>
-/// <param name="Verbs">None: served, but not shown.</param>
+/// <param name="Verbs">The verbs that discovery lists. Empty: the endpoint is served but not listed.</param>
 public sealed record EndpointDiscovery(
     GroupVersionResource Resource, string Name, string Singular, bool Namespaced, GroupVersionKind Kind, IReadOnlyList<string> Verbs)
 {
+    /// <summary>The resource's short names for kubectl.</summary>
     public IReadOnlyList<string> ShortNames { get; init; } = [];
 }
 
 /// <summary>
-/// Serves one subresource that is more than a part of its stored object (pods/log, pods/binding, serviceaccounts/token), or, with
-/// an empty subresource, a resource that is not stored (selfsubjectaccessreviews). Called after authentication and authorization;
-/// answers the <see cref="HttpContext"/> itself. A <see cref="StatusException"/> becomes the answer if nothing was sent yet.
+/// Serves a subresource with its own logic (pods/log, pods/binding, serviceaccounts/token), or a resource that is not stored
+/// (selfsubjectaccessreviews). Called after authentication and authorization; writes the response itself. A <see cref="StatusException"/>
+/// becomes the response if nothing was sent yet.
 /// </summary>
 public interface ISubresourceEndpoint
 {
-    /// <summary>Group and plural resource it belongs to, in the version that <see cref="Discovery"/> names.</summary>
+    /// <summary>The group and plural resource of the endpoint. <see cref="Discovery"/> has the version.</summary>
     GroupResource Resource { get; }
 
-    /// <summary>Empty for a resource of its own.</summary>
+    /// <summary>The subresource's name; empty if the endpoint serves the resource itself.</summary>
     string Subresource { get; }
 
+    /// <summary>The endpoint's entry in the discovery documents.</summary>
     EndpointDiscovery Discovery { get; }
 
     /// <summary>
-    /// Streams for as long as it likes: neither the request timeout nor the in-flight limits
-    /// hold (log -f, exec, attach, portforward, proxy).
+    /// True for streaming requests (log -f, exec, attach, portforward, proxy), which are exempt from the request timeout and the in-flight
+    /// limits.
     /// </summary>
     bool LongRunning(RequestInfo info);
 
-    /// <summary>Chooses the form of its answer itself, because it can be a Table.</summary>
+    /// <summary>True if the endpoint negotiates the response format itself, because it supports Table output.</summary>
     bool HasTables => false;
 
+    /// <summary>Handles an authorized request and writes the response.</summary>
     Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancel);
 }

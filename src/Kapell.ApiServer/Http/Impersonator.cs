@@ -1,4 +1,4 @@
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The authenticated caller of a request that runs as another user. The audit policy and its records go by this caller.</summary>
+/// <summary>The real caller of an impersonated request. The audit policy matches this user, and audit events name it.</summary>
 internal sealed record Impersonator(UserInfo User);

@@ -3,9 +3,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Limits how many reads and writes run at a time, where API priority and fairness is switched off. Further requests get 429 (upstream:
-/// server/filters/maxinflight.go). The group system:masters has no limit, so that an administrator reaches a server that is too busy.
+/// Limits concurrent read and write requests when API Priority and Fairness is off; excess requests get 429. The group system:masters is
+/// exempt, so that an administrator can reach an overloaded server.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/server/filters/maxinflight.go</remarks>
 internal sealed class InflightLimits(ServerOptions options)
 {
     private int _reading;
@@ -32,7 +33,7 @@ internal sealed class InflightLimits(ServerOptions options)
         _ = mutating ? Interlocked.Decrement(ref _mutating) : Interlocked.Decrement(ref _reading);
     }
 
-    /// <summary>One request's place.</summary>
+    /// <summary>One request's in-flight slot, released on disposal.</summary>
     private sealed class Slot(InflightLimits owner, bool mutating) : IDisposable
     {
         private bool _left;

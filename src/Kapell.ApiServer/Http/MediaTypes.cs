@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What the answer is to be turned into.</summary>
+/// <summary>The representation that the <c>as</c> parameter of the Accept header requests.</summary>
 internal enum Transform
 {
     None,
@@ -14,8 +14,9 @@ internal enum Transform
     Discovery,
 }
 
-/// <summary>The form of an answer, agreed on by the Accept header (upstream: endpoints/handlers/negotiation).</summary>
-/// <param name="Version">Of the transform: v1, v1beta1, v2, v2beta1.</param>
+/// <summary>The response format negotiated from the Accept header.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/negotiation</remarks>
+/// <param name="Version">The transform's version: v1, v1beta1, v2 or v2beta1.</param>
 internal sealed record OutputFormat(bool Yaml, Transform Transform, string Version, bool Pretty)
 {
     private const string Accepted = "only the following media types are accepted: application/json, application/yaml";
@@ -25,10 +26,11 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
     public string ContentType => Protobuf ? ProtobufEnvelope.MediaType : Yaml ? "application/yaml" : "application/json";
 
     /// <summary>
-    /// Objects are kept as JSON, so JSON costs the server nothing: protobuf is chosen only for a client that accepts nothing else.
+    /// Negotiates the format. Objects are stored as JSON and need no conversion, so protobuf is chosen only for a client that accepts
+    /// nothing else.
     /// </summary>
-    /// <param name="hasProtobuf">The kind has a protobuf form. The metadata of every kind has one.</param>
-    /// <exception cref="StatusException">406 when nothing we can do is asked for.</exception>
+    /// <param name="hasProtobuf">True if the kind has a protobuf encoding. PartialObjectMetadata always has one.</param>
+    /// <exception cref="StatusException">406: no accepted media type is supported.</exception>
     public static OutputFormat Negotiate(HttpRequest request, Func<Transform, string, bool> allowed, bool hasProtobuf = false)
     {
         bool pretty = IsPretty(request);
@@ -64,7 +66,7 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
             ?? throw new StatusException(Status.NotAcceptable(hasProtobuf ? $"{Accepted}, {ProtobufEnvelope.MediaType}" : Accepted));
     }
 
-    /// <summary>For errors: JSON unless YAML is wanted, or protobuf and nothing else.</summary>
+    /// <summary>The format of error responses: JSON, unless the client prefers YAML or accepts only protobuf.</summary>
     public static OutputFormat ForErrors(HttpRequest request) =>
         new(request.Headers.Accept.ToString().StartsWith("application/yaml", StringComparison.OrdinalIgnoreCase), Transform.None, "",
             IsPretty(request))
@@ -106,7 +108,7 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
         return transform >= 0 && (format.Protobuf || type is "application/json" or "application/yaml" or "*/*" or "application/*");
     }
 
-    /// <summary>Asked for, or the caller looks like a person at a terminal (upstream does the same).</summary>
+    /// <summary>True for ?pretty=true and, as upstream, by default for curl, Wget and browsers.</summary>
     private static bool IsPretty(HttpRequest request)
     {
         if (request.Query.TryGetValue("pretty", out var values))

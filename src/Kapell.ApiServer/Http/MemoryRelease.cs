@@ -4,17 +4,18 @@ using Kapell.Component;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Gives the memory back that a burst has left behind (a few lists of everything, a start with many objects). The runtime by itself
-/// keeps it until twenty collections later, which for a server without work is never.
+/// Returns memory to the operating system after a burst of allocations, such as large lists or a start with many objects. The GC alone
+/// keeps it for twenty more collections, which on an idle server never happen.
 /// </summary>
-/// <param name="forgetOldChanges">Lets go of changes that were kept for watchers, and says how many they were.</param>
+/// <param name="forgetOldChanges">Trims the watch caches' event history, and returns the number of dropped events.</param>
 internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChanges)
 {
     private const long BusyBytes = 64 << 20;
     private const long WorthwhileBytes = 32 << 20;
 
     /// <summary>
-    /// Each change holds a version of its object. With work going on, changes are forgotten one by one, and never so many at a time.
+    /// The number of trimmed watch events, each holding an object version, that justifies a collection. Under load, events are evicted one
+    /// by one, so a trim never drops this many.
     /// </summary>
     private const long WorthwhileChanges = 500;
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(15);
@@ -22,7 +23,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
     private long _burst; // allocated in busy intervals since the last release
     private long _kept;
 
-    /// <summary>Little was allocated in the last interval.</summary>
+    /// <summary>True if less than <c>BusyBytes</c> were allocated in the last interval.</summary>
     internal bool IsQuiet { get; private set; }
 
     public async Task RunAsync(CancellationToken stopping)
@@ -34,14 +35,14 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
                 await time.DelayAsync(Interval, stopping);
                 if (IsDue(GC.GetTotalAllocatedBytes(), Environment.WorkingSet, forgetOldChanges()))
                 {
-                    // Stops the process for a moment, which is why it is never done while there is work.
+                    // This collection pauses the process, so it runs only when the server is idle.
                     GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
                     NativeHeap.Trim();
                     Released(Environment.WorkingSet);
                 }
                 else if (IsQuiet)
                 {
-                    // By itself the runtime would first fill as much memory as the processor's cache has, which may be 32 MiB and more.
+                    // Otherwise gen 0 grows to the size of the CPU cache, which can be 32 MiB or more, before it is collected.
                     GC.Collect(0, GCCollectionMode.Forced, blocking: true);
                 }
             }
@@ -53,11 +54,11 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
     }
 
     /// <summary>
-    /// True when the last interval was quiet, and there is much to collect: memory has grown by an eighth since the last release, a burst
-    /// has replaced the whole content, or many changes were forgotten.
+    /// True if the last interval was idle and there is much to collect: the working set grew by an eighth since the last release, a burst
+    /// allocated more than the working set, or many watch events were trimmed.
     /// </summary>
-    /// <param name="allocated">All bytes ever allocated.</param>
-    /// <param name="forgotten">Changes that were let go of in this interval.</param>
+    /// <param name="allocated">The total bytes allocated since the process started.</param>
+    /// <param name="forgotten">The number of watch events trimmed in this interval.</param>
     internal bool IsDue(long allocated, long resident, long forgotten)
     {
         long fresh = allocated - _allocated;

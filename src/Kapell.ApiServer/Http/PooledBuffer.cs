@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>A growing buffer whose memory is lent and given back.</summary>
+/// <summary>A growable buffer whose memory is rented from <c>ArrayPool</c>.</summary>
 internal sealed class PooledBuffer(int capacity) : IBufferWriter<byte>, IDisposable
 {
     private byte[] _bytes = ArrayPool<byte>.Shared.Rent(capacity);

@@ -5,8 +5,8 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Gives machines of the cluster the program that they are to run next: <c>/kapell/programs/SHA256?from=OFFSET</c> answers with the next
-/// bytes of the file, and with none after its end. Pieces, because a slow line must not run into the limit of a request.
+/// Serves program binaries to the cluster's machines for upgrades: <c>/kapell/programs/SHA256?from=OFFSET</c> returns the next chunk of the
+/// file, or an empty body at its end. Chunks keep a slow download within the request timeout.
 /// </summary>
 internal sealed class ProgramEndpoint(string folder) : IPathEndpoint
 {

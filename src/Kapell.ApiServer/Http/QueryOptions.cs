@@ -6,7 +6,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What a list or watch asks for (metav1.ListOptions).</summary>
+/// <summary>The options of a list or watch request (metav1.ListOptions).</summary>
 internal sealed record ListOptions
 {
     public LabelSelector Labels { get; init; } = LabelSelector.Everything;
@@ -53,7 +53,7 @@ internal sealed record ListOptions
         : throw new StatusException(Status.BadRequest(
             $"Invalid value for resourceVersion: \"{ResourceVersion}\": strconv.ParseUint: parsing \"{ResourceVersion}\": invalid syntax"));
 
-    // apimachinery: internalversion/validation.go
+    // Kubernetes: apimachinery/pkg/apis/meta/internalversion/validation/validation.go
     private void Validate(bool watch)
     {
         List<FieldError> errors = [];
@@ -134,7 +134,7 @@ internal sealed record ListOptions
     }
 }
 
-/// <summary>The options of writes, from the query and, for deletes, the body.</summary>
+/// <summary>Parses the options of write requests from the query and, for deletes, from the body.</summary>
 internal static class QueryOptions
 {
     public static long? Number(IQueryCollection query, string name)
@@ -172,7 +172,8 @@ internal static class QueryOptions
             [FieldError.NotSupported(FieldPath.New("fieldValidation"), other, ["Ignore", "Strict", "Warn"])])),
     };
 
-    /// <summary>The manager named, or the first word of the user agent (upstream: managerOrUserAgent).</summary>
+    /// <summary>The fieldManager parameter, or else the user agent up to its first slash.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers managerOrUserAgent</remarks>
     public static string FieldManager(HttpRequest request, string optionsKind)
     {
         string manager = request.Query.First("fieldManager");
@@ -192,7 +193,8 @@ internal static class QueryOptions
         return agent.Length > 0 ? agent : "unknown";
     }
 
-    /// <summary>From the body when there is one, otherwise from the query (upstream: delete.go).</summary>
+    /// <summary>Parses DeleteOptions from the body, or from the query if the body is empty.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/delete.go</remarks>
     public static (DeleteOptions Options, bool DryRun) Delete(byte[] body, IQueryCollection query)
     {
         if (body.Length == 0)

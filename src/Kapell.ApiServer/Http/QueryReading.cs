@@ -2,9 +2,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>
-/// Reads single query parameters. A parameter may stand in the URL twice: then the first one counts (upstream: runtime/conversion.go).
-/// </summary>
+/// <summary>Reads single query parameters. If a parameter is repeated, its first value is used.</summary>
+/// <remarks>Kubernetes: apimachinery/pkg/runtime/conversion.go</remarks>
 internal static class QueryReading
 {
     /// <summary>The first value; empty when there is none.</summary>

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The web framework's own logs, only when something is wrong: what requests do is in the metrics.</summary>
+/// <summary>Limits ASP.NET Core's own logs to warnings and errors. The metrics cover normal requests.</summary>
 internal sealed class QuietLogs(ILoggerFactory inner) : ILoggerFactory
 {
     public ILogger CreateLogger(string categoryName) => new Quiet(inner.CreateLogger(categoryName));
@@ -11,7 +11,7 @@ internal sealed class QuietLogs(ILoggerFactory inner) : ILoggerFactory
 
     public void Dispose()
     {
-        // The inner one belongs to the program.
+        // The inner factory is owned by the caller and is not disposed here.
     }
 
     private sealed class Quiet(ILogger inner) : ILogger

@@ -13,15 +13,15 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>A server outside could not be asked, or what it said is no answer.</summary>
-/// <param name="message">Where it was and what went wrong.</param>
-/// <param name="mayPass">The same question may be answered a moment later.</param>
+/// <summary>A call to a remote server failed or returned an invalid response.</summary>
+/// <param name="message">The URL and the cause.</param>
+/// <param name="mayPass">True if the failure is transient, so that a retry may succeed.</param>
 internal sealed class RemoteFailedException(string message, bool mayPass) : Exception(message)
 {
     public bool MayPass => mayPass;
 }
 
-/// <summary>One server that this one asks: an issuer of tokens, or a webhook that a kubeconfig describes.</summary>
+/// <summary>The HTTP client for one remote server: an OIDC issuer, or a webhook that a kubeconfig describes.</summary>
 internal sealed class RemoteServer
 {
     private const int AnswerBytesMax = 16 << 20;
@@ -50,12 +50,12 @@ internal sealed class RemoteServer
         }));
     }
 
-    /// <summary>The server of a kubeconfig's current context.</summary>
-    /// <param name="source">What names the file, for messages: a flag or a field.</param>
-    /// <param name="path">The file.</param>
-    /// <param name="network">The way there.</param>
-    /// <param name="time">For patience and pauses.</param>
-    /// <exception cref="FormatException">The file cannot be used.</exception>
+    /// <summary>Creates a client for the server of a kubeconfig's current context.</summary>
+    /// <param name="source">The flag or field that names the file, for error messages.</param>
+    /// <param name="path">The kubeconfig file.</param>
+    /// <param name="network">Opens the connections.</param>
+    /// <param name="time">The clock for timeouts and back-off.</param>
+    /// <exception cref="FormatException">The kubeconfig is unreadable or invalid.</exception>
     public static RemoteServer FromKubeconfig(string source, string path, IBackendNetwork network, TimeProvider time)
     {
         try
@@ -68,24 +68,21 @@ internal sealed class RemoteServer
         }
     }
 
-    /// <exception cref="RemoteFailedException">There is no answer.</exception>
+    /// <exception cref="RemoteFailedException">The request failed, or the response is not a JSON object.</exception>
     public Task<JsonObject> GetAsync(Uri url, TimeSpan patience, CancellationToken cancellation) =>
         SendAsync(HttpMethod.Get, url, null, Bodies.ParseForeign, "", patience, cancellation);
 
-    /// <param name="url">Where.</param>
-    /// <param name="token">Shown instead of the server's usual credentials, unless it is empty.</param>
-    /// <param name="patience">For the answer.</param>
-    /// <param name="cancellation">Ends the wait.</param>
-    /// <exception cref="RemoteFailedException">There is no answer.</exception>
+    /// <summary>Gets a URL as text. A non-empty bearer <paramref name="token"/> replaces the configured credentials.</summary>
+    /// <exception cref="RemoteFailedException">The request failed or timed out.</exception>
     public Task<string> GetTextAsync(Uri url, string token, TimeSpan patience, CancellationToken cancellation) =>
         SendAsync(HttpMethod.Get, url, null, static b => Encoding.UTF8.GetString(b), token, patience, cancellation);
 
-    /// <summary>Posts a question to the server's own address, and again after a growing pause when the failure may pass.</summary>
-    /// <param name="question">Its body.</param>
-    /// <param name="patience">For each answer.</param>
-    /// <param name="cancellation">Ends the pauses too.</param>
-    /// <param name="firstPause">When given, any failure may pass: nobody waits for the answer.</param>
-    /// <exception cref="RemoteFailedException">There is no answer.</exception>
+    /// <summary>Posts JSON to the server's URL, and retries transient failures with exponential back-off.</summary>
+    /// <param name="question">The request body.</param>
+    /// <param name="patience">The timeout of each attempt.</param>
+    /// <param name="cancellation">Cancels the request and the back-off.</param>
+    /// <param name="firstPause">The initial back-off for background calls. If set, all failures are retried.</param>
+    /// <exception cref="RemoteFailedException">The last attempt failed.</exception>
     public async Task<JsonObject> AskAsync(JsonObject question, TimeSpan patience, CancellationToken cancellation,
         TimeSpan? firstPause = null)
     {
@@ -181,7 +178,7 @@ internal sealed class RemoteServer
         }
     }
 
-    /// <summary>Tokens in files change, so the file is read each time.</summary>
+    /// <summary>The Authorization header. A token file is read for each request, because tokens are rotated.</summary>
     private async ValueTask<AuthenticationHeaderValue?> CredentialsAsync(CancellationToken cancellation)
     {
         string token = _config.BearerTokenFile.Length > 0 ? (await File.ReadAllTextAsync(_config.BearerTokenFile, cancellation)).Trim()

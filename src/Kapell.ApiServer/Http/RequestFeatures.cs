@@ -3,16 +3,17 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What the pipeline has found out about a request so far, kept on its <see cref="HttpContext"/>.</summary>
+/// <summary>Accessors for the per-request state that the pipeline stores on the <see cref="HttpContext"/>.</summary>
 public static class RequestFeatures
 {
+    /// <summary>The request's parsed verb and resource. Throws if the pipeline has not parsed the request.</summary>
     public static RequestInfo RequestInfo(this HttpContext context) =>
         context.Features.Get<RequestInfo>() ?? throw new InvalidOperationException("the pipeline has not parsed this request");
 
-    /// <summary>The authenticated caller; anonymous when nobody knew it.</summary>
+    /// <summary>The authenticated user of the request, or the anonymous user.</summary>
     public static UserInfo Caller(this HttpContext context) => context.Features.Get<UserInfo>() ?? UserInfo.AnonymousUser;
 
-    /// <summary>What the audit log says beside the request itself.</summary>
+    /// <summary>The annotations of the request's audit event, created on first use.</summary>
     public static ConcurrentDictionary<string, string> AuditAnnotations(this HttpContext context)
     {
         if (context.Features.Get<ConcurrentDictionary<string, string>>() is { } there)
@@ -25,7 +26,7 @@ public static class RequestFeatures
         return made;
     }
 
-    /// <summary>Adds <c>Warning</c> headers, as kubectl prints them. To be called once, with all of them.</summary>
+    /// <summary>Adds <c>Warning</c> headers, which kubectl prints. Call it once with all warnings, so that the size limit holds.</summary>
     public static void AddWarnings(this HttpContext context, IReadOnlyList<string> warnings)
     {
         foreach (string header in WarningHeaders.Of(warnings))

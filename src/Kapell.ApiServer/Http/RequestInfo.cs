@@ -2,45 +2,60 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>What a URL and method ask for, in Kubernetes' terms (upstream: endpoints/request/requestinfo.go).</summary>
+/// <summary>The verb, resource and name of a request, parsed from its HTTP method and URL.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/request/requestinfo.go</remarks>
 public sealed record RequestInfo
 {
     private static readonly string[] NamespaceSubresources = ["status", "finalize"];
 
+    /// <summary>True for a request for an API resource, false for other paths such as /healthz and discovery.</summary>
     public required bool IsResourceRequest { get; init; }
 
+    /// <summary>The decoded URL path.</summary>
     public required string Path { get; init; }
 
     /// <summary>
-    /// get, list, watch, create, update, patch, delete, deletecollection, proxy; the lower-case HTTP method for other paths.
+    /// The API verb: get, list, watch, create, update, patch, delete, deletecollection or proxy. For non-resource requests, the lower-case
+    /// HTTP method.
     /// </summary>
     public required string Verb { get; init; }
 
+    /// <summary>The API group; empty for the core group.</summary>
     public string Group { get; init; } = "";
 
+    /// <summary>The API version, such as <c>v1</c>.</summary>
     public string Version { get; init; } = "";
 
+    /// <summary>The namespace in the path, or empty. For a Namespace object it is the object's own name.</summary>
     public string Namespace { get; init; } = "";
 
+    /// <summary>The plural resource name, such as <c>pods</c>.</summary>
     public string Resource { get; init; } = "";
 
+    /// <summary>The subresource, such as <c>status</c>; empty for the resource itself.</summary>
     public string Subresource { get; init; } = "";
 
-    /// <summary>Empty when the URL names none; a list or watch with <c>metadata.name=x</c> as field selector has x.</summary>
+    /// <summary>
+    /// The object's name from the path, or from a <c>metadata.name=x</c> field selector of a list or watch; otherwise empty.
+    /// </summary>
     public string Name { get; init; } = "";
 
-    /// <summary>True when the name stands in the path itself.</summary>
+    /// <summary>True if <see cref="Name"/> comes from the path, not from a field selector.</summary>
     public bool NameInPath { get; init; }
 
-    /// <summary>From the resource on: resource, name, subresource, and what follows (proxy paths).</summary>
+    /// <summary>The path segments from the resource on: resource, name, subresource, and any proxy path.</summary>
     public IReadOnlyList<string> Parts { get; init; } = [];
 
+    /// <summary>The unparsed field selector of a list, watch or deletecollection; otherwise empty.</summary>
     public string FieldSelector { get; init; } = "";
 
+    /// <summary>The unparsed label selector of a list, watch or deletecollection; otherwise empty.</summary>
     public string LabelSelector { get; init; } = "";
 
+    /// <summary>True for the verbs get, list, watch, head and options.</summary>
     public bool IsReadOnly => Verb is "get" or "list" or "watch" or "head" or "options";
 
+    /// <summary>Parses a request's method, path and query.</summary>
     /// <param name="method">The HTTP method, upper case.</param>
     /// <param name="path">The decoded path.</param>
     /// <param name="query">The query's values by name.</param>
@@ -105,7 +120,7 @@ public sealed record RequestInfo
         };
     }
 
-    /// <summary>A bool parameter as upstream's conversion reads it: present and neither "false" nor "0".</summary>
+    /// <summary>Parses a bool parameter as upstream does: true if present and neither "false" nor "0".</summary>
     public static bool IsTrue(string? value) => value is not null && value.ToLowerInvariant() is not ("false" or "0");
 
     private static string NameFromSelector(string? selector)

@@ -5,7 +5,8 @@ using Tag = System.Collections.Generic.KeyValuePair<string, object?>;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Counts and times requests with upstream's names, labels and buckets (upstream: endpoints/metrics/metrics.go).</summary>
+/// <summary>Counts and times requests with upstream's metric names, labels and buckets.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/metrics/metrics.go</remarks>
 internal sealed class RequestMetrics(ServerMeter meter)
 {
     private const int CodeMax = 600;
@@ -28,8 +29,10 @@ internal sealed class RequestMetrics(ServerMeter meter)
         "Remaining lifetime of the certificates with which requests came.",
         [0, 1800, 3600, 7200, 21600, 43200, 86400, 172800, 345600, 604800, 2592000, 7776000, 15552000, 31104000]);
 
-    /// <summary>The caller must end the result with <see cref="Done"/>.</summary>
-    /// <param name="served">The resource exists. Paths are the callers' choice, so other resources make no series of their own.</param>
+    /// <summary>Starts measuring a request. The caller must pass the result to <see cref="Done"/>.</summary>
+    /// <param name="served">
+    /// True if the resource exists. Unknown resources get empty labels, so that clients cannot create new series.
+    /// </param>
     public MeasuredRequest Begin(HttpContext context, RequestInfo info, bool served, bool longRunning, DateTimeOffset now)
     {
         if (context.Features.Get<CallerCertificate>() is { } shown)
@@ -95,13 +98,13 @@ internal sealed class RequestMetrics(ServerMeter meter)
     }
 }
 
-/// <summary>One request while <see cref="RequestMetrics"/> measures it.</summary>
-/// <param name="Labels">Its last two are <c>dry_run</c> and <c>code</c>, which not every metric has.</param>
+/// <summary>The state of one request while <see cref="RequestMetrics"/> measures it.</summary>
+/// <param name="Labels">The label values. The last two are <c>dry_run</c> and <c>code</c>, which not every metric has.</param>
 internal sealed record MeasuredRequest(bool IsReadOnly, bool IsLongRunning, Tag[] Labels)
 {
     private static readonly AsyncLocal<MeasuredRequest?> Writing = new();
 
-    /// <summary>The write that the calling task works for, so that admission can report its wait for webhooks.</summary>
+    /// <summary>The write request of the current async flow, so that admission can report its time in webhooks.</summary>
     public static MeasuredRequest? CurrentWrite
     {
         get => Writing.Value;

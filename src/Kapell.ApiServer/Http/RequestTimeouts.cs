@@ -4,14 +4,12 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>
-/// How long one request may take: what its <c>timeout</c> parameter says, at most what the server
-/// allows (upstream: filters/request_deadline.go).
-/// </summary>
+/// <summary>The timeout of a request: its <c>timeout</c> parameter, capped at the server's maximum.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/request_deadline.go</remarks>
 internal static class RequestTimeouts
 {
-    /// <summary>0s means that the caller sets no limit of its own.</summary>
-    /// <exception cref="StatusException">400: the parameter is no duration.</exception>
+    /// <summary>Returns the effective timeout. A missing parameter or 0s means the server's maximum.</summary>
+    /// <exception cref="StatusException">400: the parameter is not a duration.</exception>
     public static TimeSpan Of(IQueryCollection query, TimeSpan serverMax)
     {
         string text = query.First("timeout");

@@ -10,10 +10,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Puts documents on the wire.</summary>
+/// <summary>Writes HTTP responses in the negotiated format.</summary>
 internal static class Responses
 {
-    /// <summary>From this size on answers are compressed for those who can read it (upstream: 128 KiB).</summary>
+    /// <summary>Responses of this size or more are gzipped if the client accepts it. 128 KiB, as upstream.</summary>
     private const int GzipFrom = 128 * 1024;
     private static readonly JsonWriterOptions Indented = new()
     {
@@ -31,7 +31,7 @@ internal static class Responses
                 : WriteAsync(context, code, json, format with { Protobuf = false }, cancellation);
         }
 
-        // JSON is YAML 1.2, so that a YAML answer needs no other text.
+        // JSON is valid YAML 1.2, so a YAML response is just indented JSON.
         bool indent = format.Pretty || format.Yaml;
         ReadOnlyMemory<byte> body = indent ? Pretty(json) : json;
         return WriteBytesAsync(context, code, format.ContentType, body, newline: true, cancellation);
@@ -46,7 +46,7 @@ internal static class Responses
         return WriteBytesAsync(context, code, "text/plain; charset=utf-8", Encoding.UTF8.GetBytes(text), newline: false, cancellation);
     }
 
-    /// <summary>A failure as a Status document. Does nothing when the answer has begun already.</summary>
+    /// <summary>Writes an error as a Status object. Aborts the request if the response has already started.</summary>
     public static Task WriteStatusAsync(HttpContext context, Status status, CancellationToken cancellation)
     {
         if (context.Response.HasStarted)
@@ -63,7 +63,7 @@ internal static class Responses
         return WriteAsync(context, status.Code, status.ToJson(), OutputFormat.ForErrors(context.Request), cancellation);
     }
 
-    /// <summary>Upstream's mux answers so for paths nobody serves.</summary>
+    /// <summary>Writes the plain-text 404 that upstream's mux returns for unknown paths.</summary>
     public static Task NotFoundPageAsync(HttpContext context, CancellationToken cancellation) =>
         WriteTextAsync(context, 404, "404 page not found\n", cancellation);
 

@@ -3,8 +3,8 @@ using System.Net.Sockets;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Asks once more when the connection ends before an answer begins. A server may close a connection that was kept open at the moment when
-/// the next question is on its way. Only for questions: what is sent twice must not be done twice.
+/// Retries a request once if the connection closes before the response starts: a server may close an idle keep-alive connection just as it
+/// is reused. Use it only for idempotent requests.
 /// </summary>
 internal sealed class SecondTryHandler(HttpMessageHandler inner) : DelegatingHandler(inner)
 {

@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Which API servers of the cluster live. Each keeps a key with its address in the store, which ends with its lease. Upstream's servers
-/// write and read the same keys (pkg/controlplane/reconcilers), so both kinds can serve one cluster.
+/// Tracks the cluster's live API servers: each keeps an etcd key with its address, attached to a lease. Upstream's servers use the same
+/// keys, so both kinds can serve one cluster.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controlplane/reconcilers</remarks>
 internal sealed class ServerAddresses(IEtcdClient etcd, string prefix, string own)
 {
     private const long LifeSeconds = 15;
@@ -16,8 +17,8 @@ internal sealed class ServerAddresses(IEtcdClient etcd, string prefix, string ow
     private readonly string _folder = $"{prefix}/masterleases/";
     private long _lease;
 
-    /// <summary>Says that this server lives. Writes only when its key is not there.</summary>
-    /// <returns>The addresses of all that do, this one among them.</returns>
+    /// <summary>Renews this server's lease, and writes its key only if the key is missing.</summary>
+    /// <returns>The addresses of all live API servers, including this one.</returns>
     public async Task<IReadOnlyList<string>> RenewAsync(CancellationToken cancellation)
     {
         bool lives = await KeepAliveAsync(cancellation);
@@ -36,8 +37,8 @@ internal sealed class ServerAddresses(IEtcdClient etcd, string prefix, string ow
         return await ListAsync(cancellation);
     }
 
-    /// <summary>This server stops.</summary>
-    /// <returns>The addresses of those that go on.</returns>
+    /// <summary>Deletes this server's key at shutdown.</summary>
+    /// <returns>The addresses of the remaining API servers.</returns>
     public async Task<IReadOnlyList<string>> LeaveAsync(CancellationToken cancellation)
     {
         await etcd.TxnAsync(new EtcdTxn(Always, [new EtcdDelete(Bytes(_folder + own))], []), cancellation);

@@ -4,8 +4,8 @@ using Kapell.Component.Metrics;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// The meter of one server and the text of its <c>/metrics</c>, apart from those of other API servers in this process. The text also has
-/// the metrics of the process's other components: in <c>kapell up</c> those of scheduler, controllers and proxy.
+/// The meter of one API server, isolated from other API servers in the process, and the text of its <c>/metrics</c>. The text includes the
+/// process's other components: in <c>kapell up</c>, the scheduler, controllers and proxy.
 /// </summary>
 internal sealed class ServerMeter : IDisposable
 {

@@ -5,159 +5,200 @@ using Kapell.Component.Settings;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The command line of the server, parsed (upstream's flag names in kebab case).</summary>
+/// <summary>The API server's settings. Most properties correspond to the kube-apiserver flag of the same name.</summary>
 public sealed record ServerOptions
 {
+    /// <summary>The URLs of the etcd servers.</summary>
     public required IReadOnlyList<string> EtcdServers { get; init; }
 
-    /// <summary>The client learns of the store's other members by itself.</summary>
+    /// <summary>True if the etcd client discovers the other etcd members, and fails over to them.</summary>
     public bool EtcdFollowMembers { get; init; }
 
+    /// <summary>The path of the CA bundle that verifies the etcd servers' certificates.</summary>
     public string EtcdCaFile { get; init; } = "";
 
+    /// <summary>The path of the client certificate for etcd.</summary>
     public string EtcdCertFile { get; init; } = "";
 
+    /// <summary>The path of the private key for <see cref="EtcdCertFile"/>.</summary>
     public string EtcdKeyFile { get; init; } = "";
 
-    /// <summary>Socket of the part that keeps the cluster's history; empty without one.</summary>
+    /// <summary>The socket of the history service; empty if there is none.</summary>
     internal string HistorySocket { get; init; } = "";
 
+    /// <summary>The prefix of the server's keys in etcd.</summary>
     public string EtcdPrefix { get; init; } = "/registry";
 
+    /// <summary>The age at which etcd revisions are compacted. Zero disables compaction.</summary>
     public TimeSpan EtcdCompactionInterval { get; init; } = TimeSpan.FromMinutes(5);
 
+    /// <summary>The IP address to listen on.</summary>
     public string BindAddress { get; init; } = "0.0.0.0";
 
+    /// <summary>The HTTPS port to listen on.</summary>
     public int SecurePort { get; init; } = 6443;
 
+    /// <summary>The IP address that is published in the endpoints of the service <c>kubernetes</c>.</summary>
     public string AdvertiseAddress { get; init; } = "";
 
-    /// <summary>The servers themselves keep the endpoints of the service <c>kubernetes</c>.</summary>
+    /// <summary>True if the API servers reconcile the endpoints of the service <c>kubernetes</c>.</summary>
     public bool KeepsEndpoints { get; init; } = true;
 
-    /// <summary>After a stop is asked for, requests are served so much longer, while the server says that it is not ready.</summary>
+    /// <summary>How long the server keeps serving after shutdown begins, while /readyz fails.</summary>
     public TimeSpan ShutdownDelay { get; init; }
 
-    /// <summary>The share of HTTP/2 requests whose client is asked to connect anew, so that it may find another server.</summary>
+    /// <summary>The fraction of HTTP/2 requests after which a GOAWAY is sent, so that clients rebalance across servers.</summary>
     public double GoawayChance { get; init; }
 
+    /// <summary>The path of the serving certificate (PEM). Empty: a self-signed one in <see cref="CertDir"/> is used.</summary>
     public string TlsCertFile { get; init; } = "";
 
+    /// <summary>The path of the private key for <see cref="TlsCertFile"/>.</summary>
     public string TlsPrivateKeyFile { get; init; } = "";
 
+    /// <summary>The directory of the self-signed serving certificate, used if <see cref="TlsCertFile"/> is empty.</summary>
     public string CertDir { get; init; } = "";
 
+    /// <summary>The path of the CA bundle that verifies client certificates. Empty: they do not authenticate users.</summary>
     public string ClientCaFile { get; init; } = "";
 
     /// <summary>Folder of the programs that <see cref="ProgramEndpoint"/> serves. Empty: no programs are served.</summary>
     public string ProgramsDir { get; init; } = "";
 
-    /// <summary>One or two CIDRs, comma-separated.</summary>
+    /// <summary>The range of service cluster IPs: one CIDR, or two separated by a comma for dual-stack.</summary>
     public string ServiceClusterIpRange { get; init; } = "10.0.0.0/24";
 
+    /// <summary>The range of node ports, as <c>low-high</c> with both ends included.</summary>
     public string ServiceNodePortRange { get; init; } = "30000-32767";
 
+    /// <summary>The accepted issuers of service account tokens. New tokens name the first.</summary>
     public IReadOnlyList<string> ServiceAccountIssuers { get; init; } = [];
 
+    /// <summary>The paths of the PEM keys that verify service account tokens.</summary>
     public IReadOnlyList<string> ServiceAccountKeyFiles { get; init; } = [];
 
+    /// <summary>The path of the private key that signs service account tokens. Empty: no tokens are issued.</summary>
     public string ServiceAccountSigningKeyFile { get; init; } = "";
 
+    /// <summary>The maximum lifetime that a TokenRequest is granted. Zero is no limit.</summary>
     public TimeSpan ServiceAccountMaxTokenExpiration { get; init; }
 
+    /// <summary>The audiences that this server accepts in tokens. Empty: <see cref="ServiceAccountIssuers"/>.</summary>
     public IReadOnlyList<string> ApiAudiences { get; init; } = [];
 
+    /// <summary>The authorizers in order: AlwaysAllow, AlwaysDeny, Node, RBAC or Webhook.</summary>
     public IReadOnlyList<string> AuthorizationModes { get; init; } = ["AlwaysAllow"];
 
+    /// <summary>True if requests without credentials run as system:anonymous instead of failing with 401.</summary>
     public bool AnonymousAuth { get; init; } = true;
 
-    /// <summary>The flag was given, so no file may say otherwise.</summary>
+    /// <summary>True if --anonymous-auth was set explicitly. The authentication configuration must then not set <c>anonymous</c>.</summary>
     public bool IsAnonymousAuthGiven { get; init; }
 
-    /// <summary>An issuer whose tokens are credentials; null: none, unless <see cref="AuthenticationConfig"/> has some.</summary>
+    /// <summary>The OIDC issuer of the --oidc-* flags, or null. <see cref="AuthenticationConfig"/> is the alternative.</summary>
     public OidcOptions? Oidc { get; init; }
 
-    /// <summary>File with issuers of tokens; empty: none.</summary>
+    /// <summary>The path of an AuthenticationConfiguration file; empty for none.</summary>
     public string AuthenticationConfig { get; init; } = "";
 
-    /// <summary>Is asked about tokens that nobody here knows.</summary>
+    /// <summary>The TokenReview webhook for tokens that no other authenticator accepts.</summary>
     public WebhookOptions AuthenticationWebhook { get; init; } = WebhookOptions.None;
 
-    /// <summary>What the mode Webhook asks.</summary>
+    /// <summary>The SubjectAccessReview webhook of the authorization mode Webhook.</summary>
     public WebhookOptions AuthorizationWebhook { get; init; } = WebhookOptions.None;
 
-    /// <summary>File with authorizers, instead of <see cref="AuthorizationModes"/>; empty: none.</summary>
+    /// <summary>The path of an AuthorizationConfiguration file that replaces <see cref="AuthorizationModes"/>; empty for none.</summary>
     public string AuthorizationConfig { get; init; } = "";
 
+    /// <summary>True if the bootstrap token secrets in kube-system authenticate requests.</summary>
     public bool EnableBootstrapTokenAuth { get; init; }
 
+    /// <summary>The path of a CSV file with static bearer tokens; empty for none.</summary>
     public string TokenAuthFile { get; init; } = "";
 
+    /// <summary>The path of the client certificate for connections to kubelets.</summary>
     public string KubeletClientCertificate { get; init; } = "";
 
+    /// <summary>The path of the private key for <see cref="KubeletClientCertificate"/>.</summary>
     public string KubeletClientKey { get; init; } = "";
 
+    /// <summary>The path of the CA bundle that verifies the kubelets' serving certificates.</summary>
     public string KubeletCertificateAuthority { get; init; } = "";
 
+    /// <summary>The node address types for connections to kubelets, in order of preference.</summary>
     public IReadOnlyList<string> KubeletPreferredAddressTypes { get; init; } = ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS",
         "ExternalIP"];
 
+    /// <summary>How long Events are kept.</summary>
     public TimeSpan EventTtl { get; init; } = TimeSpan.FromHours(1);
 
-    /// <summary>Which requests are written down; empty: none.</summary>
+    /// <summary>The path of the audit policy file. Empty: auditing is off.</summary>
     public string AuditPolicyFile { get; init; } = "";
 
+    /// <summary>The path of the audit log; <c>-</c> is standard output, and empty means no log file.</summary>
     public string AuditLogPath { get; init; } = "";
 
-    /// <summary>Megabytes of one file, and how many old files are kept for how many days; 0 is no limit.</summary>
+    /// <summary>The audit log's rotation: megabytes per file, number of backups, and their maximum age in days. 0 is no limit.</summary>
     public (int Megabytes, int Files, int Days) AuditLogLimits { get; init; }
 
-    /// <summary>Where records are sent, beside the file or instead of it; null: nowhere.</summary>
+    /// <summary>The audit webhook, which can be used with or without the log file; null for none.</summary>
     public AuditWebhookOptions? AuditWebhook { get; init; }
 
-    /// <summary>File with the keys by which objects are encrypted in the store; empty: they lie there in the clear.</summary>
+    /// <summary>The path of the EncryptionConfiguration for encryption at rest. Empty: objects are stored unencrypted.</summary>
     public string EncryptionProviderConfig { get; init; } = "";
 
-    /// <summary>Versions and ciphers for clients.</summary>
+    /// <summary>The TLS versions and cipher suites that the server accepts.</summary>
     public ServerTlsRules Tls { get; init; } = ServerTlsRules.Usual;
 
     /// <summary>
-    /// True: API Priority and Fairness queues requests, and its priority levels share the sum of both limits below. False: a request above
-    /// its limit is refused with 429.
+    /// True if API Priority and Fairness queues requests; its priority levels share the sum of the two in-flight limits. Otherwise a
+    /// request above its limit is refused with 429.
     /// </summary>
     public bool PriorityAndFairness { get; init; } = true;
 
+    /// <summary>The maximum number of concurrent read requests; 0 is no limit.</summary>
     public int MaxRequestsInflight { get; init; } = 400;
 
+    /// <summary>The maximum number of concurrent write requests; 0 is no limit.</summary>
     public int MaxMutatingRequestsInflight { get; init; } = 200;
 
+    /// <summary>The timeout of requests that are not long-running.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(60);
 
+    /// <summary>The minimum time that a watch without its own timeout is kept open.</summary>
     public TimeSpan MinRequestTimeout { get; init; } = TimeSpan.FromSeconds(1800);
 
+    /// <summary>The path of the CA bundle that verifies the client certificates of front proxies.</summary>
     public string RequestHeaderClientCaFile { get; init; } = "";
 
-    /// <summary>Shown to servers that extend this one.</summary>
+    /// <summary>The path of the client certificate that the server presents to aggregated API servers.</summary>
     public string ProxyClientCertFile { get; init; } = "";
 
+    /// <summary>The path of the private key for <see cref="ProxyClientCertFile"/>.</summary>
     public string ProxyClientKeyFile { get; init; } = "";
 
+    /// <summary>The allowed common names of front proxy certificates. Empty: any name.</summary>
     public IReadOnlyList<string> RequestHeaderAllowedNames { get; init; } = [];
 
+    /// <summary>The headers in which a front proxy sends the user name.</summary>
     public IReadOnlyList<string> RequestHeaderUsernameHeaders { get; init; } = [];
 
+    /// <summary>The headers in which a front proxy sends the user's groups.</summary>
     public IReadOnlyList<string> RequestHeaderGroupHeaders { get; init; } = [];
 
+    /// <summary>The prefixes of the headers in which a front proxy sends the user's extra attributes.</summary>
     public IReadOnlyList<string> RequestHeaderExtraHeadersPrefix { get; init; } = [];
 
-    /// <summary>APIs that are on or off by wish.</summary>
+    /// <summary>The APIs that --runtime-config enables or disables.</summary>
     public RuntimeConfig RuntimeConfig { get; init; } = new([]);
 
+    /// <summary>The admission plugins to enable in addition to the default ones.</summary>
     public IReadOnlyList<string> EnableAdmissionPlugins { get; init; } = [];
 
+    /// <summary>The default admission plugins to disable.</summary>
     public IReadOnlyList<string> DisableAdmissionPlugins { get; init; } = [];
 
-    /// <summary>File with settings of single plugins; empty: none have any.</summary>
+    /// <summary>The path of an AdmissionConfiguration file with plugin settings; empty for none.</summary>
     public string AdmissionControlConfigFile { get; init; } = "";
 
     /// <summary>Resources that are kept in other stores than <see cref="EtcdServers"/>.</summary>
@@ -166,7 +207,7 @@ public sealed record ServerOptions
     /// <summary>How long the store may take to answer the checks of <c>/livez</c> and of <c>/readyz</c>.</summary>
     internal (TimeSpan Live, TimeSpan Ready) EtcdCheckTimeouts { get; init; } = (TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(2));
 
-    /// <summary>For how many seconds new events share one lease of the store.</summary>
+    /// <summary>For how many seconds new Events share one etcd lease.</summary>
     internal long LeaseReuseSeconds { get; init; } = 60;
 
     internal ListenerOptions Listener { get; init; } = new();
@@ -174,7 +215,7 @@ public sealed record ServerOptions
     /// <summary>Regular expressions for the origins of web pages that may call the server.</summary>
     internal IReadOnlyList<string> CorsAllowedOrigins { get; init; } = [];
 
-    /// <summary>The directives of the header Strict-Transport-Security; none: no such header.</summary>
+    /// <summary>The directives of the Strict-Transport-Security header. Empty: the header is not sent.</summary>
     internal IReadOnlyList<string> HstsDirectives { get; init; } = [];
 
     /// <summary>The host, with or without a port, in links to this server; empty for <see cref="AdvertiseAddress"/>.</summary>
@@ -183,17 +224,17 @@ public sealed record ServerOptions
     /// <summary>The JWKS URI in the OIDC discovery document; empty for this server's own path.</summary>
     internal string ServiceAccountJwksUri { get; init; } = "";
 
-    /// <summary>Projected tokens are accepted for a year.</summary>
+    /// <summary>True if the tokens of projected volumes are valid for a year, for clients that do not reload them.</summary>
     internal bool ExtendsProjectedTokens { get; init; } = true;
 
     internal IReadOnlyList<string> RequestHeaderUidHeaders { get; init; } = [];
 
-    /// <summary>The seconds that pods tolerate a node that is not ready, or unreachable, unless they say otherwise.</summary>
+    /// <summary>The default tolerationSeconds of pods for the not-ready and unreachable taints.</summary>
     internal (long NotReady, long Unreachable) DefaultTolerations { get; init; } = (300, 300);
 
     internal bool AllowsPrivileged { get; init; } = true;
 
-    /// <summary>The longest time to connect to a kubelet.</summary>
+    /// <summary>The timeout for connecting to a kubelet.</summary>
     internal TimeSpan KubeletTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>Aggregated API servers are reached at an endpoint of their service, not at its cluster IP.</summary>
@@ -204,7 +245,7 @@ public sealed record ServerOptions
 
     internal AuditLogForm AuditLogForm { get; init; } = new();
 
-    /// <summary>File with a TracingConfiguration; empty: no spans are made.</summary>
+    /// <summary>The path of a TracingConfiguration file. Empty: tracing is off.</summary>
     internal string TracingConfigFile { get; init; } = "";
 
     internal ReportedVersion Version { get; init; } = ReportedVersion.Own;

@@ -6,13 +6,16 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The serving certificates and what client certificates must be.</summary>
+/// <summary>Configures the server's TLS: serving certificates and client certificate verification.</summary>
 internal static class ServingTls
 {
     private static readonly string[] UsualNames =
         ["localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local", "127.0.0.1"];
 
-    /// <summary>Any client certificate will do for the handshake; the authenticators find the verdict with the connection.</summary>
+    /// <summary>
+    /// Creates the HTTPS listener. The handshake accepts any client certificate, and stores the verification result on the connection for
+    /// the authenticators.
+    /// </summary>
     public static HttpsListener Listener(ServerOptions options, TimeProvider time, ILogger log)
     {
         ClientCertificates clients = new(options, time, log);
@@ -26,7 +29,7 @@ internal static class ServingTls
         });
     }
 
-    // upstream: MaybeDefaultWithSelfSignedCerts
+    // Kubernetes: apiserver/pkg/server/options MaybeDefaultWithSelfSignedCerts
     private static SslStreamCertificateContext CertificateOf(ServerOptions options, TimeProvider time)
     {
         if (options.TlsCertFile.Length > 0)

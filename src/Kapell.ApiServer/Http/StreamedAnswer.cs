@@ -4,21 +4,21 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// An answer that is sent while it is written, so that a list of any length takes the memory of one piece. A short one goes out whole,
-/// with its length.
+/// A response that is sent in chunks while it is written, so that a list of any length needs the memory of one chunk. A short response is
+/// sent whole, with Content-Length.
 /// </summary>
 internal sealed class StreamedAnswer(HttpContext context, int code, string contentType) : IDisposable
 {
-    /// <summary>From this size on answers are compressed for those who can read it (upstream: 128 KiB).</summary>
+    /// <summary>Responses of this size or more are streamed, and gzipped if the client accepts it. 128 KiB, as upstream.</summary>
     private const int ShortMax = 128 * 1024;
     private const int PieceBytes = 64 * 1024;
     private GZipStream? _zip;
     private bool _begun;
 
-    /// <summary>Takes the next bytes. <see cref="PushAsync"/> has to be called now and then.</summary>
+    /// <summary>The buffer for the next bytes. The writer must call <see cref="PushAsync"/> regularly.</summary>
     public PooledBuffer Buffer { get; } = new(PieceBytes);
 
-    /// <summary>Sends what there is when it is enough for a piece; waits while the client is slow.</summary>
+    /// <summary>Sends the buffer if it holds a full chunk. Waits while the client is slow (backpressure).</summary>
     public ValueTask PushAsync(CancellationToken cancellation) =>
         Buffer.Length < (_begun ? PieceBytes : ShortMax) ? ValueTask.CompletedTask : new ValueTask(SendAsync(cancellation));
 

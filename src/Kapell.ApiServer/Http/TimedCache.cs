@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Keeps answers for a while. When there are too many, the old ones go, and then all.</summary>
+/// <summary>A cache with a TTL per entry. When it is full, expired entries are evicted; if that frees nothing, it is cleared.</summary>
 internal sealed class TimedCache<T>(TimeProvider time)
 {
     private const int EntriesMax = 10_000;
@@ -15,9 +15,7 @@ internal sealed class TimedCache<T>(TimeProvider time)
         return isThere;
     }
 
-    /// <param name="key">Long ones are better given as a digest.</param>
-    /// <param name="value">The answer.</param>
-    /// <param name="life">Zero: it is not kept.</param>
+    /// <summary>Caches a value for <paramref name="life"/>; zero disables caching. Callers should hash long keys.</summary>
     public void Set(string key, T value, TimeSpan life)
     {
         if (life <= TimeSpan.Zero)

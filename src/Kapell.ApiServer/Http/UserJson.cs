@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>authentication.k8s.io/v1 UserInfo.</summary>
+/// <summary>Serializes a user as an authentication.k8s.io/v1 UserInfo.</summary>
 internal static class UserJson
 {
     public static JsonObject Of(UserInfo user)

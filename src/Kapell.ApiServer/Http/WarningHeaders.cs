@@ -3,9 +3,10 @@ using System.Globalization;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Warnings as headers: <c>299 - "text"</c> (RFC 7234), which kubectl prints. Many or long ones are cut, for clients read only so many
-/// headers (upstream: endpoints/filters/warning.go).
+/// Formats warnings as headers, <c>299 - "text"</c> (RFC 7234), which kubectl prints. Many or long warnings are truncated, because clients
+/// limit the header size.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/warning.go</remarks>
 internal static class WarningHeaders
 {
     private const int AllCharactersMax = 4096;

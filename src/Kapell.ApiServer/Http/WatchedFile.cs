@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>
-/// Settings in a file that is read again when it changes. New ones that are wrong are refused: the old ones stay, and the log says so.
+/// A configuration file that is polled and reloaded when it changes. Invalid content is logged, and the previous settings stay in effect.
 /// </summary>
 internal sealed class WatchedFile<T>
     where T : class
@@ -20,10 +20,10 @@ internal sealed class WatchedFile<T>
     private volatile T _current;
 
     /// <param name="path">The file.</param>
-    /// <param name="parse">Makes the settings of its content; throws <see cref="FormatException"/> when they are wrong.</param>
-    /// <param name="time">For looking again.</param>
-    /// <param name="log">For changes.</param>
-    /// <exception cref="FormatException">The file cannot be used.</exception>
+    /// <param name="parse">Parses the file's content; throws <see cref="FormatException"/> if it is invalid.</param>
+    /// <param name="time">The clock for polling.</param>
+    /// <param name="log">Logs reloads and their errors.</param>
+    /// <exception cref="FormatException">The initial content is invalid.</exception>
     public WatchedFile(string path, Func<byte[], T> parse, TimeProvider time, ILogger log)
     {
         (_path, _parse, _time, _log) = (path, parse, time, log);
@@ -52,7 +52,7 @@ internal sealed class WatchedFile<T>
             }
             catch (Exception e) when (e is FormatException or StatusException or IOException or UnauthorizedAccessException)
             {
-                // Once is enough for a file that stays away.
+                // Log a repeated error, such as a missing file, only once.
                 if (_fault != e.Message)
                 {
                     _fault = e.Message;

@@ -7,9 +7,8 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>
-/// The server's half of a WebSocket handshake (RFC 6455 §4.2), for clients that read logs and watches so (upstream: util/wsstream).
-/// </summary>
+/// <summary>The server side of the WebSocket handshake (RFC 6455 §4.2), for logs and watches.</summary>
+/// <remarks>Kubernetes: util/wsstream</remarks>
 internal static class WebSocketRequests
 {
     private const string Magic = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"; // RFC 6455 §1.3
@@ -28,8 +27,8 @@ internal static class WebSocketRequests
             .Where(p => !p.StartsWith(CallerCredentials.TokenProtocol, StringComparison.Ordinal)),
     ];
 
-    /// <summary>The first subprotocol asked for that is also offered; empty when the client asks for none.</summary>
-    /// <exception cref="StatusException">400: none of them is offered.</exception>
+    /// <summary>The first requested subprotocol that is in <paramref name="offered"/>; empty if the client requests none.</summary>
+    /// <exception cref="StatusException">400: no requested subprotocol is offered.</exception>
     public static string Choose(HttpRequest request, params ReadOnlySpan<string> offered)
     {
         string[] asked = Asked(request);
@@ -45,7 +44,7 @@ internal static class WebSocketRequests
             $"requested protocol(s) are not supported: [{string.Join(' ', asked)}]; supports [{string.Join(' ', offered!)}]"));
     }
 
-    /// <exception cref="StatusException">400: not over HTTP/1.1, or without a key.</exception>
+    /// <exception cref="StatusException">400: the request is not HTTP/1.1, or has no Sec-WebSocket-Key.</exception>
     public static async Task<WebSocket> AcceptAsync(HttpContext context, string protocol)
     {
         string key = context.Request.Headers.SecWebSocketKey.ToString();
@@ -69,7 +68,7 @@ internal static class WebSocketRequests
         return WebSocket.CreateFromStream(stream, new WebSocketCreationOptions { IsServer = true, KeepAliveInterval = KeepAlive });
     }
 
-    /// <summary>Reads and forgets what the client says, until it closes; then <paramref name="gone"/> is cancelled.</summary>
+    /// <summary>Discards incoming messages until the client closes the socket, then cancels <paramref name="gone"/>.</summary>
     public static async Task WaitForCloseAsync(WebSocket socket, CancellationTokenSource gone)
     {
         byte[] buffer = new byte[1024];
@@ -77,19 +76,21 @@ internal static class WebSocketRequests
         {
             while ((await socket.ReceiveAsync(buffer.AsMemory(), gone.Token)).MessageType != WebSocketMessageType.Close)
             {
-                // Whoever only reads has nothing to say.
+                // These streams are one-way: messages from the client are ignored.
             }
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)
         {
-            // The connection is gone, which is the same.
+            // A broken connection is handled like a close frame.
         }
 
         await gone.CancelAsync();
     }
 
-    /// <summary>Says that all was sent, and gives the client a moment to answer: closing at once could lose what is on its way.</summary>
-    /// <param name="closed">Of <see cref="WaitForCloseAsync"/>.</param>
+    /// <summary>
+    /// Sends a close frame and waits briefly for the client's. Closing the connection at once could lose data in transit.
+    /// </summary>
+    /// <param name="closed">The task of <see cref="WaitForCloseAsync"/>.</param>
     public static async Task CloseAsync(WebSocket socket, Task closed, CancellationTokenSource gone, TimeProvider time)
     {
         try
@@ -102,7 +103,7 @@ internal static class WebSocketRequests
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException or TimeoutException)
         {
-            // The client has gone, or does not answer.
+            // The client disconnected or did not answer the close frame.
         }
 
         await gone.CancelAsync();

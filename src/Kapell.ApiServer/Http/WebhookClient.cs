@@ -13,12 +13,12 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>A webhook could not be asked, or what it said is no answer.</summary>
+/// <summary>A webhook call failed or returned an invalid response.</summary>
 internal sealed class WebhookFailedException(string message) : Exception(message);
 
 /// <summary>
-/// Posts questions to webhooks, as admission and conversion need it. Services are called at their address in the cluster; the other side
-/// must show a certificate for <c>NAME.NAMESPACE.svc</c> that the configuration's authority has signed.
+/// The HTTP client for admission and conversion webhooks. A service is called at its cluster IP, and must present a certificate for
+/// <c>NAME.NAMESPACE.svc</c> signed by the configuration's caBundle.
 /// </summary>
 internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask<KubeObject?>> services, IBackendNetwork network,
     TimeProvider time) : IDisposable
@@ -28,7 +28,7 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
     private readonly ConcurrentDictionary<string, HttpMessageInvoker> _clients = new(StringComparer.Ordinal);
 
     /// <param name="config">A clientConfig: url or service, and caBundle.</param>
-    /// <exception cref="WebhookFailedException">Says where it was and what went wrong.</exception>
+    /// <exception cref="WebhookFailedException">The call failed; the message has the URL and the cause.</exception>
     public async Task<JsonObject> PostAsync(JsonObject config, JsonObject question, TimeSpan patience, CancellationToken cancellation)
     {
         (Uri url, string host, int port) = await TargetAsync(config, cancellation);
@@ -105,7 +105,7 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
     {
         if (_clients.Count > ClientsMax)
         {
-            // Certificates that are renewed leave clients behind; their connections end by themselves.
+            // Each rotated CA bundle leaves an unused client behind. Dropped clients close their connections by idle timeout.
             _clients.Clear();
         }
 

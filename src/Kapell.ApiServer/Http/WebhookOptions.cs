@@ -1,11 +1,12 @@
 namespace Kapell.ApiServer.Http;
 
-/// <summary>Another server that is asked who somebody is, or what he may do.</summary>
-/// <param name="ConfigFile">A kubeconfig with its address; empty: nobody is asked.</param>
-/// <param name="Version">Of the question: <c>v1</c> or <c>v1beta1</c>.</param>
-/// <param name="YesLife">How long a yes is kept.</param>
-/// <param name="NoLife">How long a no is kept.</param>
+/// <summary>The settings of an authentication or authorization webhook.</summary>
+/// <param name="ConfigFile">The path of the webhook's kubeconfig. Empty: there is no webhook.</param>
+/// <param name="Version">The API version of the reviews: <c>v1</c> or <c>v1beta1</c>.</param>
+/// <param name="YesLife">How long a positive response is cached.</param>
+/// <param name="NoLife">How long a negative response is cached.</param>
 public sealed record WebhookOptions(string ConfigFile, string Version, TimeSpan YesLife, TimeSpan NoLife)
 {
+    /// <summary>The settings that mean that no webhook is configured.</summary>
     public static readonly WebhookOptions None = new("", "v1beta1", TimeSpan.Zero, TimeSpan.Zero);
 }

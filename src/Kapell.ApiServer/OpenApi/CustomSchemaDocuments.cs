@@ -5,13 +5,13 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.OpenApi;
 
-/// <summary>Custom resources as OpenAPI schemas: what their definitions declare, with the fields that every object has.</summary>
+/// <summary>Builds the OpenAPI schemas of custom resources: the CRD's schema plus apiVersion, kind and metadata.</summary>
 internal sealed class CustomSchemaDocuments(IEnumerable<ResourceDefinition> resources, bool three)
 {
     public const string ObjectMeta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
     public const string ListMeta = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta";
 
-    // All types say the same of the fields that all have, so that tools know them again.
+    // apiVersion, kind and metadata get the same descriptions as in built-in types, so that tools recognize them.
     private static readonly Lazy<(string ApiVersion, string Kind, string Metadata)> Descriptions = new(static () =>
     {
         TypeSchema any = BuiltinSchemas.Set.Get("io.k8s.api.core.v1.ConfigMap");
@@ -19,7 +19,7 @@ internal sealed class CustomSchemaDocuments(IEnumerable<ResourceDefinition> reso
         return (Of("apiVersion"), Of("kind"), Of("metadata"));
     });
 
-    // Version 2 knows none of these. A reader of version 2 sees such a value as one of any type.
+    // Keywords that OpenAPI v2 lacks. They are removed from v2 schemas, which then accept more values.
     private static readonly string[] OnlyInThree = ["nullable", "oneOf", "anyOf", "allOf", "not"];
     private readonly Dictionary<string, ResourceDefinition> _byName = resources.Where(r => r.Custom is not null)
         .ToDictionary(r => r.SchemaName, StringComparer.Ordinal);
@@ -27,7 +27,7 @@ internal sealed class CustomSchemaDocuments(IEnumerable<ResourceDefinition> reso
     public bool Knows(string name) =>
         _byName.ContainsKey(name) || (name.EndsWith("List", StringComparison.Ordinal) && _byName.ContainsKey(name[..^4]));
 
-    /// <summary>Null when it is no custom type.</summary>
+    /// <summary>The schema of a custom resource or of its list; null for other names.</summary>
     public JsonObject? Find(string name, Func<string, JsonObject> reference)
     {
         if (_byName.TryGetValue(name, out ResourceDefinition? definition))
@@ -44,7 +44,7 @@ internal sealed class CustomSchemaDocuments(IEnumerable<ResourceDefinition> reso
         JsonObject schema = definition.Custom!.Schema.Json.DeepClone().AsObject();
         if (!three)
         {
-            // kubectl refuses every field that a schema with properties does not name. So one that takes all names none.
+            // kubectl rejects fields that a schema's properties do not list, so a schema that preserves unknown fields lists none.
             if (schema["x-kubernetes-preserve-unknown-fields"].AsBool() == true)
             {
                 return new JsonObject { ["type"] = "object", ["x-kubernetes-group-version-kind"] = new JsonArray(Kind(definition, "")) };

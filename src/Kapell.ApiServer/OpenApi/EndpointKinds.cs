@@ -4,8 +4,8 @@ using Kapell.ApiServer.Registry;
 namespace Kapell.ApiServer.OpenApi;
 
 /// <summary>
-/// The kinds that are answered and never stored, such as bindings and reviews, in the form of
-/// stored ones: <c>kubectl explain</c> asks for them too.
+/// Describes kinds that are served but not stored, such as bindings and reviews, as resource definitions, so that <c>kubectl explain</c>
+/// knows them.
 /// </summary>
 internal static class EndpointKinds
 {

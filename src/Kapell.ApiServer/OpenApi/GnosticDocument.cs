@@ -4,7 +4,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.OpenApi;
 
 /// <summary>
-/// An OpenAPI 2 document as gnostic's protobuf (openapi_v2.Document), the form kubectl asks for. The numbers are those of OpenAPIv2.proto.
+/// Encodes an OpenAPI v2 document as gnostic's protobuf (openapi_v2.Document), which kubectl requests. The field numbers are those of
+/// OpenAPIv2.proto.
 /// </summary>
 internal static class GnosticDocument
 {
@@ -99,7 +100,7 @@ internal static class GnosticDocument
             return;
         }
 
-        // NonBodyParameter: query is its third kind, path its fourth; their first fields are numbered differently for query.
+        // NonBodyParameter: field 3 is a query parameter, field 4 a path parameter. Their "type" has different field numbers.
         writer.Message(2, other => other.Message(place == "query" ? 3 : 4, sub =>
         {
             sub.Bool(1, parameter.Bool("required"));
@@ -155,7 +156,7 @@ internal static class GnosticDocument
         Extensions(writer, 31, schema);
     }
 
-    // NamedAny: the value is YAML, and JSON is YAML.
+    // NamedAny holds its value as YAML text, and JSON is valid YAML.
     private static void Extensions(ProtobufWriter writer, int field, JsonObject owner)
     {
         foreach ((string name, JsonNode? value) in owner)

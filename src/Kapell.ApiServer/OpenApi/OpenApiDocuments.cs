@@ -6,17 +6,20 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.OpenApi;
 
-/// <summary>One document ready to send.</summary>
-/// <param name="Hash">Of the bytes, in upper-case hexadecimal: the ETag, and what URLs of version 3 carry.</param>
+/// <summary>A serialized OpenAPI document.</summary>
+/// <param name="Hash">The body's hash in upper-case hexadecimal, used as the ETag and in the URLs of v3 documents.</param>
 public sealed record OpenApiDocument(byte[] Body, string ContentType, string Hash)
 {
+    /// <summary>The value of the ETag header: the hash in quotes.</summary>
     public string ETag => "\"" + Hash + "\"";
 }
 
-/// <summary>The server's OpenAPI documents, each built when first asked for and kept. Safe to share between threads.</summary>
+/// <summary>The server's OpenAPI documents, each built on first use and cached. Thread-safe.</summary>
 public sealed class OpenApiDocuments
 {
-    /// <summary>What kubectl's discovery client accepts for version 2; in answers the '@' is a dot, as upstream's are.</summary>
+    /// <summary>
+    /// The media type of the protobuf v2 document. Clients request it with an '@'; responses have a dot there, as upstream's do.
+    /// </summary>
     public const string ProtobufV2 = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 
     private const string Json = "application/json";
@@ -29,6 +32,7 @@ public sealed class OpenApiDocuments
     private readonly Lazy<OpenApiDocument> _index;
     private readonly Dictionary<string, Lazy<OpenApiDocument>> _three;
 
+    /// <summary>Prepares the documents of these resources; each is built on first use.</summary>
     public OpenApiDocuments(SchemaSet schemas, IReadOnlyList<ResourceDefinition> resources)
     {
         _schemas = schemas;
@@ -41,16 +45,17 @@ public sealed class OpenApiDocuments
         _index = new(BuildIndex);
     }
 
-    /// <summary><c>/openapi/v2</c> for those who read JSON.</summary>
+    /// <summary>The document <c>/openapi/v2</c> as JSON.</summary>
     public OpenApiDocument V2Json => _twoJson.Value;
 
-    /// <summary><c>/openapi/v2</c> as <see cref="ProtobufV2"/>.</summary>
+    /// <summary>The document <c>/openapi/v2</c> as <see cref="ProtobufV2"/>.</summary>
     public OpenApiDocument V2Protobuf => _twoProtobuf.Value;
 
-    /// <summary><c>/openapi/v3</c>: where the documents of the groups are.</summary>
+    /// <summary>The index <c>/openapi/v3</c>, which lists the URL of each group version's document.</summary>
     public OpenApiDocument V3Index => _index.Value;
 
-    /// <param name="path">Below <c>/openapi/v3/</c>: <c>api/v1</c>, <c>apis/apps/v1</c>. Null when there is no such group.</param>
+    /// <summary>The v3 document of one group version; null if it is not served.</summary>
+    /// <param name="path">The path below <c>/openapi/v3/</c>, such as <c>api/v1</c> or <c>apis/apps/v1</c>.</param>
     public OpenApiDocument? V3(string path) =>
         _three.TryGetValue(path.Trim('/'), out Lazy<OpenApiDocument>? document) ? document.Value : null;
 

@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.OpenApi;
 
 /// <summary>
-/// Serves <see cref="OpenApiDocuments"/> with ETags, and with hashes in the URLs of version 3 so that clients cache for good.
+/// Serves <see cref="OpenApiDocuments"/> with ETags. URLs of v3 documents carry a hash, so clients can cache them indefinitely.
 /// </summary>
 public sealed class OpenApiEndpoint : IPathEndpoint
 {
@@ -18,10 +18,11 @@ public sealed class OpenApiEndpoint : IPathEndpoint
         _time = time;
     }
 
+    /// <inheritdoc/>
     public string Path { get; }
 
-    /// <summary>The endpoints of all documents, to be mounted together.</summary>
-    /// <param name="documents">Gives those of the present catalogue.</param>
+    /// <summary>Creates the endpoints for /openapi/v2 and /openapi/v3.</summary>
+    /// <param name="documents">Returns the documents of the current catalogue.</param>
     public static IReadOnlyList<IPathEndpoint> All(Func<OpenApiDocuments> documents, TimeProvider time) =>
     [
         new OpenApiEndpoint("/openapi/v2", documents, time),
@@ -29,6 +30,7 @@ public sealed class OpenApiEndpoint : IPathEndpoint
         new OpenApiEndpoint("/openapi/v3/", documents, time),
     ];
 
+    /// <inheritdoc/>
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancel)
     {
         string path = context.Request.Path.Value ?? "";

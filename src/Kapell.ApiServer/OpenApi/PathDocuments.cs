@@ -5,8 +5,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.OpenApi;
 
 /// <summary>
-/// The paths of resources as OpenAPI operations: action, group-version-kind and the parameters by which kubectl finds out what the
-/// server can do (fieldValidation on patch, dryRun).
+/// Builds the OpenAPI paths of resources, with action, group-version-kind and the parameters by which kubectl detects server features
+/// (fieldValidation on patch, dryRun).
 /// </summary>
 internal sealed class PathDocuments(SchemaDocuments schemas, bool three)
 {
@@ -75,7 +75,7 @@ internal sealed class PathDocuments(SchemaDocuments schemas, bool three)
         }
     }
 
-    /// <summary>By the kind's group: <c>io.k8s.api.autoscaling.v1.Scale</c>.</summary>
+    /// <summary>The OpenAPI schema name of a built-in kind, such as <c>io.k8s.api.autoscaling.v1.Scale</c>.</summary>
     public static string SchemaNameOf(GroupVersionKind kind) =>
         $"io.k8s.api.{(kind.Group.Length == 0 ? "core" : kind.Group.Split('.')[0])}.{kind.Version}.{kind.Kind}";
 
@@ -188,13 +188,13 @@ internal sealed class PathDocuments(SchemaDocuments schemas, bool three)
         return parameter;
     }
 
-    // Custom resources have no strategic merge. kubectl reads here which patch it may send.
+    // Custom resources do not support strategic merge patch. kubectl reads this list to choose its patch type.
     private static string[] PatchTypesOf(ResourceDefinition resource) =>
         resource.Custom is null ? PatchTypes : [.. PatchTypes.Where(t => !t.Contains("strategic", StringComparison.Ordinal))];
 
     private static string Sentence(string action, string kind) => $"{action} {kind}";
 
-    // readCoreV1NamespacedPod in spirit: unique by action, resource and subresource.
+    // Operation IDs are unique by action, resource and subresource, but differ from upstream's (readCoreV1NamespacedPod).
     private static string OperationId(string action, string verb, Facts facts) =>
         $"{action}_{Tag(facts.Resource)}_{facts.Resource.Plural}"
             + $"{(facts.Subresource.Length > 0 ? "_" + facts.Subresource : "")}{(verb == "listAll" ? "_all" : "")}";

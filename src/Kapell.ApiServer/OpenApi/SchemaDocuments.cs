@@ -26,7 +26,7 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
 
     public JsonObject Ref(string name) => new() { ["$ref"] = _prefix + name };
 
-    /// <summary>The named types and all they lead to, in order of their names.</summary>
+    /// <summary>The schemas of the named types and of all types that they reference, sorted by name.</summary>
     public JsonObject Closure(IEnumerable<string> roots)
     {
         SortedDictionary<string, JsonObject> found = new(StringComparer.Ordinal);
@@ -127,7 +127,7 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
             schema["description"] = field.Description;
         }
 
-        // In version 3 a reference may have no neighbours: it stands in an allOf.
+        // OpenAPI v3 ignores the siblings of a $ref, so the reference is wrapped in allOf.
         if (three && shape.ContainsKey("$ref"))
         {
             schema["allOf"] = new JsonArray(shape);
@@ -175,7 +175,7 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
 
     private JsonObject Value(ValueSchema value, Queue<string> waiting)
     {
-        // Such a field says by being there all that it has to say. No type has its name.
+        // An empty marker struct has no named schema to refer to, so it is written inline.
         if (value.Kind == ValueKind.Object && value.Type!.Fields.Count == 0 && schemas.Find(value.Type.Name) is null)
         {
             return new JsonObject { ["type"] = "object" };

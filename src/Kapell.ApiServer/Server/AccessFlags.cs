@@ -4,7 +4,7 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The flags that name other servers, or files, which know who asks and what he may do.</summary>
+/// <summary>The flags for OIDC, for the authentication and authorization webhooks, and for their configuration files.</summary>
 internal sealed class AccessFlags
 {
     private readonly FlagSet _set;
@@ -67,7 +67,7 @@ internal sealed class AccessFlags
         };
     }
 
-    /// <exception cref="FlagException">Flags that cannot stand together.</exception>
+    /// <exception cref="FlagException">The flags conflict or are incomplete.</exception>
     public ServerOptions AddTo(ServerOptions options)
     {
         OidcOptions oidc = _oidc();

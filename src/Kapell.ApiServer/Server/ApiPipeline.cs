@@ -16,9 +16,9 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Server;
 
 /// <summary>
-/// One request from end to end: what is asked, by whom, whether it may, who serves it; every failure becomes a Status
-/// (upstream: server/config.go DefaultBuildHandlerChain).
+/// The request pipeline: parsing, authentication, audit, flow control, authorization and routing. Every failure becomes a Status response.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/server/config.go DefaultBuildHandlerChain</remarks>
 internal sealed class ApiPipeline(
     ServerParts parts, IAuthorizer authorizer, CatalogueSource source, AggregationKeeper aggregation, AggregationProxy others,
     ResourceHandler handler, HealthEndpoints health,
@@ -28,7 +28,8 @@ internal sealed class ApiPipeline(
     private readonly Dictionary<(GroupResource, string), ISubresourceEndpoint> _endpoints =
         parts.Subresources.ToDictionary(e => (e.Resource, e.Subresource));
 
-    // What upstream's router says where it knows the group but no such route (server/handler.go serviceErrorHandler).
+    // Upstream's response to an unknown route in a known group version.
+    // Kubernetes: apiserver/pkg/server/handler.go serviceErrorHandler
     private static readonly Status NoSuchResource = new()
     {
         Code = 404, Reason = "NotFound", Message = "the server could not find the requested resource",
@@ -82,12 +83,12 @@ internal sealed class ApiPipeline(
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
-            // Nobody is left to answer.
+            // The client disconnected, so no response is written.
             context.Abort();
         }
         catch (OperationCanceledException) when (longRunning && stopping.IsCancellationRequested)
         {
-            // The stream ends as if its time were up; the client opens it elsewhere or later.
+            // At shutdown a stream ends as on a timeout; the client reconnects later or to another server.
             return;
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested)
@@ -162,7 +163,7 @@ internal sealed class ApiPipeline(
         {
             if (!endpoint.LongRunning(info) && !endpoint.HasTables)
             {
-                // None of the others can be shown as a Table; better to say so before anything is done.
+                // This endpoint has no Table output: fail content negotiation before the request has any effect.
                 OutputFormat.Negotiate(context.Request, static (_, _) => false, hasProtobuf: true);
             }
 
@@ -197,7 +198,7 @@ internal sealed class ApiPipeline(
         }
     }
 
-    /// <summary>Waits for one of the places that limit how many requests run at a time.</summary>
+    /// <summary>Acquires a concurrency slot from API Priority and Fairness, or from the in-flight limits.</summary>
     private async ValueTask<IDisposable?> EnterAsync(HttpContext context, RequestInfo info, UserInfo user, MeasuredRequest measured,
         CancellationToken cancellation)
     {
@@ -218,7 +219,8 @@ internal sealed class ApiPipeline(
         }
     }
 
-    /// <returns>False when the request must not go on.</returns>
+    /// <summary>Writes the audit event of one stage to all audit backends.</summary>
+    /// <returns>False if a blocking-strict backend failed, so that the request must fail.</returns>
     private async ValueTask<bool> WriteAsync(HttpContext context, string stage)
     {
         bool mayGoOn = true;
@@ -227,7 +229,7 @@ internal sealed class ApiPipeline(
             JsonObject written = record.At(stage, time.GetUtcNow());
             foreach (IAuditSink sink in parts.Audit!.Value.Sinks)
             {
-                // Whoever hangs up has still asked.
+                // Not cancellable: a request is audited even if its client has disconnected.
                 mayGoOn &= await sink.WriteAsync(written, CancellationToken.None);
             }
         }
@@ -246,7 +248,6 @@ internal sealed class ApiPipeline(
                 : Responses.NotFoundPageAsync(context, cancellation);
         }
 
-        // A namespace's own URL has its name as namespace too.
         bool collection = !info.NameInPath;
         bool allNamespaces = definition!.Namespaced && info.Namespace.Length == 0;
         bool wrongScope = (definition.Namespaced
@@ -289,12 +290,12 @@ internal sealed class ApiPipeline(
             told ??= result.IsTold ? result.Failure : null;
         }
 
-        // Wrong credentials never count as none.
+        // Invalid credentials give 401; they never fall back to anonymous.
         return failure is null ? UserInfo.AnonymousUser
             : throw new StatusException(told is null ? Status.Unauthorized() : Status.Unauthorized(told));
     }
 
-    /// <returns>Why the request may pass.</returns>
+    /// <returns>The authorizer's reason for allowing the request.</returns>
     private async Task<string> AuthorizeAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
         if (!info.IsResourceRequest && HealthEndpoints.IsPublic(info.Path))
@@ -323,7 +324,7 @@ internal sealed class ApiPipeline(
         }
     }
 
-    // upstream: handlers/responsewriters/errors.go ForbiddenStatusError
+    // Kubernetes: apiserver/pkg/endpoints/handlers/responsewriters/errors.go ForbiddenStatusError
     private static Status Forbidden(AuthorizationAttributes a, string reason)
     {
         string tail = reason.Length == 0 ? "" : ": " + reason;

@@ -33,8 +33,8 @@ internal static class ApiServerBuilder
     private static readonly string[] GroupsWrittenAtStart = ["rbac.authorization.k8s.io", "scheduling.k8s.io",
         "flowcontrol.apiserver.k8s.io"];
 
-    /// <param name="seed">For all random numbers but secrets.</param>
-    /// <param name="connect">Opens the stores of <c>--etcd-servers-overrides</c>; null for clients over the network.</param>
+    /// <param name="seed">Seeds all random numbers except secrets.</param>
+    /// <param name="connect">Creates the clients for <c>--etcd-servers-overrides</c>. Null: normal network clients.</param>
     public static ServerInstance Build(ServerOptions options, IEtcdClient etcd, TimeProvider time, ulong seed, ILoggerFactory logs,
         IBackendNetwork network, Func<IReadOnlyList<string>, IEtcdClient>? connect = null)
     {
@@ -152,7 +152,7 @@ internal static class ApiServerBuilder
         return new ServerInstance(options, mirror, compactor, parts, bootstrap, pipeline, readiness, meter, time, log);
     }
 
-    /// <summary>How the store with these URLs is reached. All stores share the certificates.</summary>
+    /// <summary>The etcd client options for these URLs. All stores use the same certificates.</summary>
     public static EtcdClientOptions ClientOptions(ServerOptions options, IReadOnlyList<string> servers) => new()
     {
         Endpoints = servers, FollowMembers = options.EtcdFollowMembers, CaFile = options.EtcdCaFile, CertFile = options.EtcdCertFile,
@@ -162,8 +162,7 @@ internal static class ApiServerBuilder
     private static RequestTraces? TracesOf(ServerOptions options) => options.TracingConfigFile is not { Length: > 0 } file ? null
         : new RequestTraces(TracingSettings.Parse(file, File.ReadAllBytes(file)), $"{Environment.MachineName}:{options.SecurePort}");
 
-    /// <param name="options">With the file.</param>
-    /// <param name="plugins">Gets those that the file names.</param>
+    /// <summary>Reads the encryption configuration and adds its KMS providers to <paramref name="plugins"/>; null without one.</summary>
     private static StorageSeals? Seals(ServerOptions options, List<KmsSeal> plugins, TimeProvider time, ILogger log) =>
         options.EncryptionProviderConfig.Length == 0
         ? null
@@ -212,7 +211,7 @@ internal static class ApiServerBuilder
     private static DefinitionKeeper AddDefinitions(
         ServerParts parts, ServerContext context, CatalogueSource catalogue, EtcdStorage storage, StoreMirror mirror, ILogger log)
     {
-        // The objects of a definition that is going are deleted without asking anybody: its webhooks may be going too.
+        // The objects of a terminating CRD are deleted without admission, because its webhooks may be deleted too.
         Deletion deletion = new(new AdmissionChain([]), storage);
         Task DeleteAsync(ResourceDefinition definition, ObjectKey key, CancellationToken cancellation) =>
             deletion.DeleteAsync(new VerbRequest
@@ -230,7 +229,7 @@ internal static class ApiServerBuilder
         return keeper;
     }
 
-    /// <returns>Decides about each request.</returns>
+    /// <returns>The server's authorizer.</returns>
     internal static AuthorizerChain AddSecurity(ServerParts parts, ServerContext context)
     {
         Prng random = new(context.Seed);
@@ -324,7 +323,7 @@ internal static class ApiServerBuilder
         }
     }
 
-    /// <returns>The plugins of users' own rules, which are asked about connections too.</returns>
+    /// <returns>The plugins for admission webhooks and policies, which also run for CONNECT requests.</returns>
     private static IAdmission[] AddAdmission(
         ServerParts parts, ServerContext context, Mirrors mirrors, IObjectLookup objects, RbacIndex index, IAuthorizer access, Prng random)
     {
@@ -484,7 +483,7 @@ internal static class ApiServerBuilder
                     cancellation => SystemPriorityClasses.WriteAsync(context.Store, classes, cancellation)));
         }
 
-        // Not ready before the first request is judged by all that the steps above wrote.
+        // The server is ready only once the mirrors hold the roles, classes and flow schemas that the hooks above wrote.
         parts.PostStartHooks.Add(("auth-mirrors-sync", async cancellation =>
         {
             await Task.WhenAll(mirrors.All.Select(m => m.Synced)).WaitAsync(cancellation);

@@ -9,9 +9,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer;
 
-/// <summary><c>kapell apiserver</c>, or <c>kube-apiserver</c>: upstream's flags, one server.</summary>
+/// <summary>The command <c>kapell apiserver</c>, also run as <c>kube-apiserver</c>: one API server with upstream's flags.</summary>
 public static class ApiServerCommand
 {
+    /// <summary>Parses the flags and runs the API server until <paramref name="stopping"/> is cancelled. Returns the exit code.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
@@ -69,7 +70,10 @@ public static class ApiServerCommand
         }
     }
 
-    /// <summary>Upstream takes the address of the default route; asking the routing table needs no packet.</summary>
+    /// <summary>
+    /// Defaults the advertise address to the source address of the default route, as upstream does. Connecting a UDP socket looks it up
+    /// without sending a packet.
+    /// </summary>
     private static ServerOptions WithAdvertiseAddress(ServerOptions options)
     {
         if (options.AdvertiseAddress.Length > 0)

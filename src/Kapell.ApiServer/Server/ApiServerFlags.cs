@@ -175,7 +175,7 @@ internal sealed class ApiServerFlags
 
     public CommonFlags Common { get; }
 
-    /// <exception cref="FlagException">A value that cannot be.</exception>
+    /// <exception cref="FlagException">A flag is missing or has an invalid value.</exception>
     public ServerOptions ToOptions()
     {
         ServerOptions options = _read();

@@ -20,11 +20,11 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
     private static readonly TimeSpan DrainMax = TimeSpan.FromSeconds(10);
     private readonly ServerInstance _server = ApiServerBuilder.Build(options, etcd, time, seed, logs, new BackendNetwork());
 
-    /// <summary>Where it listens, once it is ready: the port asked for, or a free one when that was 0.</summary>
+    /// <summary>The listening port, set once the server has started: the configured port, or an ephemeral one if that was 0.</summary>
     public int Port { get; private set; }
 
-    /// <summary>Serves until stopped. <paramref name="ready"/> is called once the address is taken.</summary>
-    /// <exception cref="IOException">The address is taken already.</exception>
+    /// <summary>Serves until stopped. <paramref name="ready"/> is called once the port is bound.</summary>
+    /// <exception cref="IOException">The address is already in use.</exception>
     public async Task RunAsync(Action ready, CancellationToken stopping)
     {
         using CancellationTokenSource background = new();
@@ -38,7 +38,7 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         await WaitForAsync(stopping);
         _server.BeginShutdown();
         await time.DelayAsync(options.ShutdownDelay, CancellationToken.None); // load balancers look elsewhere meanwhile
-        // Watches end with this; short requests get their time.
+        // This cancellation ends watches; other requests get DrainMax to finish.
         await background.CancelAsync();
         using (CancellationTokenSource drain = new(DrainMax, time))
         {
@@ -48,6 +48,7 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         await running;
     }
 
+    /// <summary>Flushes the remaining trace spans and closes the etcd clients, including the one passed to the constructor.</summary>
     public async ValueTask DisposeAsync()
     {
         await _server.CloseAsync();
@@ -64,7 +65,7 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.MinRequestBodyDataRate = null;
             kestrel.Limits.MinResponseDataRate = null;
-            // Above, a 431 or 414 (upstream: http.DefaultMaxHeaderBytes).
+            // Larger headers or request lines get 431 or 414. The limit is Go's http.DefaultMaxHeaderBytes.
             kestrel.Limits.MaxRequestBufferSize = 2 * HeaderBytesMax;
             kestrel.Limits.MaxRequestHeadersTotalSize = HeaderBytesMax;
             kestrel.Limits.MaxRequestHeaderCount = HeadersMax;

@@ -3,12 +3,12 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The flags --audit-log-* that say in which form records are written.</summary>
+/// <summary>The --audit-log-* flags for the format of the audit log.</summary>
 internal static class AuditLogFlags
 {
     private const string Queued = "one writer takes the records from a queue of 10,000 as they come, and no request waits for the disk";
 
-    /// <returns>Reads them once they are parsed.</returns>
+    /// <returns>A function that reads the values after parsing.</returns>
     public static Func<AuditLogForm> Add(FlagSet set)
     {
         FlagValue<string> format = set.Choice("audit-log-format", "json", ["json", "legacy"], "json, or legacy for key=\"value\" pairs.");

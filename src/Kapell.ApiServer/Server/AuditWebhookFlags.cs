@@ -6,7 +6,7 @@ namespace Kapell.ApiServer.Server;
 /// <summary>The flags --audit-webhook-*, with upstream's defaults.</summary>
 internal static class AuditWebhookFlags
 {
-    /// <returns>Reads them once they are parsed; null without a server to send to.</returns>
+    /// <returns>A function that reads the values after parsing, and returns null if no webhook is configured.</returns>
     public static Func<AuditWebhookOptions?> Add(FlagSet set)
     {
         FlagValue<string> file = set.String("audit-webhook-config-file", "", "Kubeconfig of a server that audit records are sent to.");

@@ -10,11 +10,9 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>
-/// Creates the objects that every cluster has: four namespaces and the <c>kubernetes</c> service with
-/// its endpoints (upstream: controlplane/controller).
-/// </summary>
-/// <param name="servers">Null: another keeps the endpoints.</param>
+/// <summary>Creates the objects that every cluster has: four namespaces and the <c>kubernetes</c> service with its endpoints.</summary>
+/// <remarks>Kubernetes: pkg/controlplane/controller</remarks>
+/// <param name="servers">The live API servers. Null: the endpoints are managed externally.</param>
 internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
 {
     private static readonly string[] Namespaces = ["kube-system", "default", "kube-public", "kube-node-lease"];
@@ -36,7 +34,8 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
 
         await EnsureServiceAsync(cancellation);
 
-        // Upstream's controller manager deletes old token secrets a year after this day (controller/legacytokentracking).
+        // Upstream's controller manager deletes unused legacy token secrets a year after the "since" date.
+        // Kubernetes: pkg/controlplane/controller/legacytokentracking
         await EnsureAsync("", "configmaps", new ObjectKey("kube-system", TokenTracking), () => new JsonObject
         {
             ["metadata"] = new JsonObject { ["name"] = TokenTracking, ["namespace"] = "kube-system" },
@@ -82,7 +81,7 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
         }
     }
 
-    /// <summary>Takes this server out of the endpoints of <c>kubernetes</c>. The last one stays in them, as with upstream.</summary>
+    /// <summary>Removes this server from the endpoints of <c>kubernetes</c>. The last server stays listed, as upstream.</summary>
     public async Task LeaveAsync()
     {
         if (servers is null)
@@ -100,12 +99,12 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
         }
         catch (Exception e) when (e is EtcdException or StatusException or OperationCanceledException)
         {
-            // The store stops too: the lease ends by itself, and another server takes the address out.
+            // etcd may be stopping too. The lease then expires, and another server removes the address.
             HttpLog.HookFailed(context.Logs.CreateLogger("Kapell.ApiServer"), "bootstrap-controller", e.Message);
         }
     }
 
-    /// <summary>The first address of the range: the one clients in pods find the server under.</summary>
+    /// <summary>The first usable address of the service range, which is the cluster IP of the <c>kubernetes</c> service.</summary>
     internal static string FirstAddress(string cidr)
     {
         IPNetwork network = IPNetwork.Parse(cidr.Split(',')[0]);
@@ -171,7 +170,7 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
     private static JsonObject Metadata(JsonObject labels) =>
         new() { ["name"] = "kubernetes", ["namespace"] = "default", ["labels"] = labels };
 
-    /// <summary>Creates what is missing and, with <paramref name="keep"/>, sets right what has drifted.</summary>
+    /// <summary>Creates the object if it is missing. <paramref name="keep"/>, if given, also corrects an existing object.</summary>
     private async Task EnsureAsync(
         string group, string plural, ObjectKey key, Func<JsonObject> make, Action<JsonObject>? keep, CancellationToken cancellation)
     {
@@ -191,7 +190,7 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another server was faster.
+                // Another API server created the object first.
                 return;
             }
 

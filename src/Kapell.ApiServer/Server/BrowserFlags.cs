@@ -7,7 +7,7 @@ namespace Kapell.ApiServer.Server;
 /// <summary>The flags of <see cref="BrowserHeaders"/>.</summary>
 internal static class BrowserFlags
 {
-    /// <returns>Adds the parsed values to options.</returns>
+    /// <returns>A function that adds the parsed values to the options.</returns>
     public static Func<ServerOptions, ServerOptions> Add(FlagSet set)
     {
         FlagValue<IReadOnlyList<string>> origins = set.List("cors-allowed-origins", [],

@@ -11,9 +11,9 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Server;
 
 /// <summary>
-/// Deletes the objects of a deleted definition, waits for their finalizers, and lets the
-/// definition go (apiextensions: controller/finalizer).
+/// The CRD finalizer: deletes the objects of a terminating CRD, waits for their finalizers, then removes its own finalizer.
 /// </summary>
+/// <remarks>Kubernetes: apiextensions-apiserver/pkg/controller/finalizer</remarks>
 internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinition, ObjectKey, CancellationToken, Task> delete,
     TimeProvider time, ILogger log)
 {
@@ -22,7 +22,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
     private static readonly TimeSpan LastPause = TimeSpan.FromSeconds(10);
     private readonly ConcurrentDictionary<string, Task> _running = new(StringComparer.Ordinal); // by uid
 
-    /// <summary>Begins to clean up after a definition. Does nothing when that has begun, so each event of it may call this.</summary>
+    /// <summary>Starts the cleanup of a CRD. Idempotent, so it can be called for each watch event.</summary>
     public void Begin(JsonObject crd, CancellationToken stopping)
     {
         string uid = crd.Object("metadata").Text("uid");
@@ -47,7 +47,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // The next start goes on.
+            // The cleanup resumes at the next start of the server.
         }
         catch (Exception e)
         {
@@ -60,7 +60,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
     }
 
-    /// <returns>True when the definition is gone, or another one has its name.</returns>
+    /// <returns>True if the cleanup is finished, or the CRD was deleted or recreated.</returns>
     private async Task<bool> TryFinishAsync(ObjectKey key, string uid, JsonObject crd, CancellationToken stopping)
     {
         try

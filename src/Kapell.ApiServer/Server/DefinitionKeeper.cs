@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Server;
 
 /// <summary>
-/// Follows the definitions of custom resources: accepts their names, serves them, and clears up when one is deleted. Every server of a
-/// cluster does this from the same objects, so all serve the same. One broken definition does not keep the others from being served.
+/// The CRD controller: accepts the names of CRDs, serves their resources, and cleans up after their deletion. Every API server runs it on
+/// the same objects, so all serve the same resources. A broken CRD does not affect the others.
 /// </summary>
 internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catalogue,
     Func<ResourceDefinition, ObjectKey, CancellationToken, Task> delete, TimeProvider time, ILogger log)
@@ -21,7 +21,7 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
     private readonly DefinitionCleaner _cleaner = new(store, delete, time, log);
     private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Completes when all definitions that were there at the start are served.</summary>
+    /// <summary>Completes when all CRDs that existed at startup are served.</summary>
     public Task WaitForFirstAsync(CancellationToken cancellation) => _first.Task.WaitAsync(cancellation);
 
     public async Task RunAsync(CancellationToken stopping)
@@ -51,7 +51,7 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
             {
                 _known.Remove(crd.Name);
                 Serve();
-                // Its names are free again: somebody else may have waited for them.
+                // The deleted CRD's names are free: retry the CRDs of its group whose names were not accepted.
                 foreach (string other in _known.Where(
                     k => k.Value.Object("spec").Text("group") == crd.Spec.Text("group") && !DefinitionNames.AreAccepted(k.Value))
                     .Select(k => k.Key).ToArray())
@@ -83,7 +83,7 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
             JsonObject? metadata = crd.Object("metadata");
             bool isTerminating = metadata.Has("deletionTimestamp");
             string names = crd.Object("status").Object("acceptedNames")?.ToJsonString() ?? "";
-            // The deletion raises the generation, and is no change of the spec.
+            // Deletion increments the generation without changing the spec, so that increment is subtracted.
             string version = $"{metadata.Text("uid")} {metadata.LongOrNull("generation") - (isTerminating ? 1 : 0)} {names} "
                 + $"{CustomDefinitions.IsEstablished(crd)}";
             Served? known = _served.GetValueOrDefault(name);
@@ -137,7 +137,7 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
             string group = crd.Object("spec").Text("group");
             JsonObject[] others = [.. _known.Where(k => k.Key != name && k.Value.Object("spec").Text("group") == group)
                 .Select(k => k.Value)];
-            // Served before anybody can read that it is: who waits for the condition writes its first object at once.
+            // Serve the resource before writing Established: a client that waits for that condition creates objects at once.
             JsonObject soon = crd.DeepClone().AsObject();
             DefinitionNames.Settle(soon, others, time.GetUtcNow());
             _known[name] = soon;
@@ -153,7 +153,7 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            // It is gone, or is another one now: the watch tells.
+            // The CRD was deleted or recreated; the watch delivers that event.
         }
         catch (StatusException e)
         {
@@ -163,7 +163,9 @@ internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catal
         }
     }
 
-    /// <param name="Retirement">Ends the watches. They go on while the definition terminates, and see its objects being deleted.</param>
+    /// <param name="Retirement">
+    /// Cancelled to end the resource's watches. They continue while the CRD terminates, and see the deletions.
+    /// </param>
     private sealed record Served(
         string Version, bool IsTerminating, IReadOnlyList<ResourceDefinition> Resources, CancellationTokenSource Retirement);
 }

@@ -6,10 +6,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The stores of <c>--etcd-servers-overrides</c>. Each has its own revisions, mirror, compactor and leases.</summary>
+/// <summary>
+/// Sets up the etcd clusters of <c>--etcd-servers-overrides</c>. Each has its own revisions, mirror, compactor and leases.
+/// </summary>
 internal static class OtherStores
 {
-    /// <param name="open">Makes the storage for the URLs of one store.</param>
+    /// <param name="open">Creates the storage for the URLs of one store.</param>
     /// <returns>The client of each store; none without the flag.</returns>
     /// <exception cref="FlagException">A resource is unknown, or is given two stores.</exception>
     public static IReadOnlyList<IEtcdClient> Add(

@@ -3,13 +3,13 @@ using Kapell.Etcd.Client;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>What <c>/readyz</c> says about the server itself: unfinished start-up steps, the store, a shutdown.</summary>
+/// <summary>The state behind <c>/readyz</c>: unfinished post-start hooks, etcd's health, and shutdown.</summary>
 internal sealed class Readiness(TimeProvider time)
 {
     private readonly HashSet<string> _pendingHooks = [];
     private volatile bool _stopping;
 
-    /// <summary>Names the start-up steps that are not finished; null when all are.</summary>
+    /// <summary>Lists the unfinished post-start hooks; null if all have finished.</summary>
     public string? HooksPending()
     {
         lock (_pendingHooks)
@@ -38,7 +38,7 @@ internal sealed class Readiness(TimeProvider time)
 
     public string? Shutdown() => _stopping ? "process is shutting down" : null;
 
-    /// <returns>Null when the store answers.</returns>
+    /// <returns>The error, or null if etcd answers in time.</returns>
     public async Task<string?> StoreHealthAsync(IEtcdClient etcd, TimeSpan patience, CancellationToken cancel)
     {
         using CancellationTokenSource timeout = new(Waits.ForTimer(patience), time);

@@ -7,6 +7,7 @@ namespace Kapell.ApiServer.Authentication;
 [Obsolete($"Use {nameof(ApiServerHost)}, which builds a whole server.")]
 public static class SecurityComposition
 {
+    /// <summary>Adds the authenticators, authorizer, admission plugins and subresources to <paramref name="parts"/>.</summary>
     public static void AddTo(ServerParts parts, ServerContext context) =>
         parts.Authorizers.Add(ApiServerBuilder.AddSecurity(parts, context));
 }

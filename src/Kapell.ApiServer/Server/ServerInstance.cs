@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Server;
 
 /// <summary>
-/// One API server without its port: requests come in through <see cref="HandleAsync"/>. <see cref="ApiServerBuilder"/> makes it.
+/// An API server without a listener: requests come in through <see cref="HandleAsync"/>. Built by <see cref="ApiServerBuilder"/>.
 /// </summary>
 internal sealed class ServerInstance(
     ServerOptions options, StoreMirror mirror, Compactor compactor, ServerParts parts, Bootstrap bootstrap, ApiPipeline pipeline,
@@ -20,8 +20,8 @@ internal sealed class ServerInstance(
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(10);
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Forgets changes that no watcher will ask for any more.</summary>
-    /// <returns>How many they were.</returns>
+    /// <summary>Trims old events from the watch caches.</summary>
+    /// <returns>The number of dropped events.</returns>
     public long ForgetOldChanges() => mirror.Trim();
 
     /// <param name="stopping">Ends the long-running requests.</param>
@@ -33,7 +33,7 @@ internal sealed class ServerInstance(
         path is "/metrics" || ((string[])["/healthz", "/livez", "/readyz", "/version"]).Any(
             p => path.StartsWith(p, StringComparison.Ordinal));
 
-    /// <summary>Before the roles are read, everybody would be refused: such requests wait for the end of the start.</summary>
+    /// <summary>Holds a request until startup completes, or answers 503. Before the RBAC roles are loaded it would get 403.</summary>
     private async Task HandleLaterAsync(HttpContext context, CancellationToken stopping)
     {
         await Task.WhenAny(_started.Task, time.DelayAsync(StartPatience, context.RequestAborted));
@@ -49,10 +49,10 @@ internal sealed class ServerInstance(
         }
     }
 
-    /// <summary>From now on the server says that it is not ready.</summary>
+    /// <summary>Makes /readyz fail from now on.</summary>
     public void BeginShutdown() => readiness.BeginShutdown();
 
-    /// <summary>Runs what works beside the requests: caches, start-up steps, compaction.</summary>
+    /// <summary>Runs the background work: watch caches, post-start hooks and compaction.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         List<Task> tasks = [KeepRunningAsync("store-mirror", mirror.RunAsync, stopping), StartHooksAsync(stopping)];

@@ -2,40 +2,43 @@ using Kapell.ApiServer.Server;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The exchangeable parts of one server, collected before it starts (see <see cref="ApiServerBuilder"/>).</summary>
+/// <summary>The pluggable parts of one API server, which <see cref="ApiServerBuilder"/> collects before it starts.</summary>
 public sealed class ServerParts
 {
+    /// <summary>The authenticators, in the order in which they are tried.</summary>
     public List<IAuthenticator> Authenticators { get; } = [];
 
-    /// <summary>Authorizers that <see cref="ServerComposition"/> made. A server has one of its own.</summary>
+    /// <summary>The authorizers that <see cref="ServerComposition"/> created. A running server builds its own.</summary>
     [Obsolete("The server does not read this list.")]
     public List<IAuthorizer> Authorizers { get; } = [];
 
-    /// <summary>In the order of upstream's plugin list.</summary>
+    /// <summary>The admission plugins, in the order of upstream's plugin list.</summary>
     public List<IAdmission> Admission { get; } = [];
 
-    /// <summary>Who waits for whom when there are too many requests; null when the server has no priorities.</summary>
+    /// <summary>API Priority and Fairness; null if it is disabled.</summary>
     internal FlowControl.PriorityGate? Priorities { get; set; }
 
-    /// <summary>Null when no request is written down.</summary>
+    /// <summary>The audit policy and backends; null if auditing is off.</summary>
     internal (Audit.AuditPolicy Policy, IReadOnlyList<Audit.IAuditSink> Sinks)? Audit { get; set; }
 
     /// <summary>Null without <c>--tracing-config-file</c>.</summary>
     internal Tracing.RequestTraces? Traces { get; set; }
 
-    /// <summary>Clients of the stores of <c>--etcd-servers-overrides</c>, which the server closes at its end.</summary>
+    /// <summary>The etcd clients of <c>--etcd-servers-overrides</c>, which the server closes at shutdown.</summary>
     internal List<Etcd.Client.IEtcdClient> OtherStores { get; } = [];
 
+    /// <summary>The endpoints of subresources with their own logic, and of resources that are not stored.</summary>
     public List<ISubresourceEndpoint> Subresources { get; } = [];
 
+    /// <summary>The endpoints of paths outside /api and /apis.</summary>
     public List<IPathEndpoint> Paths { get; } = [];
 
     /// <summary>
-    /// Run once after the store is reachable and the bootstrap namespaces exist, before readyz turns
-    /// ok; retried until it returns (bootstrap RBAC).
+    /// Startup steps, such as the RBAC bootstrap. Each runs once etcd is reachable and the system namespaces exist, is retried until it
+    /// succeeds, and must finish before /readyz passes.
     /// </summary>
     public List<(string Name, Func<CancellationToken, Task> Run)> PostStartHooks { get; } = [];
 
-    /// <summary>Run for the server's life; one that throws is logged and started again.</summary>
+    /// <summary>Tasks that run for the server's lifetime. A task that throws is logged and restarted.</summary>
     public List<(string Name, Func<CancellationToken, Task> Run)> Background { get; } = [];
 }

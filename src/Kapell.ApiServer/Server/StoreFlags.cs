@@ -4,10 +4,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The flags for further stores, the stores' health checks and their leases.</summary>
+/// <summary>The flags for etcd overrides, etcd health checks and lease reuse.</summary>
 internal static class StoreFlags
 {
-    /// <returns>Adds the parsed values to options.</returns>
+    /// <returns>A function that adds the parsed values to the options.</returns>
     public static Func<ServerOptions, ServerOptions> Add(FlagSet set)
     {
         FlagValue<IReadOnlyList<string>> overrides = set.List("etcd-servers-overrides", [],

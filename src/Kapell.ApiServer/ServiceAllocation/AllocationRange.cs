@@ -7,12 +7,13 @@ using System.Text.Json.Nodes;
 namespace Kapell.ApiServer.ServiceAllocation;
 
 /// <summary>
-/// A range of addresses or ports whose members are given out one by one, and the bitmap of those in use as it lies in the store
-/// (core/v1 RangeAllocation, the layout of upstream's pkg/registry/core/service/allocator: bit n of a big-endian number).
+/// A range of IP addresses or ports to allocate from, and the encoding of its bitmap as a core/v1 RangeAllocation: member n is bit n of a
+/// big-endian number, as upstream stores it.
 /// </summary>
+/// <remarks>Kubernetes: pkg/registry/core/service/allocator</remarks>
 internal sealed class AllocationRange
 {
-    /// <summary>A bitmap of at most 8 KiB, whatever the range (upstream: ipallocator's limit of 65536).</summary>
+    /// <summary>Limits the bitmap to 8 KiB for any range, as upstream's ipallocator does.</summary>
     private const int MembersMax = 65536;
 
     private readonly BigInteger _first;
@@ -29,17 +30,17 @@ internal sealed class AllocationRange
         _family = family;
     }
 
-    /// <summary>The record's name in the store: serviceips, secondaryserviceips, servicenodeports.</summary>
+    /// <summary>The name of the RangeAllocation: serviceips, secondaryserviceips or servicenodeports.</summary>
     public string Name { get; }
 
-    /// <summary>As the flag gave it.</summary>
+    /// <summary>The range as configured: a CIDR, or low-high.</summary>
     public string Text { get; }
 
     public int Size { get; }
 
     public string Family => _family == AddressFamily.InterNetworkV6 ? "IPv6" : "IPv4";
 
-    /// <exception cref="FormatException">Not a CIDR that leaves room for services.</exception>
+    /// <exception cref="FormatException">The text is not a CIDR, or the CIDR has no usable address.</exception>
     public static AllocationRange OfAddresses(string name, string cidr)
     {
         IPNetwork network = IPNetwork.Parse(cidr);
@@ -48,7 +49,8 @@ internal sealed class AllocationRange
         long members = hostBits >= 17 ? MembersMax : (1L << hostBits) - 1;
         if (bits == 32 && hostBits < 17)
         {
-            // Neither the network's own address nor its broadcast address (upstream: ipallocator.NewInMemory).
+            // IPv4 excludes the broadcast address as well as the network address.
+            // Kubernetes: pkg/registry/core/service/ipallocator NewInMemory
             members--;
         }
 
@@ -61,7 +63,7 @@ internal sealed class AllocationRange
         return new AllocationRange(name, cidr, first, (int)Math.Min(members, MembersMax), true, network.BaseAddress.AddressFamily);
     }
 
-    /// <summary>Null for a range that leaves no room for services.</summary>
+    /// <summary>Null if the CIDR is invalid or has no usable address.</summary>
     public static AllocationRange? TryOfAddresses(string name, string cidr)
     {
         try
@@ -87,7 +89,7 @@ internal sealed class AllocationRange
         return new AllocationRange(name, range, low, high - low + 1, false, AddressFamily.Unspecified);
     }
 
-    /// <summary>The member's number, or -1 when it is not of this range.</summary>
+    /// <summary>The offset of an address or port in the range, or -1 if it is outside.</summary>
     public int OffsetOf(string member)
     {
         BigInteger value;
@@ -123,7 +125,9 @@ internal sealed class AllocationRange
         return new IPAddress(bytes).ToString();
     }
 
-    /// <summary>Where automatic choice begins: the lower part is kept for chosen members (upstream: KEP-3070, KEP-3668).</summary>
+    /// <summary>
+    /// The size of the range's lower band, which dynamic allocation uses last, to leave it to static assignment (KEP-3070, KEP-3668).
+    /// </summary>
     public int StaticBand
     {
         get

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.ServiceAllocation;
 
-/// <summary>Why a member could not be given out.</summary>
+/// <summary>Why an address or port could not be allocated.</summary>
 internal enum AllocationFault
 {
     None,
@@ -16,8 +16,8 @@ internal enum AllocationFault
 }
 
 /// <summary>
-/// Gives out members of one range. The decision is a compare-and-swap of the record at /registry/ranges, so any number of servers
-/// agree and a crash leaves at most a member marked in use, which the repair finds.
+/// Allocates addresses or ports of one range by compare-and-swap on its record in /registry/ranges, so that several API servers agree. A
+/// crash can only leak an allocation, which the repair loop frees.
 /// </summary>
 internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulong seed)
 {
@@ -31,7 +31,7 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
 
     public AllocationRange Range => range;
 
-    /// <summary>Takes exactly this member.</summary>
+    /// <summary>Allocates the given address or port.</summary>
     public async Task<AllocationFault> TakeAsync(string member, bool dryRun, CancellationToken cancellation)
     {
         int offset = range.OffsetOf(member);
@@ -49,7 +49,7 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
         return fault;
     }
 
-    /// <summary>Takes any free member, or none when the range is full.</summary>
+    /// <summary>Allocates any free address or port; null if the range is full.</summary>
     public async Task<string?> TakeAnyAsync(bool dryRun, CancellationToken cancellation)
     {
         int start = Draw();
@@ -71,7 +71,7 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
         }
     }
 
-    /// <summary>The members marked in use.</summary>
+    /// <summary>The addresses or ports that are marked as allocated.</summary>
     public async Task<HashSet<string>> InUseAsync(CancellationToken cancellation)
     {
         HashSet<string> used = new(StringComparer.Ordinal);
@@ -92,7 +92,9 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
         }
     }
 
-    /// <summary>From a random place in the upper band, around it, then in the lower band.</summary>
+    /// <summary>
+    /// The first free offset, or -1: searches the upper band from <paramref name="start"/> with wraparound, then the lower band.
+    /// </summary>
     private int FirstFree(byte[] bits, int start)
     {
         int band = range.StaticBand;
@@ -136,7 +138,7 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
 
     private JsonObject? Apply(JsonObject record, Func<byte[], byte[]?> change)
     {
-        // After a change of the flag the old bitmap means nothing: the repair fills it from the services.
+        // If the configured range changed, the old bitmap is invalid; the repair loop rebuilds it from the services.
         bool same = record.Text("range") == range.Text;
         byte[] bits = same ? AllocationRange.BitsOf(record) : [];
         byte[]? changed = change(bits);
@@ -157,7 +159,7 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Another server of this cluster was faster.
+            // Another API server created the record first.
         }
     }
 }

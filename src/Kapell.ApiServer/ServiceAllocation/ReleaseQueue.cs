@@ -5,8 +5,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.ServiceAllocation;
 
 /// <summary>
-/// Members to be given back once the store shows that their service no longer holds them. Only the server that handled the delete
-/// or update does this, so no member is given back twice; what a crash loses, the repair finds.
+/// Releases addresses and ports once the watch shows that their service no longer uses them. Only the server that handled the delete or
+/// update does this, so nothing is released twice. The repair loop frees what a crash leaks.
 /// </summary>
 internal sealed class ReleaseQueue(Func<KubeObject, IEnumerable<Allocation>> heldBy, Func<Allocation, CancellationToken, Task> release)
 {
@@ -16,7 +16,7 @@ internal sealed class ReleaseQueue(Func<KubeObject, IEnumerable<Allocation>> hel
     private readonly Channel<Allocation> _ready = Channel.CreateBounded<Allocation>(
         new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.DropWrite });
 
-    /// <summary>Beyond the limit members are left to the repair.</summary>
+    /// <summary>Registers allocations to release after a pending write. If the queue is full, they are left to the repair loop.</summary>
     public void Expect(ObjectKey service, string uid, IReadOnlyList<Allocation> allocations)
     {
         if (allocations.Count > 0 && _waiting.Count < WaitingMax)
@@ -27,7 +27,7 @@ internal sealed class ReleaseQueue(Func<KubeObject, IEnumerable<Allocation>> hel
 
     public void Forget(ObjectKey service) => _waiting.TryRemove(service, out _);
 
-    /// <summary>The service was written: what it no longer holds is free.</summary>
+    /// <summary>Handles a service's update event: releases the registered allocations that it no longer uses.</summary>
     public void Seen(KubeObject service)
     {
         if (!_waiting.TryGetValue(service.Key, out Waiting? waiting))
@@ -43,7 +43,7 @@ internal sealed class ReleaseQueue(Func<KubeObject, IEnumerable<Allocation>> hel
         }
     }
 
-    /// <summary>The service is gone: all of it is free.</summary>
+    /// <summary>Handles a service's delete event: releases all its registered allocations.</summary>
     public void Gone(ObjectKey service)
     {
         if (_waiting.TryRemove(service, out Waiting? waiting))
@@ -66,5 +66,5 @@ internal sealed class ReleaseQueue(Func<KubeObject, IEnumerable<Allocation>> hel
     private sealed record Waiting(string Uid, IReadOnlyList<Allocation> Allocations);
 }
 
-/// <summary>One member of one range held by a service.</summary>
+/// <summary>An IP address or node port that a service uses, with the name of its range.</summary>
 internal readonly record struct Allocation(string Range, string Member);

@@ -6,9 +6,9 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.ServiceAllocation;
 
 /// <summary>
-/// Fills addresses, families and node ports of a service on create and update and has them given back when it no longer needs
-/// them (upstream: pkg/registry/core/service/storage alloc.go and storage.go).
+/// Allocates the cluster IPs, IP families and node ports of a service on create and update, and releases those that it no longer needs.
 /// </summary>
+/// <remarks>Kubernetes: pkg/registry/core/service/storage alloc.go, storage.go</remarks>
 internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
 {
     private const string None = "None";
@@ -77,7 +77,8 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         return ValueTask.CompletedTask;
     }
 
-    /// <summary>clusterIP and clusterIPs[0] are one value; whichever the client changed leads (upstream: normalizeClusterIPs).</summary>
+    /// <summary>Keeps clusterIPs[0] in sync with clusterIP for clients that set only clusterIP.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/service/storage normalizeClusterIPs</remarks>
     private static void AlignAddresses(JsonObject spec, JsonObject? old)
     {
         string single = spec.Text("clusterIP");
@@ -106,7 +107,8 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         }
     }
 
-    /// <summary>What an update leaves out stays as it was given (upstream: patchAllocatedValues).</summary>
+    /// <summary>Keeps the allocated values that an update omits.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/service/storage patchAllocatedValues</remarks>
     private static void KeepOld(JsonObject spec, JsonObject old)
     {
         if (NeedsAddress(spec) && NeedsAddress(old))
@@ -146,7 +148,9 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         }
     }
 
-    /// <summary>From two families to <c>SingleStack</c>: the lists that the client has left alone lose their second entries.</summary>
+    /// <summary>
+    /// On a downgrade to <c>SingleStack</c>, drops the second entry of clusterIPs and ipFamilies unless the client changed them.
+    /// </summary>
     private static void DropSecondFamily(JsonObject spec, JsonObject old)
     {
         foreach (string name in (string[])["clusterIPs", "ipFamilies"])
@@ -158,9 +162,8 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         }
     }
 
-    /// <summary>
-    /// What only the type before this update needed goes, unless the client changed it too (upstream: dropTypeDependentFields).
-    /// </summary>
+    /// <summary>Drops fields that only the service's previous type needed, unless the client changed them too.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/service dropTypeDependentFields</remarks>
     private static void DropWithType(JsonObject spec, JsonObject old)
     {
         DropUnless(IsBalanced, "allocateLoadBalancerNodePorts");
@@ -264,7 +267,8 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
                 $"failed to allocate IP {wanted}: {why}"));
     }
 
-    /// <summary>Fills and checks ipFamilies and ipFamilyPolicy (upstream: alloc.go initIPFamilyFields).</summary>
+    /// <summary>Defaults and validates ipFamilies and ipFamilyPolicy.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/service/storage/alloc.go initIPFamilyFields</remarks>
     private string[] Families(AdmissionRequest request, JsonObject spec)
     {
         string[] families = [.. (spec.Array("ipFamilies") ?? []).Select(f => f.AsText() ?? "")];
@@ -343,7 +347,7 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
             bool giveAny = spec.Text("type") != "LoadBalancer" || spec.Bool("allocateLoadBalancerNodePorts", absent: true);
             JsonObject[] ports = [.. Ports(spec)];
 
-            // Chosen ports first, so that no automatic choice takes one of them.
+            // Allocate the requested node ports first, so that a dynamic allocation cannot take one of them.
             foreach (int i in Enumerable.Range(0, ports.Length).OrderBy(i => ports[i].Long("nodePort") == 0))
             {
                 long wanted = ports[i].Long("nodePort");
@@ -408,7 +412,7 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         return long.Parse(text, CultureInfo.InvariantCulture);
     }
 
-    /// <summary>From NodePort back to ClusterIP: ports that were given, and not changed by the client, go.</summary>
+    /// <summary>When the service's type no longer needs node ports, drops those that the client did not change.</summary>
     private static void DropOldPorts(JsonObject spec, JsonObject old)
     {
         HashSet<long> before = [.. Ports(old).Select(p => p.Long("nodePort"))];

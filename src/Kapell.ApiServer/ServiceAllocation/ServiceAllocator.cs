@@ -10,7 +10,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.ServiceAllocation;
 
-/// <summary>The ranges of one cluster (addresses by family, node ports), their release and their repair.</summary>
+/// <summary>The cluster's service IP and node port ranges, with their release queue and repair loop.</summary>
 internal sealed class ServiceAllocator
 {
     private static readonly TimeSpan RepairEvery = TimeSpan.FromMinutes(3);
@@ -35,7 +35,7 @@ internal sealed class ServiceAllocator
         Releases = new ReleaseQueue(s => HeldBy(s.Spec), ReleaseAsync);
     }
 
-    /// <summary>The first is the cluster's primary family.</summary>
+    /// <summary>The IP ranges of --service-cluster-ip-range. The first has the cluster's primary family.</summary>
     public IReadOnlyList<RangeStore> Addresses { get; }
 
     public RangeStore Ports { get; }
@@ -45,22 +45,22 @@ internal sealed class ServiceAllocator
     /// <summary>The address of default/kubernetes: the first of the primary range.</summary>
     public string FirstAddress => Addresses[0].Range.MemberAt(0);
 
-    /// <summary>Addresses that are taken by objects other than services.</summary>
+    /// <summary>Returns the addresses reserved by IPAddress objects that the allocator did not create.</summary>
     public Func<IEnumerable<Allocation>> Foreign { get; set; } = static () => [];
 
     private IEnumerable<RangeStore> AllAddresses =>
         Addresses.Concat(_more.OrderBy(static m => m.Key, StringComparer.Ordinal).SelectMany(static m => m.Value));
 
-    /// <summary>The ranges of a family; further ones serve when the first is full.</summary>
+    /// <summary>The ranges of an IP family, in the order in which they are filled.</summary>
     public IReadOnlyList<RangeStore> AddressesOf(string family) => [.. AllAddresses.Where(a => a.Range.Family == family)];
 
     public RangeStore? RangeOf(string address) => AllAddresses.FirstOrDefault(a => a.Range.OffsetOf(address) >= 0);
 
-    /// <summary>True when no other range has the address.</summary>
+    /// <summary>True if the address is in the named ServiceCIDR and in no other range.</summary>
     public bool IsOnlyIn(string cidr, string address) => _more.GetValueOrDefault(cidr, []).Any(r => r.Range.OffsetOf(address) >= 0)
         && !Addresses.Concat(_more.Where(m => m.Key != cidr).SelectMany(static m => m.Value)).Any(r => r.Range.OffsetOf(address) >= 0);
 
-    /// <summary>Serves the ranges of a ServiceCIDR too.</summary>
+    /// <summary>Adds or replaces the ranges of a ServiceCIDR.</summary>
     public void Add(string name, IReadOnlyList<string> cidrs)
     {
         lock (_random)
@@ -100,7 +100,7 @@ internal sealed class ServiceAllocator
             ?? Task.CompletedTask;
 
     /// <summary>
-    /// Makes the records agree with the services: at start, then every few minutes (upstream: service repair controllers).
+    /// Reconciles the bitmaps with the services at startup and every few minutes, like upstream's service repair controllers.
     /// </summary>
     public async Task RepairForEverAsync(CancellationToken cancellation)
     {
@@ -113,8 +113,8 @@ internal sealed class ServiceAllocator
     }
 
     /// <summary>
-    /// Marks what services hold; gives back what no service held in two rounds, since a service just being made takes its members
-    /// before it exists. Returns the suspects of this round.
+    /// Marks the allocations that services use, and releases those that were unused in two consecutive rounds; one round is not enough,
+    /// because a new service allocates before it is stored. Returns the allocations found unused in this round.
     /// </summary>
     internal async Task<HashSet<Allocation>> RepairAsync(HashSet<Allocation> suspects, CancellationToken cancellation)
     {
@@ -124,7 +124,7 @@ internal sealed class ServiceAllocator
             marked.UnionWith((await range.InUseAsync(cancellation)).Select(m => new Allocation(range.Range.Name, m)));
         }
 
-        // Read after the marks: whatever was taken and stored before is then seen here.
+        // List the services after reading the bitmaps, so that every service stored before that read is seen.
         ObjectList list = await _store.ListAsync(_services, "", cancellation);
         HashSet<Allocation> held = [.. list.Items.SelectMany(s => HeldBy(s.Spec)), .. Foreign()];
         foreach (Allocation missing in held.Except(marked).ToArray())

@@ -9,9 +9,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.ServiceAllocation;
 
 /// <summary>
-/// Keeps ServiceCIDR and IPAddress objects true: each ServiceCIDR is a range that services get addresses from, each address of a service
-/// has its IPAddress, and an IPAddress that somebody else makes keeps its address free of services (upstream: pkg/controller/servicecidrs).
+/// Reconciles ServiceCIDR and IPAddress objects: each ServiceCIDR is a range for service IPs, each service IP has an IPAddress, and an
+/// IPAddress created by another client reserves its address.
 /// </summary>
+/// <remarks>Kubernetes: pkg/controller/servicecidrs</remarks>
 internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocator, TimeProvider time)
 {
     private const string Finalizer = "networking.k8s.io/service-cidr-finalizer";
@@ -23,7 +24,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     private readonly ConcurrentDictionary<ObjectKey, string[]> _known = new();
     private readonly ConcurrentDictionary<string, bool> _foreign = new(StringComparer.Ordinal);
 
-    /// <summary>Makes the object for the range of the flag.</summary>
+    /// <summary>Creates the default ServiceCIDR from --service-cluster-ip-range.</summary>
     public async Task EnsureDefaultAsync(CancellationToken cancellation)
     {
         JsonObject made = new()
@@ -38,7 +39,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // From an earlier start, or another server.
+            // An earlier start or another API server created the ServiceCIDR.
         }
     }
 
@@ -79,7 +80,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
         }
     }
 
-    /// <summary>Addresses that services must not get.</summary>
+    /// <summary>The addresses reserved by IPAddress objects that the allocator did not create.</summary>
     public IEnumerable<Allocation> Foreign => _foreign.Keys.Select(a => (Range: allocator.RangeOf(a), Address: a))
         .Where(static a => a.Range is not null).Select(static a => new Allocation(a.Range!.Range.Name, a.Address));
 
@@ -87,7 +88,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     {
         if (cidr.Name != NetworkAddressResources.DefaultCidr)
         {
-            // Without the finalizer the range could go while a service has just got an address of it.
+            // Allocate from a ServiceCIDR only once it has the finalizer; otherwise it could be deleted right after an allocation.
             if (cidr.Metadata.Items("finalizers").Any(static f => f.GetString() == Finalizer))
             {
                 allocator.Add(cidr.Name, [.. cidr.Spec.Items("cidrs").Select(static c => c.GetString() ?? "")]);
@@ -113,7 +114,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
             }
             catch (StatusException)
             {
-                // It is as it should be already.
+                // NotFound or AlreadyExists: the desired state is already reached.
             }
         }
     }
@@ -163,12 +164,12 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // From before this start, or by another server.
+                // An earlier start or another API server created the IPAddress.
             }
         }
     }
 
-    /// <summary>A range stays while services have addresses of it.</summary>
+    /// <summary>Maintains a ServiceCIDR's finalizer and Ready condition. Its deletion waits until no service IP depends on it.</summary>
     private async Task KeepCidrAsync(KubeObject cidr, CancellationToken cancellation)
     {
         bool isFree = cidr.IsDeleting && !_known.Values.SelectMany(static a => a).Any(a => allocator.IsOnlyIn(cidr.Name, a));

@@ -7,9 +7,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// Lets the store forget revisions that are older than the interval, and at most a quarter more. Several servers agree through the version
-/// of one key, so that one of them does it each time (upstream: etcd3/compact.go, which keeps up to two intervals).
+/// Compacts etcd so that it keeps between 1 and 1.25 intervals of history; upstream keeps up to two. API servers coordinate by
+/// compare-and-swap on one key's version, so that only one compacts each time.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage/etcd3/compact.go</remarks>
 internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvider time, ILogger log)
 {
     private const int MarksPerInterval = 4;
@@ -34,8 +35,8 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
     }
 
     /// <summary>
-    /// Notes the current revision, and compacts to the one of an interval ago. A server that finds the key changed by another one leaves
-    /// this turn to it, and keeps its notes: servers that win in turn would otherwise never have an interval's worth.
+    /// Records the current revision, and compacts to the revision of one interval ago. A server that loses the compare-and-swap skips the
+    /// compaction but keeps its recorded revisions; otherwise servers that win in turn would never cover a whole interval.
     /// </summary>
     internal async Task MarkAsync(CancellationToken cancellation)
     {

@@ -5,9 +5,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>Where a chunked list goes on: the revision it is of and the next key (upstream: storage/continue.go, the same bytes).</summary>
-/// <param name="Revision">-1: go on at the newest revision.</param>
-/// <param name="StartKey">Below the list's prefix.</param>
+/// <summary>The continue token of a paginated list, encoded byte for byte as upstream's.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage/continue.go</remarks>
+/// <param name="Revision">The list's revision; -1 continues at the newest revision.</param>
+/// <param name="StartKey">The next key, relative to the list's prefix.</param>
 internal readonly record struct ContinueToken(long Revision, string StartKey)
 {
     public string Encode()
@@ -48,7 +49,7 @@ internal readonly record struct ContinueToken(long Revision, string StartKey)
             throw Invalid("no start key (version meta.k8s.io/v1)");
         }
 
-        // A client could otherwise read below another prefix.
+        // Reject path traversal: a client could otherwise read keys below another prefix.
         string[] segments = start.TrimStart('/').TrimEnd('\0').Split('/');
         if (segments.Length > 2 || segments.Any(s => s is "." or "..") || start.Length > 1024 || Encoding.UTF8.GetByteCount(start) > 2048)
         {

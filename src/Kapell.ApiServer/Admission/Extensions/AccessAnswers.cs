@@ -2,7 +2,10 @@ using Kapell.ApiServer.Http;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>An expression needs an answer that another server must give first. It runs again when <see cref="Answer"/> is there.</summary>
+/// <summary>
+/// Thrown when a CEL expression needs an authorization result that is still pending. Await <see cref="Answer"/>, then evaluate the
+/// expression again.
+/// </summary>
 internal sealed class AnswerPendingException(Task answer) : Exception("an authorizer has not answered yet")
 {
     public Task Answer => answer;
@@ -16,7 +19,7 @@ internal sealed class AccessAnswers(IAuthorizer access)
 {
     private readonly Dictionary<string, AuthorizationResult> _known = new(StringComparer.Ordinal);
 
-    /// <exception cref="AnswerPendingException">Wait for it, and run the expression again.</exception>
+    /// <exception cref="AnswerPendingException">The result is pending: await it, then evaluate the expression again.</exception>
     public AuthorizationResult To(AuthorizationAttributes a)
     {
         string key = string.Join('\n', a.User.Name, a.Verb, a.Group, a.Version, a.Resource, a.Subresource, a.Namespace, a.Name,

@@ -4,12 +4,13 @@ using Kapell.Cel;
 namespace Kapell.ApiServer.Admission.Extensions;
 
 /// <summary>
-/// The <c>authorizer</c> of expressions: <c>authorizer.group('apps').resource('deployments').namespace('a').check('create').allowed()</c>
-/// (apiserver/pkg/cel/library/authz.go). Immutable: each call gives a new one that knows more.
+/// The CEL variable <c>authorizer</c>, as in <c>authorizer.group('apps').resource('deployments').check('create').allowed()</c>. An
+/// immutable builder: each call returns a copy with one more attribute set.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/cel/library/authz.go</remarks>
 internal sealed class CelAuthorizer(AccessAnswers access, AuthorizationAttributes attributes) : ICelReceiver
 {
-    /// <summary>For what is said about one request.</summary>
+    /// <summary>Creates the authorizer for the expressions of one request, with an empty result cache.</summary>
     public static CelAuthorizer For(IAuthorizer access, UserInfo user) =>
         new(new AccessAnswers(access), new AuthorizationAttributes { User = user, Verb = "" });
 

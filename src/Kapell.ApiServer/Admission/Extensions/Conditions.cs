@@ -6,10 +6,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>Runs the expressions of policies and webhooks over a request.</summary>
+/// <summary>Evaluates the CEL expressions of admission policies and webhooks for one request.</summary>
 internal sealed class Conditions
 {
-    /// <summary>For all expressions of one policy and request together.</summary>
+    /// <summary>The CEL cost budget that all expressions of one policy share for one request.</summary>
     private const long CostMax = 10_000_000;
 
     private static readonly Dictionary<string, CelDeclaration> Declared =
@@ -35,7 +35,7 @@ internal sealed class Conditions
         };
     }
 
-    /// <summary>Each variable is worked out when it is first used, and may use those before it.</summary>
+    /// <summary>Declares a policy's <c>variables</c>. Each is evaluated lazily and may refer to earlier ones.</summary>
     public void Declare(IEnumerable<JsonObject> variables)
     {
         LazyVariables all = new(
@@ -43,7 +43,7 @@ internal sealed class Conditions
         _values["variables"] = () => all;
     }
 
-    /// <exception cref="CelException">The expression has no value here.</exception>
+    /// <exception cref="CelException">The expression does not compile, or its evaluation failed.</exception>
     public async ValueTask<object?> RunAsync(string expression, CancellationToken cancellation)
     {
         while (true)
@@ -75,7 +75,7 @@ internal sealed class Conditions
         }
     }
 
-    /// <summary>False as soon as one condition does not hold. One that fails counts only when no other says no.</summary>
+    /// <summary>True if all matchConditions hold. An evaluation error is thrown only if no other condition is false.</summary>
     public async ValueTask<bool> AllHoldAsync(JsonObject owner, CancellationToken cancellation)
     {
         CelException? failure = null;

@@ -2,7 +2,7 @@ using Kapell.Cel;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary><c>jsonpatch.escapeKey('example.com/a')</c>: a key as one part of a path (RFC 6901).</summary>
+/// <summary>The CEL function <c>jsonpatch.escapeKey</c>, which escapes a key for use in a JSON Pointer (RFC 6901).</summary>
 internal sealed class JsonPatchFunctions : ICelReceiver
 {
     public object? Call(string function, IReadOnlyList<object?> arguments) => function == "escapeKey" && arguments is [string key]

@@ -7,18 +7,17 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>
-/// Changes objects as MutatingAdmissionPolicies say, where a binding puts them to use (admission/plugin/policy/mutating).
-/// </summary>
+/// <summary>Applies the bound MutatingAdmissionPolicies to objects.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/mutating</remarks>
 internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) : IAdmission
 {
-    // What each policy that may run again has left behind.
+    // Per request: the object after each policy with reinvocationPolicy IfNeeded, to detect later changes.
     private readonly ConditionalWeakTable<AdmissionRequest, List<(PolicyUse Use, JsonNode After)>> _left = [];
 
-    /// <summary>Stands behind the webhooks: runs those policies once more that want to see what others have changed after them.</summary>
+    /// <summary>The reinvocation step, placed after the webhooks: reruns IfNeeded policies if the object changed after they ran.</summary>
     public IAdmission Again => new SecondRound(this);
 
-    // Nobody may lock himself out of taking a broken policy away.
+    // Admission configuration objects are exempt, so that a broken policy can always be removed.
     public bool Handles(AdmissionRequest request) =>
         request.Definition.Group != AdmissionResources.Group && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
             && request.Object is not null;
@@ -56,7 +55,7 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
         bool isFirst = true;
         foreach (JsonObject mutation in spec.Items("mutations"))
         {
-            // Each sees the object as the one before it has left it.
+            // Each mutation sees the result of the previous one.
             Conditions conditions = new(request, use.Namespace, use.Parameters, CelAuthorizer.For(access, request.User));
             conditions.Declare(variables);
             try
@@ -81,7 +80,7 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
 
                 if (isFirst)
                 {
-                    // Nobody knows whether it is about the object.
+                    // The matchConditions failed to evaluate, so it is unknown whether the policy applies: skip all its mutations.
                     return;
                 }
             }
@@ -101,7 +100,7 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
         }
     }
 
-    /// <summary>Upstream puts no object in front of these words, and gives the code of a refusal to a reason that has another.</summary>
+    /// <summary>Builds the denial as upstream does: no object name before the message, and code 403 with reason Invalid.</summary>
     private static Status Denied(PolicyUse use, AdmissionRequest request, string why)
     {
         string message = $"policy '{use.Policy.Name}' with binding '{use.Binding.Name}' denied request: {why}";

@@ -6,10 +6,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>
-/// Which requests a webhook or policy is about: rules, and selectors by the labels of namespace and object (apiserver
-/// admission/plugin/webhook/predicates).
-/// </summary>
+/// <summary>Matches requests against the rules, namespaceSelector and objectSelector of a webhook or policy.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/webhook/predicates</remarks>
 internal sealed class ObjectMatch
 {
     private readonly JsonObject[] _rules;
@@ -18,8 +16,8 @@ internal sealed class ObjectMatch
     private readonly LabelSelector _objects;
     private readonly bool _equivalent;
 
-    /// <param name="match">What holds the selectors; null matches everything.</param>
-    /// <param name="rules">The name of the list of rules; without such a list all resources match.</param>
+    /// <param name="match">The object with the rules and selectors; null matches everything.</param>
+    /// <param name="rules">The name of the field with the rules. If the field is absent, all resources match.</param>
     public ObjectMatch(JsonObject? match, string rules)
     {
         _rules = [.. match.Items(rules)];
@@ -32,12 +30,14 @@ internal sealed class ObjectMatch
 
     public bool HasRules { get; }
 
-    /// <param name="definition">The group and version that the rules must name; without it those of the request, or with <c>Equivalent</c>
-    /// any that serve the same objects.</param>
+    /// <param name="definition">
+    /// The group and version that a rule must name. Null: the request's own, or with matchPolicy <c>Equivalent</c> any that serves the same
+    /// objects.
+    /// </param>
     public bool IsAbout(AdmissionRequest request, ResourceDefinition? definition = null) =>
         (!HasRules || _rules.Any(r => Fits(r, request, definition))) && !_excluded.Any(r => Fits(r, request, null));
 
-    /// <param name="ns">The labels of the object's namespace; of a namespace, its own. Null for an object of the cluster.</param>
+    /// <param name="ns">The labels of the object's namespace, or a Namespace's own. Null for cluster-scoped objects.</param>
     public bool Selects(AdmissionRequest request, IReadOnlyDictionary<string, string>? ns) =>
         (ns is null || _namespaces.Matches(ns))
         && (_objects.IsEverything || _objects.Matches(LabelsOf(request.Object))

@@ -7,9 +7,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>
-/// Judges objects by the expressions of ValidatingAdmissionPolicies where a binding puts them to use (admission/plugin/policy/validating).
-/// </summary>
+/// <summary>Validates objects with the expressions of the bound ValidatingAdmissionPolicies.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/validating</remarks>
 internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) : IAdmission
 {
     public bool Handles(AdmissionRequest request) => request.Definition.Group != AdmissionResources.Group;
@@ -60,7 +59,7 @@ internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) :
             }
             catch (CelException)
             {
-                // The policy says that a failure is no refusal.
+                // With failurePolicy Ignore, an evaluation error does not deny the request.
             }
 
             Act(policy, binding, request, index, fault, validation.Text("reason") is { Length: > 0 } reason ? reason : "Invalid");
@@ -80,7 +79,7 @@ internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) :
         }
         catch (CelException)
         {
-            // Then the fixed words say it.
+            // The messageExpression failed: fall back to the static message.
         }
 
         return validation.Text("message") is { Length: > 0 } words ? words : "failed expression: " + expression.Trim();

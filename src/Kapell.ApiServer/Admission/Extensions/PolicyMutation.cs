@@ -10,10 +10,11 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>Puts what an expression of a MutatingAdmissionPolicy gave into the object (admission/plugin/policy/mutating/patch).</summary>
+/// <summary>Applies the result of a MutatingAdmissionPolicy's expression to the object.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/mutating/patch</remarks>
 internal static class PolicyMutation
 {
-    /// <summary>The type ApplyConfiguration: merges fields as server-side apply does. Nobody owns them for it.</summary>
+    /// <summary>Applies patchType ApplyConfiguration: merges as server-side apply does, but records no field manager.</summary>
     /// <exception cref="StatusException">The fields cannot be applied.</exception>
     /// <exception cref="CelException">The expression gave no fields.</exception>
     public static JsonObject Merge(AdmissionRequest request, object? value)
@@ -33,7 +34,7 @@ internal static class PolicyMutation
         return Filled(request, Merged(request.Object!, config, schema.OpenValue, null)!.AsObject());
     }
 
-    /// <summary>The type JSONPatch. A test among the operations that fails leaves the object as it is.</summary>
+    /// <summary>Applies patchType JSONPatch. If a <c>test</c> operation fails, the object stays unchanged.</summary>
     /// <exception cref="StatusException">The operations do not fit the object.</exception>
     /// <exception cref="CelException">The expression gave no operations.</exception>
     public static JsonObject Patch(AdmissionRequest request, object? value)
@@ -81,12 +82,12 @@ internal static class PolicyMutation
         return after;
     }
 
-    /// <summary>The object with the fields laid over it. Items of lists that it does not have come last.</summary>
+    /// <summary>Returns the live value with the configuration merged in. New list items are appended.</summary>
     private static JsonNode? Merged(JsonNode? live, JsonNode? config, ValueSchema value, FieldSchema? field)
     {
         if (live is JsonArray old && config is JsonArray over)
         {
-            // Only lists whose items can be told apart come here.
+            // Only set and map lists get here; atomic lists were refused before.
             List<JsonNode?> items = [.. old.Select(static i => i?.DeepClone())];
             foreach (JsonNode? item in over)
             {
@@ -135,7 +136,7 @@ internal static class PolicyMutation
         });
     }
 
-    /// <summary>Places that apply would replace as a whole: whoever means one field would lose the others.</summary>
+    /// <summary>The paths of atomic lists, maps and structs in the configuration. Setting one field there would drop all others.</summary>
     private static IEnumerable<string> Wholes(JsonNode? node, ValueSchema value, FieldSchema? field, string path)
     {
         FieldSchema? holder = field?.Value == value ? field : null;

@@ -5,14 +5,15 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>What ValidatingAdmissionPolicies write into the audit log (admission/plugin/policy/validating/dispatcher.go).</summary>
+/// <summary>Writes the audit annotations of ValidatingAdmissionPolicies.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/validating/dispatcher.go</remarks>
 internal static class PolicyNotes
 {
     private const string Failures = "validation.policy.admission.k8s.io/validation_failure";
 
-    /// <summary>The policy's own notes. Those of several bindings stand beside one another.</summary>
-    /// <param name="mayFail">Its failurePolicy.</param>
-    /// <exception cref="StatusException">An expression failed, and that means no.</exception>
+    /// <summary>Adds the policy's auditAnnotations to the request. Different values from several bindings are joined with commas.</summary>
+    /// <param name="mayFail">True if the policy's failurePolicy is Ignore.</param>
+    /// <exception cref="StatusException">An expression failed and the failurePolicy is Fail.</exception>
     public static async ValueTask AddAsync(string policy, JsonObject spec, Conditions conditions, AdmissionRequest request, bool mayFail,
         CancellationToken cancellation)
     {
@@ -35,15 +36,15 @@ internal static class PolicyNotes
             }
             catch (CelException)
             {
-                // The policy says that a failure is no refusal.
+                // With failurePolicy Ignore, an evaluation error does not deny the request.
             }
         }
     }
 
-    /// <summary>What a binding with the action Audit found wrong: one list for the whole request.</summary>
+    /// <summary>Appends a failed validation of a binding with the action Audit to the request's validation_failure annotation.</summary>
     public static void AddFailure(AdmissionRequest request, JsonObject failure)
     {
-        // We wrote it.
+        // The annotation is a JSON array written by this method, so parsing cannot fail.
         JsonArray all = request.AuditAnnotations.TryGetValue(Failures, out string? before) ? JsonNode.Parse(before)!.AsArray() : [];
         all.Add((JsonNode)failure);
         request.AuditAnnotations[Failures] = all.ToJsonString();

@@ -8,10 +8,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>A policy or a binding, read once for each version of it.</summary>
+/// <summary>A parsed policy or binding, cached per resourceVersion.</summary>
 internal sealed record PolicyEntry(string Name, JsonObject Spec, ObjectMatch Match);
 
-/// <summary>A policy that a binding puts to use for a request, with one of its parameters.</summary>
+/// <summary>One evaluation of a policy for a request: the policy, a binding and one parameter object.</summary>
 /// <param name="Seen">The request in the version that the policy names.</param>
 internal sealed record PolicyUse(PolicyEntry Policy, PolicyEntry Binding, AdmissionRequest Seen, KubeObject? Namespace,
     JsonNode? Parameters)
@@ -19,14 +19,15 @@ internal sealed record PolicyUse(PolicyEntry Policy, PolicyEntry Binding, Admiss
     public bool MayFail => Policy.Spec.Text("failurePolicy") == "Ignore";
 }
 
-/// <summary>Finds the policies of one kind that are about a request (admission/plugin/policy/generic).</summary>
-/// <param name="kind">For messages.</param>
-/// <param name="policies">All of them.</param>
-/// <param name="bindings">All of theirs.</param>
-/// <param name="objects">Has the namespaces.</param>
-/// <param name="served">Has the kinds of parameters.</param>
-/// <param name="store">Has the parameters.</param>
-/// <param name="versions">Shows a request as the policy wants to see it.</param>
+/// <summary>Finds the policies of one kind, and their bindings, that match a request.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/generic</remarks>
+/// <param name="kind">The policy kind, for error messages.</param>
+/// <param name="policies">Returns all policies of the kind.</param>
+/// <param name="bindings">Returns all bindings of the kind.</param>
+/// <param name="objects">Looks up namespaces.</param>
+/// <param name="served">Resolves a paramKind to its resource.</param>
+/// <param name="store">Reads the parameter objects.</param>
+/// <param name="versions">Converts a request to the version that a policy names.</param>
 internal sealed class PolicySource(
     string kind, Func<IEnumerable<KubeObject>> policies, Func<IEnumerable<KubeObject>> bindings, IObjectLookup objects,
     Func<ResourceSet> served, IObjectStore store,
@@ -34,10 +35,10 @@ internal sealed class PolicySource(
 {
     private static readonly ConditionalWeakTable<KubeObject, PolicyEntry> Read = [];
 
-    /// <param name="request">It may change from one policy to the next.</param>
-    /// <param name="known">As in <see cref="RequestVersions.SeenByAsync"/>.</param>
-    /// <param name="cancellation">Ends the search.</param>
-    /// <exception cref="StatusException">Parameters that must be there are not.</exception>
+    /// <param name="request">The request; the caller may mutate its object between two policies.</param>
+    /// <param name="known">The conversion cache of <see cref="RequestVersions.SeenByAsync"/>.</param>
+    /// <param name="cancellation">Cancels the enumeration.</param>
+    /// <exception cref="StatusException">Required parameters are missing.</exception>
     public async IAsyncEnumerable<PolicyUse> ForAsync(
         AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
         [EnumeratorCancellation] CancellationToken cancellation)
@@ -65,7 +66,9 @@ internal sealed class PolicySource(
         }
     }
 
-    /// <summary>Lets somebody change the object in the version that the policy's rules name.</summary>
+    /// <summary>
+    /// Calls <paramref name="change"/> with the object in the version that the policy's rules name, and converts it back.
+    /// </summary>
     public async ValueTask ChangeAsync(PolicyEntry policy, AdmissionRequest request, Func<AdmissionRequest, ValueTask> change,
         CancellationToken cancellation)
     {
@@ -128,7 +131,7 @@ internal sealed class PolicySource(
         return found.Count > 0 || reference.Text("parameterNotFoundAction") == "Allow" ? found
             : Missing("no params found for policy binding with `Deny` parameterNotFoundAction");
 
-        // Missing parameters are an error of the configuration, which failurePolicy judges.
+        // Missing parameters are a configuration error, so failurePolicy decides.
         IReadOnlyList<JsonNode?> Missing(string why) =>
             policy.Spec.Text("failurePolicy") == "Ignore" ? [] : throw Deny(policy, binding, request, why, "Invalid");
     }

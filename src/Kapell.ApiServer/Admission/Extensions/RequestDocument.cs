@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>A request as webhooks and expressions see it (admission/v1 AdmissionRequest).</summary>
+/// <summary>Builds the admission.k8s.io/v1 AdmissionRequest that webhooks and CEL expressions see.</summary>
 internal static class RequestDocument
 {
     public static JsonObject Of(AdmissionRequest request, string uid)

@@ -5,15 +5,14 @@ using Kapell.ApiServer.Storage;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>
-/// Shows a request in the version that a webhook's or policy's rules name, when they match it by <c>matchPolicy: Equivalent</c> (apiserver
-/// admission/plugin/webhook/generic: VersionedObject).
-/// </summary>
+/// <summary>Converts a request to the version that a webhook's or policy's rules name, for <c>matchPolicy: Equivalent</c>.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/plugin/webhook/generic VersionedObject</remarks>
 internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter converter)
 {
-    /// <param name="known">What was made for others, when the object does not change any more: each version is made once.</param>
-    /// <returns>The same request when the rules name its version; a copy in another version when they
-    /// name that; null when they name neither.</returns>
+    /// <param name="known">A cache of conversions by version. Null while the object can still be mutated.</param>
+    /// <returns>
+    /// The same request when the rules name its version; a copy in another version when they name that; null when they name neither.
+    /// </returns>
     public async ValueTask<AdmissionRequest?> SeenByAsync(
         ObjectMatch match, AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
         CancellationToken cancellation)
@@ -52,7 +51,7 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
         return seen;
     }
 
-    /// <summary>An object that somebody changed in the version that he saw, in the request's own again.</summary>
+    /// <summary>Converts an object that a webhook or policy mutated back to the version of the request.</summary>
     public async ValueTask<JsonObject> BackAsync(JsonObject after, AdmissionRequest seen, AdmissionRequest request,
         CancellationToken cancellation)
     {
@@ -63,7 +62,7 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
             return parent;
         }
 
-        // An object stays one.
+        // ConvertAsync returns null only for a null object.
         JsonObject back = ReferenceEquals(seen, request) ? after
             : (await ConvertAsync(after, seen.Definition, request.Definition, cancellation))!;
         back = request.Definition.Custom?.Read(back, out _) ?? back;
@@ -71,7 +70,7 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
         return back;
     }
 
-    /// <summary>The subresource, when its objects are a view of the stored ones: Scale.</summary>
+    /// <summary>The request's subresource if it is a view of the stored object, such as Scale; otherwise null.</summary>
     private static SubresourceDefinition? ViewOf(AdmissionRequest request) =>
         request.Operation == AdmissionOperation.Connect || request.Subresource.Length == 0 ? null
         : request.Definition.Subresources.FirstOrDefault(s => s.Name == request.Subresource && s.View is not null);

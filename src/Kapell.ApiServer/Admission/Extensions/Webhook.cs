@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>One webhook of a configuration, read once for each version of it.</summary>
+/// <summary>One parsed webhook of a webhook configuration, cached per resourceVersion.</summary>
 internal sealed record Webhook(string Name, JsonObject Json, ObjectMatch Match)
 {
     private static readonly ConditionalWeakTable<KubeObject, Webhook[]> Known = [];
@@ -15,7 +15,7 @@ internal sealed record Webhook(string Name, JsonObject Json, ObjectMatch Match)
 
     public bool IsAskedAgain => Json.Text("reinvocationPolicy") == "IfNeeded";
 
-    /// <summary>In upstream's order: by the configurations' names.</summary>
+    /// <summary>All webhooks, ordered by the names of their configurations, as upstream does.</summary>
     public static IEnumerable<Webhook> All(IEnumerable<KubeObject> configurations) =>
         configurations.OrderBy(c => c.Name, StringComparer.Ordinal).SelectMany(c => Known.GetValue(c, Read));
 

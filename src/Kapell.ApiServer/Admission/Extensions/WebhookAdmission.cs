@@ -9,15 +9,12 @@ using Kapell.Machinery.Patches;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>
-/// Asks the webhooks that users have registered: first those that change objects, one after
-/// another, then those that only judge, all at once.
-/// </summary>
+/// <summary>Calls the admission webhooks: first the mutating ones in sequence, then the validating ones in parallel.</summary>
 internal sealed class WebhookAdmission(
     Func<IEnumerable<KubeObject>> mutating, Func<IEnumerable<KubeObject>> validating, IObjectLookup objects, WebhookClient client,
     RequestVersions versions, IAuthorizer access, WebhookMetrics metrics) : IAdmission
 {
-    // Nobody may lock himself out of taking a broken webhook away.
+    // Admission configuration objects are exempt, so that a broken webhook can always be removed.
     public bool Handles(AdmissionRequest request) => request.Definition.Group != AdmissionResources.Group;
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
@@ -27,7 +24,7 @@ internal sealed class WebhookAdmission(
         {
             if (await ChangeAsync(hook, request, cancellation))
             {
-                // Those before it may want to see what it changed.
+                // The object changed: reinvoke the earlier webhooks that have reinvocationPolicy IfNeeded.
                 again.AddRange(Webhook.All(mutating()).TakeWhile(h => h != hook).Where(h => h.IsAskedAgain && !again.Contains(h)));
             }
         }
@@ -99,7 +96,7 @@ internal sealed class WebhookAdmission(
         }
     }
 
-    /// <returns>True when the object is another now.</returns>
+    /// <returns>True if the webhook changed the object.</returns>
     private async Task<bool> ChangeAsync(Webhook hook, AdmissionRequest request, CancellationToken cancellation)
     {
         if (await SeenByAsync(hook, request, null, cancellation) is not { } seen)
@@ -129,7 +126,7 @@ internal sealed class WebhookAdmission(
     private Task<JsonObject?> MeasureAsync(Webhook hook, string type, AdmissionRequest request, CancellationToken cancellation) =>
         metrics.MeasureAsync(hook.Name, type, request.Operation, () => AskAsync(hook, request, cancellation));
 
-    /// <returns>The response; null when the webhook failed and may.</returns>
+    /// <returns>The AdmissionResponse; null if the call failed and the failurePolicy is Ignore.</returns>
     private async Task<JsonObject?> AskAsync(Webhook hook, AdmissionRequest request, CancellationToken cancellation)
     {
         if (request.DryRun && hook.Json.Text("sideEffects") is not ("None" or "NoneOnDryRun"))

@@ -4,8 +4,9 @@ using Tag = System.Collections.Generic.KeyValuePair<string, object?>;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>Times the calls of admission webhooks (upstream: admission/metrics/metrics.go).</summary>
-/// <param name="meter">Null: the server has no metrics.</param>
+/// <summary>Records the duration of admission webhook calls.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/admission/metrics/metrics.go</remarks>
+/// <param name="meter">Null if the server has no metrics.</param>
 internal sealed class WebhookMetrics(ServerMeter? meter, TimeProvider time)
 {
     private readonly Histogram<double>? _duration = meter?.Histogram("apiserver_admission_webhook_admission_duration_seconds",
@@ -13,7 +14,7 @@ internal sealed class WebhookMetrics(ServerMeter? meter, TimeProvider time)
         [0.005, 0.025, 0.1, 0.5, 1, 2.5, 10, 25]);
 
     /// <param name="type"><c>admit</c> for a mutating webhook, <c>validating</c> for the others.</param>
-    /// <param name="call">Refuses by throwing.</param>
+    /// <param name="call">Calls the webhook. An exception is recorded as a rejection.</param>
     public async Task<T> MeasureAsync<T>(string name, string type, AdmissionOperation operation, Func<Task<T>> call)
     {
         long began = time.GetTimestamp();
@@ -31,7 +32,7 @@ internal sealed class WebhookMetrics(ServerMeter? meter, TimeProvider time)
         }
     }
 
-    /// <summary>Takes the time of <paramref name="calls"/>, which may run side by side, out of the request's SLI.</summary>
+    /// <summary>Subtracts the duration of <paramref name="calls"/>, which may run in parallel, from the request's SLI latency.</summary>
     public async Task<T> WaitForAsync<T>(Func<Task<T>> calls)
     {
         long began = time.GetTimestamp();

@@ -6,8 +6,8 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.ApiServer.Storage.Encryption;
 
 /// <summary>
-/// The file of <c>--encryption-provider-config</c>: which resources are kept how. The first seal of a resource closes new values, all of
-/// them open old ones; so keys are exchanged by putting the new one first and writing the objects again.
+/// The EncryptionConfiguration of <c>--encryption-provider-config</c>. A resource's first provider encrypts new values, and all its
+/// providers decrypt; to rotate a key, put the new one first and rewrite the objects.
 /// </summary>
 internal sealed class EncryptionRules
 {
@@ -15,13 +15,13 @@ internal sealed class EncryptionRules
     private static readonly TimeSpan KmsTimeout = TimeSpan.FromSeconds(3);
     private readonly List<(string[] Resources, ISeal[] Seals)> _rules = [];
 
-    /// <summary>Every seal of the file.</summary>
+    /// <summary>All providers of the configuration, one per key.</summary>
     public IReadOnlyList<ISeal> All => [.. _rules.SelectMany(static r => r.Seals)];
 
-    /// <param name="path">The file.</param>
+    /// <param name="path">The file, for messages.</param>
     /// <param name="content">An EncryptionConfiguration, YAML or JSON.</param>
-    /// <param name="connect">Makes the seal of a plugin; called once for each name.</param>
-    /// <exception cref="FormatException">Something is wrong in it; the message names the field.</exception>
+    /// <param name="connect">Creates the provider for a KMS plugin; called once per plugin name.</param>
+    /// <exception cref="FormatException">The configuration is invalid; the message names the field.</exception>
     public static EncryptionRules Parse(string path, ReadOnlySpan<byte> content, Func<KmsSettings, ISeal> connect)
     {
         JsonObject file = YamlToJson.Convert(content, out _) as JsonObject ?? throw Wrong(path, "", "is empty");
@@ -47,7 +47,7 @@ internal sealed class EncryptionRules
         return rules;
     }
 
-    /// <summary>How values of a resource lie in the store; the first rule that names it counts. Empty: in the clear.</summary>
+    /// <summary>The providers of the first rule that names the resource. Empty: the resource is stored unencrypted.</summary>
     public IReadOnlyList<ISeal> For(string group, string plural) =>
         _rules.FirstOrDefault(r => r.Resources.Any(n => Names(n, group, plural))).Seals ?? [];
 

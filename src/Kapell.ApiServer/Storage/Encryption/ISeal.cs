@@ -1,30 +1,35 @@
 namespace Kapell.ApiServer.Storage.Encryption;
 
-/// <summary>One key, or one way, by which values lie in the store.</summary>
+/// <summary>An encryption provider with one key, like upstream's value.Transformer. Close encrypts, Open decrypts.</summary>
 internal interface ISeal
 {
-    /// <summary>What values start with that this seal closed: <c>k8s:enc:aesgcm:v1:key1:</c>; empty for values in the clear.</summary>
+    /// <summary>The prefix of this provider's stored values, such as <c>k8s:enc:aesgcm:v1:key1:</c>; empty for identity.</summary>
     string Prefix { get; }
 
+    /// <summary>Encrypts a value for storage.</summary>
     /// <param name="value">The object's JSON.</param>
-    /// <param name="key">The key in the store, which the value is bound to.</param>
+    /// <param name="key">The etcd key, which authenticated providers bind the value to.</param>
     byte[] Close(ReadOnlySpan<byte> value, ReadOnlySpan<byte> key);
 
-    /// <param name="value">What <see cref="Close"/> gave.</param>
-    /// <param name="key">The key in the store.</param>
-    /// <exception cref="System.Security.Cryptography.CryptographicException">Another key closed it, it
-    /// lay under another key, or it is damaged.</exception>
+    /// <summary>Decrypts a stored value.</summary>
+    /// <param name="value">The stored value, as <see cref="Close"/> returned it.</param>
+    /// <param name="key">The etcd key.</param>
+    /// <exception cref="System.Security.Cryptography.CryptographicException">
+    /// The value is corrupt, or was encrypted with another key or for another etcd key.
+    /// </exception>
     byte[] Open(ReadOnlySpan<byte> value, ReadOnlySpan<byte> key);
 
-    /// <summary>The value was closed with an older key of the same seal.</summary>
+    /// <summary>True if the value was encrypted with an older key of this provider.</summary>
     bool IsStale(ReadOnlySpan<byte> value) => false;
 
-    /// <summary>Gets what <see cref="Close"/> needs, when somebody else has it. Failures show there.</summary>
+    /// <summary>
+    /// Fetches the key material for <see cref="Close"/> from a KMS plugin, if any. Errors surface in <see cref="Close"/>.
+    /// </summary>
     ValueTask PrepareToCloseAsync(CancellationToken cancellation) => ValueTask.CompletedTask;
 
-    /// <summary>Gets what <see cref="Open"/> needs, when somebody else has it. Failures show there.</summary>
-    /// <param name="value">What <see cref="Close"/> gave.</param>
-    /// <param name="isPatient">Waits for somebody who does not answer.</param>
+    /// <summary>Fetches the key material for <see cref="Open"/> from a KMS plugin, if any. Errors surface in <see cref="Open"/>.</summary>
+    /// <param name="value">The stored value.</param>
+    /// <param name="isPatient">True to wait for an unavailable plugin.</param>
     /// <param name="cancellation">Ends the wait.</param>
     ValueTask PrepareToOpenAsync(ReadOnlyMemory<byte> value, bool isPatient, CancellationToken cancellation) => ValueTask.CompletedTask;
 }

@@ -6,16 +6,16 @@ using Kapell.Component.Ports;
 
 namespace Kapell.ApiServer.Storage.Encryption;
 
-/// <summary>A key management plugin of the encryption configuration.</summary>
-/// <param name="Name">In the prefix of its values.</param>
-/// <param name="Endpoint"><c>unix:///PATH</c>; a path that begins with @ is a name without a file.</param>
-/// <param name="Timeout">For one answer.</param>
+/// <summary>The settings of a KMS plugin in the encryption configuration.</summary>
+/// <param name="Name">The plugin's name, which is part of the prefix of its stored values.</param>
+/// <param name="Endpoint"><c>unix:///PATH</c>; a path that begins with @ is an abstract socket.</param>
+/// <param name="Timeout">The timeout of one call.</param>
 internal sealed record KmsSettings(string Name, string Endpoint, TimeSpan Timeout);
 
-/// <summary>The plugin does not answer, or says no.</summary>
+/// <summary>A call to a KMS plugin failed or timed out.</summary>
 internal sealed class KmsException(string message) : Exception(message);
 
-/// <summary>Speaks to a plugin over its socket.</summary>
+/// <summary>The gRPC client of a KMS v2 plugin on a Unix socket.</summary>
 internal sealed class KmsClient
 {
     private const string Scheme = "unix://";
@@ -33,17 +33,17 @@ internal sealed class KmsClient
                 Credentials = ChannelCredentials.Insecure }));
     }
 
-    /// <exception cref="KmsException">There is no answer.</exception>
+    /// <exception cref="KmsException">The call failed or timed out.</exception>
     public Task<StatusResponse> StatusAsync(CancellationToken cancellation) =>
         CallAsync("status", c => _client.StatusAsync(new StatusRequest(), cancellationToken: c), cancellation);
 
-    /// <exception cref="KmsException">There is no answer.</exception>
+    /// <exception cref="KmsException">The call failed or timed out.</exception>
     public Task<EncryptResponse> EncryptAsync(byte[] plain, CancellationToken cancellation) => CallAsync(
         "encrypt", c => _client.EncryptAsync(
             new EncryptRequest { Plaintext = UnsafeByteOperations.UnsafeWrap(plain), Uid = Guid.NewGuid().ToString() },
             cancellationToken: c), cancellation);
 
-    /// <exception cref="KmsException">There is no answer.</exception>
+    /// <exception cref="KmsException">The call failed or timed out.</exception>
     public async Task<byte[]> DecryptAsync(EncryptedObject value, CancellationToken cancellation)
     {
         DecryptRequest request = new() { Ciphertext = value.EncryptedDekSource, KeyId = value.KeyId, Uid = Guid.NewGuid().ToString() };
