@@ -5,7 +5,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.ApiServer.Tables;
 
-// Public types that Kapell.Kinds holds under their names of Kapell.ApiServer: programs compiled against Kapell.ApiServer find them here.
+// These public types are defined in Kapell.Kinds. The forwards keep programs working that were compiled against Kapell.ApiServer.
 [assembly: TypeForwardedTo(typeof(BuiltinResources))]
 [assembly: TypeForwardedTo(typeof(BuiltinSchemas))]
 [assembly: TypeForwardedTo(typeof(CustomType))]

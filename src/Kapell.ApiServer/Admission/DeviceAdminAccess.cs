@@ -25,7 +25,7 @@ internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
         FieldPath[] asked = [.. AdminRequests(request.Object)];
         if (asked.Length == 0 || AdminRequests(request.OldObject).Any())
         {
-            return; // the spec cannot change
+            return; // the spec is immutable, so it was checked on create
         }
 
         KubeObject? space = await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);

@@ -22,7 +22,7 @@ internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvi
                 _byKey[key] = node;
                 if (_byKey.Count > keysMax)
                 {
-                    _byKey.Remove(_newestFirst.Last!.Value.Key); // there are others than the one just made
+                    _byKey.Remove(_newestFirst.Last!.Value.Key); // the list is not empty: the limit is exceeded
                     _newestFirst.RemoveLast();
                 }
             }

@@ -43,7 +43,7 @@ internal sealed class StorageInUseProtection : IAdmission
             metadata["finalizers"] = finalizers = [];
         }
 
-        string wanted = FinalizerOf(request)!; // Handles asked
+        string wanted = FinalizerOf(request)!; // not null: checked in Handles
         if (!finalizers.Any(f => f.AsText() == wanted))
         {
             finalizers.Add((JsonNode)wanted);

@@ -20,7 +20,7 @@ internal sealed class VolumeClaimResize(Func<IEnumerable<KubeObject>> classes) :
         JsonObject? old = request.OldObject;
         if (SizeOf(request.Object) <= SizeOf(old))
         {
-            return ValueTask.CompletedTask; // Validation refuses smaller ones.
+            return ValueTask.CompletedTask; // Shrinking is refused by validation.
         }
 
         string? why = old.Object("status").Text("phase") != "Bound" ? "Only bound persistent volume claims can be expanded"

@@ -14,8 +14,8 @@ internal sealed class PlainBody : FlowingStream
     private const int LineMax = 4096;
     private readonly Stream _connection;
     private readonly bool _isChunked;
-    private ReadOnlyMemory<byte> _early; // came with the head
-    private long _left; // of the body, or of the present chunk
+    private ReadOnlyMemory<byte> _early; // body bytes that were read together with the response head
+    private long _left; // bytes left in the body or the current chunk; -1 between chunks
 
     public PlainBody(Stream connection, ResponseHead head, bool isHeadRequest)
     {
@@ -51,7 +51,7 @@ internal sealed class PlainBody : FlowingStream
         _left -= _left == long.MaxValue ? 0 : count;
         if (_isChunked && _left == 0)
         {
-            await LineAsync(cancellationToken); // the end of the chunk's own line
+            await LineAsync(cancellationToken); // the CRLF after the chunk's data
             _left = -1;
         }
 
@@ -81,7 +81,7 @@ internal sealed class PlainBody : FlowingStream
     {
         string size = (await LineAsync(cancellation)).Split(';')[0].Trim();
         _left = long.TryParse(size, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long length) && length >= 0
-            ? length : throw new IOException("the backend's answer has a chunk without a length");
+            ? length : throw new IOException("the backend's response has a chunk without a valid length");
     }
 
     private async Task<string> LineAsync(CancellationToken cancellation)

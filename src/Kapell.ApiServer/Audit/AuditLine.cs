@@ -18,7 +18,7 @@ internal static class AuditLine
             return line;
         }
 
-        JsonObject shorter = record.DeepClone().AsObject(); // a webhook may have the same record
+        JsonObject shorter = record.DeepClone().AsObject(); // the webhook backend may share this event
         return Truncate(shorter) <= form.RecordBytesMax ? JsonBytes.Of(shorter) : null;
     }
 

@@ -13,7 +13,7 @@ internal sealed class BearerTokens(
     TimeProvider time)
 {
     /// <summary>How long a successful authentication is cached, and so how long a deleted pod's token can still work.</summary>
-    /// <remarks>Kubernetes: cached_token_authenticator.go</remarks>
+    /// <remarks>Kubernetes: apiserver/pkg/authentication/token/cache/cached_token_authenticator.go</remarks>
     private static readonly TimeSpan Kept = TimeSpan.FromSeconds(10);
 
     private readonly TimedCache<AuthenticationResult> _verdicts = new(time);

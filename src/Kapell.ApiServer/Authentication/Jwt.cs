@@ -12,7 +12,7 @@ namespace Kapell.ApiServer.Authentication;
 /// </summary>
 internal sealed class Jwt
 {
-    public const int BytesMax = 64 * 1024; // issuers write long lists of groups
+    public const int BytesMax = 64 * 1024; // OIDC tokens can carry long lists of groups
 
     private static readonly JsonDocumentOptions ParseOptions = new() { MaxDepth = 16 };
 

@@ -52,7 +52,7 @@ internal sealed class JwtAuthenticator
             Demand(claims, user);
             return AuthenticationResult.Of(user);
         }
-        catch (Exception e) when (e is CelException or FormatException or ArgumentException) // the last: a claim that stands there twice
+        catch (Exception e) when (e is CelException or FormatException or ArgumentException) // ArgumentException: duplicate claim
         {
             return AuthenticationResult.Fail("oidc: " + e.Message);
         }

@@ -28,7 +28,7 @@ internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
         long now = time.GetTimestamp();
         if (_readAt == 0 || time.GetElapsedTime(Interlocked.Read(ref _readAt), now) > Kept)
         {
-            Interlocked.Exchange(ref _readAt, now); // others use the former list meanwhile
+            Interlocked.Exchange(ref _readAt, now); // concurrent requests use the previous list during this read
             _list = await objects.FindAsync("", "configmaps", Key, cancellation);
         }
 

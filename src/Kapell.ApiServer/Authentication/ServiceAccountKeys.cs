@@ -6,7 +6,7 @@ using System.Text.Json.Nodes;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>An RSA or ECDSA key that signs or verifies service account tokens, with its key ID.</summary>
-/// <remarks>Kubernetes: keyIDFromPublicKey</remarks>
+/// <remarks>Kubernetes: pkg/serviceaccount keyIDFromPublicKey</remarks>
 internal sealed class TokenKey
 {
     private readonly RSA? _rsa;

@@ -8,7 +8,7 @@ namespace Kapell.ApiServer;
 public sealed class CatalogueSource(IReadOnlyList<ResourceDefinition> builtin, IReadOnlyList<ISubresourceEndpoint> endpoints)
 {
     private static readonly IEqualityComparer<ResourceDefinition> ByReference = ReferenceEqualityComparer.Instance;
-    private readonly Lock _gate = new(); // Guards the writing of all fields.
+    private readonly Lock _gate = new(); // Guards writes to all fields.
     private readonly HashSet<ResourceDefinition> _builtin = new(builtin, ByReference);
     private volatile Dictionary<ResourceDefinition, CancellationToken> _retirements = [];
     private volatile Catalogue _current = Catalogue.Of(builtin, endpoints, []);

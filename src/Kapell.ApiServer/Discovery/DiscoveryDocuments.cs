@@ -52,7 +52,7 @@ internal sealed class DiscoveryDocuments
         foreach (AggregatedApi api in aggregated)
         {
             List<Entry> list = ListOf(api.Group, api.Version);
-            list.Clear(); // It takes the place of what this server has there.
+            list.Clear(); // An aggregated API replaces the local resources of its group version.
             list.AddRange((api.Resources?["resources"] as JsonArray ?? []).OfType<JsonObject>().Select(r => EntryOf(api, r)));
         }
 

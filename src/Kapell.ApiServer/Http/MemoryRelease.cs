@@ -20,7 +20,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
     private const long WorthwhileChanges = 500;
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(15);
     private long _allocated;
-    private long _burst; // allocated in busy intervals since the last release
+    private long _burst; // bytes allocated in busy intervals since the last release
     private long _kept;
 
     /// <summary>True if less than <c>BusyBytes</c> were allocated in the last interval.</summary>

@@ -11,7 +11,7 @@ internal sealed class PageEndpoint(string path, ComponentPages pages) : IPathEnd
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancel)
     {
-        (int code, string type, string body) = pages.Answer(path, context.Request.Headers.Accept.ToString())!.Value; // its own path
+        (int code, string type, string body) = pages.Answer(path, context.Request.Headers.Accept.ToString())!.Value; // a known path
         await Responses.WriteBytesAsync(context, code, type, Encoding.UTF8.GetBytes(body), false, cancel);
     }
 }

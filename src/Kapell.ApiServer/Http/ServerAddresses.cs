@@ -53,7 +53,7 @@ internal sealed class ServerAddresses(IEtcdClient etcd, string prefix, string ow
         }
         catch (EtcdException e) when (e.Kind == EtcdErrorKind.LeaseNotFound)
         {
-            return false; // this server stood still for too long, or the store was restored
+            return false; // the lease expired while this server was paused, or etcd was restored
         }
     }
 

@@ -54,7 +54,7 @@ internal static class WebSocketRequests
                 Status.BadRequest("the connection cannot be upgraded to a WebSocket: use HTTP/1.1 and send Sec-WebSocket-Key"));
         }
 
-#pragma warning disable CA5350 // The handshake's digest is SHA-1 by definition; nothing rests on it.
+#pragma warning disable CA5350 // RFC 6455 prescribes SHA-1 for the handshake; it has no security function.
         string accept = Convert.ToBase64String(SHA1.HashData(Encoding.ASCII.GetBytes(key + Magic)));
 #pragma warning restore CA5350
         context.Response.Headers.Upgrade = "websocket";

@@ -248,6 +248,7 @@ internal sealed class ApiPipeline(
                 : Responses.NotFoundPageAsync(context, cancellation);
         }
 
+        // A Namespace's own URL sets info.Namespace too, so "namespaces" is exempt from the scope check.
         bool collection = !info.NameInPath;
         bool allNamespaces = definition!.Namespaced && info.Namespace.Length == 0;
         bool wrongScope = (definition.Namespaced

@@ -101,7 +101,7 @@ internal static class ApiServerBuilder
         parts.Background.Add(("apiservice-keeper", async stopping =>
         {
             await mirror.WaitForAsync(1, Timeout.InfiniteTimeSpan, stopping);
-            await definitions.WaitForFirstAsync(stopping); // or it takes their groups for gone
+            await definitions.WaitForFirstAsync(stopping); // otherwise the CRDs' APIServices would be deleted as unused
             await aggregation.RunAsync(stopping);
         }));
         readiness.Expect([.. parts.PostStartHooks.Select(h => h.Name), "bootstrap-controller"]);

@@ -20,7 +20,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
     private static readonly ResourceDefinition Definitions = CustomResourceDefinitionResource.Definition;
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan LastPause = TimeSpan.FromSeconds(10);
-    private readonly ConcurrentDictionary<string, Task> _running = new(StringComparer.Ordinal); // by uid
+    private readonly ConcurrentDictionary<string, Task> _running = new(StringComparer.Ordinal); // by the CRD's UID
 
     /// <summary>Starts the cleanup of a CRD. Idempotent, so it can be called for each watch event.</summary>
     public void Begin(JsonObject crd, CancellationToken stopping)
@@ -88,7 +88,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            return false; // the next look tells whether it is gone or was only changed
+            return false; // the next attempt sees whether the CRD was deleted or only changed
         }
         catch (StatusException e)
         {

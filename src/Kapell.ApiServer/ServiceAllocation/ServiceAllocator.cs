@@ -19,7 +19,7 @@ internal sealed class ServiceAllocator
     private readonly ResourceDefinition _services;
     private readonly TimeProvider _time;
     private readonly Prng _random;
-    private readonly ConcurrentDictionary<string, RangeStore[]> _more = new(StringComparer.Ordinal); // by the name of their ServiceCIDR
+    private readonly ConcurrentDictionary<string, RangeStore[]> _more = new(StringComparer.Ordinal); // by ServiceCIDR name
 
     public ServiceAllocator(IObjectStore store, ResourceDefinition services, ServerOptions options, ulong seed, TimeProvider time)
     {

@@ -122,7 +122,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     private async Task AgainAsync(Func<CancellationToken, Task> step, CancellationToken cancellation)
     {
         await Task.WhenAny(time.DelayAsync(RetryAfter, cancellation));
-        if (!cancellation.IsCancellationRequested) // or a server that stops never comes to its end
+        if (!cancellation.IsCancellationRequested) // requeueing during shutdown would keep the loop running forever
         {
             _work.Writer.TryWrite(step);
         }

@@ -15,7 +15,7 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
 {
     private const int MarksPerInterval = 4;
     private static readonly byte[] Key = Encoding.ASCII.GetBytes("compact_rev_key");
-    private readonly Queue<long> _marks = new(); // revisions of the last interval, one in each quarter
+    private readonly Queue<long> _marks = new(); // one revision for each quarter of the last interval
     private long _version;
 
     public async Task RunAsync(CancellationToken stopping)

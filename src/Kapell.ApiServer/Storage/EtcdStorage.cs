@@ -10,9 +10,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// Objects over the store: keys <c>/registry/STORAGEKEY/NAMESPACE/NAME</c>, values the JSON without its resourceVersion, which is
-/// the key's mod revision (upstream: storage/etcd3/store.go). Below it is only <see cref="IEtcdClient"/>.
+/// Stores objects in etcd under <c>/registry/STORAGEKEY/NAMESPACE/NAME</c>, as JSON without the resourceVersion, which is the key's mod
+/// revision.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage/etcd3/store.go</remarks>
 internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager leases, TimeSpan? eventTtl, StorageMetrics metrics,
     StorageSeals? seals = null,
     WriterLog? writers = null)
@@ -24,25 +25,25 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     /// <summary>The revision of this server's own newest write.</summary>
     public long LastWrite => Volatile.Read(ref _lastWrite);
 
-    /// <summary>All of this server's keys.</summary>
+    /// <summary>The prefix of all this server's etcd keys.</summary>
     public string Prefix => _prefix;
 
     public IEtcdClient Etcd => etcd;
 
-    /// <summary>The storage of each storage key, with <c>--etcd-servers-overrides</c>; set before the first request.</summary>
+    /// <summary>Maps a storage key to its storage under <c>--etcd-servers-overrides</c>. Set before the first request.</summary>
     public Func<string, EtcdStorage>? Homes { get; set; }
 
     private LeaseManager Leases => leases;
 
-    /// <summary>The storage that keeps a resource. Revisions of different storages have nothing to do with each other.</summary>
+    /// <summary>The storage that holds a resource. Revisions of different storages are not comparable.</summary>
     public EtcdStorage Of(ResourceDefinition definition) => Homes?.Invoke(definition.StorageKey) ?? this;
 
-    /// <summary>False for a resource that another store keeps.</summary>
+    /// <summary>False for a resource that <c>--etcd-servers-overrides</c> puts in another store.</summary>
     public bool Keeps(string storageKey) => Homes is null || Homes(storageKey) == this;
 
     public static string KeyOf(string ns, string name) => ns.Length == 0 ? name : ns + "/" + name;
 
-    /// <summary>Converts objects of definitions with a webhook; set before the first request.</summary>
+    /// <summary>Calls the conversion webhooks of CRDs. Set before the first request.</summary>
     public VersionConverter? Converter { get; set; }
 
     public string PrefixOf(ResourceDefinition definition) => _prefix + definition.StorageKey + "/";
@@ -56,8 +57,8 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     }
 
     /// <summary>
-    /// Has the definition's webhook convert what it must before <see cref="StoredObject.ViewFor"/> may be called: one question for all of
-    /// them. Does nothing for all other definitions.
+    /// Converts objects in batches with the CRD's conversion webhook, which must precede <see cref="StoredObject.ViewFor"/>. Does nothing
+    /// for resources without such a webhook.
     /// </summary>
     public async ValueTask ConvertAsync(ResourceDefinition definition, IEnumerable<StoredObject> items, CancellationToken cancellation)
     {
@@ -91,7 +92,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         }
     }
 
-    /// <exception cref="StatusException">409 when the name is taken.</exception>
+    /// <exception cref="StatusException">409: the object already exists.</exception>
     public async Task<StoredObject> CreateAsync(ResourceDefinition definition, string ns, string name, JsonObject obj,
         CancellationToken cancellation)
     {
@@ -105,8 +106,8 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     }
 
     /// <summary>
-    /// Writes <paramref name="obj"/> if the key is still at <paramref name="expected"/> (0: absent). Otherwise gives the state found
-    /// instead.
+    /// Compare-and-swap: writes <paramref name="obj"/> if the key's mod revision is <paramref name="expected"/> (0: absent). Otherwise
+    /// returns the current object.
     /// </summary>
     public async Task<(StoredObject? Written, StoredObject? Found)> ReplaceAsync(
         ResourceDefinition definition, string ns, string name, JsonObject obj, long expected, CancellationToken cancellation)
@@ -123,7 +124,9 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
                 : await ConvertedAsync(definition, Read(definition, key, result.Reads[0].Entries[0]), cancellation));
     }
 
-    /// <summary>Removes the key if it is still at <paramref name="expected"/>; the revision of that, or the state found instead.</summary>
+    /// <summary>
+    /// Deletes the key if its mod revision is <paramref name="expected"/>. Returns the deletion's revision, or 0 and the current object.
+    /// </summary>
     public async Task<(long Revision, StoredObject? Found)> RemoveAsync(
         ResourceDefinition definition, string ns, string name, long expected, CancellationToken cancellation)
     {
@@ -140,10 +143,13 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
                 : await ConvertedAsync(definition, Read(definition, key, result.Reads[0].Entries[0]), cancellation));
     }
 
-    /// <summary>Some of a list, in key order, from <paramref name="startKey"/> (below the resource's prefix) on.</summary>
-    /// <param name="cache">What it has in the same state is taken from there, so that a list of
-    /// everything is not one more copy of everything.</param>
-    /// <exception cref="EtcdException">Compacted when the revision is gone.</exception>
+    /// <summary>
+    /// Reads one page of a list in key order, from <paramref name="startKey"/>, which is relative to the resource's prefix.
+    /// </summary>
+    /// <param name="cache">
+    /// Supplies objects that are cached at the same revision, so that a full list does not duplicate them in memory.
+    /// </param>
+    /// <exception cref="EtcdException">The revision was compacted, or the read failed.</exception>
     public async Task<(List<StoredObject> Items, bool More, long Count, long Revision)> RangeAsync(
         ResourceDefinition definition, string ns, string startKey, long limit, long revision, ResourceCache cache,
         CancellationToken cancellation)
@@ -169,7 +175,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         return (items, result.More, result.Count, revision > 0 ? revision : result.Revision);
     }
 
-    /// <summary>The store's newest revision, linearizable.</summary>
+    /// <summary>Reads etcd's current revision with a linearizable read.</summary>
     public async Task<long> CurrentRevisionAsync(CancellationToken cancellation)
     {
         try
@@ -182,7 +188,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         }
     }
 
-    /// <summary>A failure of the store in the API's words.</summary>
+    /// <summary>Translates an etcd error into an API status.</summary>
     public static StatusException Translate(EtcdException e) => new(e.Kind switch
     {
         EtcdErrorKind.Compacted => Status.Expired("The resourceVersion for the provided list is too old."),
@@ -204,7 +210,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
 
     private static byte[] Bytes(string key) => Encoding.UTF8.GetBytes(key);
 
-    /// <summary>To be called before <see cref="Open"/>: gets the keys that others keep.</summary>
+    /// <summary>Fetches the KMS key material for the entries. Must be called before <see cref="Open"/>.</summary>
     public ValueTask PrepareAsync(IEnumerable<EtcdEntry> entries, bool isPatient, CancellationToken cancellation) =>
         seals?.PrepareToOpenAsync(entries.Select(static e => e.Value), isPatient, cancellation) ?? ValueTask.CompletedTask;
 
@@ -212,9 +218,9 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         result.Succeeded ? ValueTask.CompletedTask
             : PrepareAsync(result.Reads.SelectMany(static r => r.Entries), isPatient: false, cancellation);
 
-    /// <summary>Reads an entry of the store, encrypted or not, in our form or in that of upstream's servers.</summary>
-    /// <exception cref="JsonException">Somebody else wrote it.</exception>
-    /// <exception cref="CryptographicException">No key of this server opens it.</exception>
+    /// <summary>Decrypts and decodes an etcd entry, in Kapell's format or upstream's.</summary>
+    /// <exception cref="JsonException">The value is not a Kubernetes object.</exception>
+    /// <exception cref="CryptographicException">No configured key decrypts the value.</exception>
     public StoredObject Open(string storageKey, string key, EtcdEntry entry)
     {
         bool isStale = false;
@@ -297,7 +303,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             }
             catch (StatusException e) when (lease != 0 && attempt == 0 && e.Message.Contains("lease not found", StringComparison.Ordinal))
             {
-                // The store lost it (restored from a backup): one fresh lease, then give up.
+                // etcd lost the lease, for example by a restore from a backup: retry once with a new one.
                 await Of(definition).Leases.ForgetAsync(lease, cancellation);
             }
         }
@@ -334,7 +340,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
                 InterlockedMax(ref home._lastWrite, result.Revision);
                 if (definition.Plural != "leases" && home == this)
                 {
-                    writers?.Note(result.Revision); // nodes renew hundreds of leases a second, and nobody asks who did
+                    writers?.Note(result.Revision); // Leases are skipped: nodes renew hundreds of them a second
                 }
             }
 

@@ -4,9 +4,9 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// Leases for objects that live for a time, shared by all writes of a short window, since leases cost the store more than keys
-/// (upstream: etcd3/lease_manager.go).
+/// Grants etcd leases for objects with a TTL. Writes within a short window share one lease, because leases cost etcd more than keys.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage/etcd3/lease_manager.go</remarks>
 internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time, long reuseSecondsMax)
 {
     private const double ReuseShare = 0.05;
@@ -14,7 +14,7 @@ internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time, long reu
     private readonly SemaphoreSlim _one = new(1, 1);
     private readonly Dictionary<long, Current> _byTtl = [];
 
-    /// <summary>A lease that ends no sooner than <paramref name="timeToLive"/> from now.</summary>
+    /// <summary>Returns a lease that expires no sooner than <paramref name="timeToLive"/> from now.</summary>
     public async Task<long> GetAsync(TimeSpan timeToLive, CancellationToken cancellation)
     {
         long seconds = Math.Max(1, (long)timeToLive.TotalSeconds);
@@ -42,7 +42,7 @@ internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time, long reu
         }
     }
 
-    /// <summary>After the store has said that a lease is not there any more.</summary>
+    /// <summary>Stops reusing a lease that etcd reported as not found.</summary>
     public async Task ForgetAsync(long id, CancellationToken cancellation)
     {
         await _one.WaitAsync(cancellation);

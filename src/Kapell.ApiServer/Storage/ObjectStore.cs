@@ -8,7 +8,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>The objects of the server below the verbs; see <see cref="IObjectStore"/>.</summary>
+/// <summary>Implements <see cref="IObjectStore"/> on the etcd storage and the watch cache.</summary>
 internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeProvider time) : IObjectStore
 {
     private static readonly TimeSpan FreshnessWait = TimeSpan.FromMilliseconds(250);
@@ -22,7 +22,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         return new ObjectList([.. items.Select(i => i.ViewFor(resource).ToKubeObject())], revision.ToString());
     }
 
-    /// <summary>Everything, as of no earlier than this call.</summary>
+    /// <summary>A consistent list: from the watch cache if it catches up in time, otherwise from etcd.</summary>
     public async Task<(IReadOnlyList<StoredObject> Items, long Revision)> ListStoredAsync(ResourceDefinition resource, string ns,
         CancellationToken cancellation)
     {

@@ -4,15 +4,16 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// The form in which upstream's servers still store definitions of custom resources, <c>v1beta1</c>: what all versions share stands once
-/// for all of them (apiextensions/v1beta1/conversion.go).
+/// Converts CRDs from <c>v1beta1</c>, in which upstream's servers still store them. That version has settings that all versions share at
+/// the top level of the spec.
 /// </summary>
+/// <remarks>Kubernetes: apiextensions/v1beta1/conversion.go</remarks>
 internal static class OldDefinition
 {
     public const string StorageKey = "apiextensions.k8s.io/customresourcedefinitions";
     public const string ApiVersion = "apiextensions.k8s.io/v1beta1";
 
-    /// <summary>Makes it a definition of version <c>v1</c>.</summary>
+    /// <summary>Converts the CRD to <c>v1</c> in place.</summary>
     public static void Renew(JsonObject definition)
     {
         definition["apiVersion"] = "apiextensions.k8s.io/v1";

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>One change of one object. <see cref="Object"/> of a deletion is the last state, under the deletion's revision.</summary>
+/// <summary>A watch cache event. For a deletion, <see cref="Object"/> is the last state, with the deletion's revision.</summary>
 internal sealed record CacheEvent(ObjectEventType Type, StoredObject Object, StoredObject? Previous, long Revision);
 
 /// <summary>All objects of one storage prefix at one revision.</summary>
@@ -15,18 +15,21 @@ internal readonly record struct CacheSnapshot(ImmutableSortedSet<StoredObject> I
 }
 
 /// <summary>
-/// The objects below one storage prefix and their last changes. Written by the mirror alone, read by everyone. Watchers are
-/// cursors into the one ring of events: nothing is kept for each of them, and who falls off the ring is told so.
+/// The watch cache of one storage prefix: its objects and a ring buffer of recent events. Only the <see cref="StoreMirror"/> writes it. A
+/// watcher is just a cursor into the ring; one that falls behind the ring gets 410.
 /// </summary>
-/// <param name="since">The revision from which on every change is seen.</param>
+/// <param name="since">The revision after which the cache has seen every change.</param>
 internal sealed class ResourceCache(TimeProvider time, long since)
 {
-    // Upstream's numbers (cacher/watch_cache.go): who lists a large cluster anew must find what came meanwhile.
+    // The ring keeps enough events for a client that relists a large cluster to start its watch. The limits follow upstream's.
+    // Kubernetes: apiserver/pkg/storage/cacher/watch_cache.go
     private const int CapacityMin = 128;
     private const int CapacityMax = 131_072;
     private static readonly TimeSpan Keep = TimeSpan.FromSeconds(75);
 
-    /// <summary>Lists that are read page by page at a time. Each keeps the objects that have changed since.</summary>
+    /// <summary>
+    /// The maximum number of snapshots kept for paginated lists. Each retains the old versions of objects that changed since.
+    /// </summary>
     private const int PagedMax = 4;
     private static readonly ImmutableSortedSet<StoredObject> EmptySet = ImmutableSortedSet.Create<StoredObject>(new ByKey());
 
@@ -41,7 +44,10 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private readonly Queue<(CacheSnapshot Snapshot, long Timestamp)> _paged = new();
     private TaskCompletionSource _changed = NewSignal();
 
-    /// <summary>Everything up to here is applied, as far as this cache alone knows; see <see cref="StoreMirror.Revision"/>.</summary>
+    /// <summary>
+    /// Returns the current objects. The snapshot's revision is raised to <paramref name="atLeast"/>, which is usually
+    /// <see cref="StoreMirror.Revision"/>, because this cache sees only its own resource's writes.
+    /// </summary>
     public CacheSnapshot Snapshot(long atLeast)
     {
         lock (_lock)
@@ -52,8 +58,8 @@ internal sealed class ResourceCache(TimeProvider time, long since)
 
     public StoredObject? Get(string key) => Snapshot(0).Find(key);
 
-    /// <summary>Where a watcher that has seen everything up to <paramref name="revision"/> goes on.</summary>
-    /// <exception cref="StatusException">410 when changes after that are forgotten.</exception>
+    /// <summary>The cursor of the first event after <paramref name="revision"/>.</summary>
+    /// <exception cref="StatusException">410: events after that revision were already evicted.</exception>
     public long CursorAfter(long revision)
     {
         lock (_lock)
@@ -82,7 +88,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    /// <summary>Remembers a state for the next pages of a list; <see cref="Paged"/> finds it for a while.</summary>
+    /// <summary>Keeps a snapshot for the next pages of a list, so that <see cref="Paged"/> finds it for a limited time.</summary>
     public void KeepForPages(CacheSnapshot snapshot)
     {
         lock (_lock)
@@ -112,7 +118,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    /// <summary>A snapshot and the cursor that goes on from it.</summary>
+    /// <summary>Returns a snapshot and, atomically, the cursor of the first event after it.</summary>
     public (CacheSnapshot Snapshot, long Cursor) SnapshotWithCursor(long atLeast)
     {
         lock (_lock)
@@ -121,8 +127,8 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    /// <summary>Takes up to <paramref name="max"/> events. False: the cursor has fallen off the ring.</summary>
-    /// <param name="changed">Completes at the next change; only meaningful when nothing was taken.</param>
+    /// <summary>Reads up to <paramref name="max"/> events. False if the cursor's event was already evicted from the ring.</summary>
+    /// <param name="changed">Completes at the next change; meaningful only if no event was read.</param>
     public bool TryRead(ref long cursor, List<CacheEvent> into, int max, out Task changed)
     {
         lock (_lock)
@@ -142,7 +148,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    /// <summary>A list read anew: what watchers have seen says nothing any more, so all of them fall off.</summary>
+    /// <summary>Replaces the content after a relist. Events may have been missed, so all cursors become invalid.</summary>
     internal void Reset(IEnumerable<StoredObject> items, long revision)
     {
         ImmutableSortedSet<StoredObject>.Builder builder = EmptySet.ToBuilder();
@@ -153,7 +159,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
             _items = builder.ToImmutable();
             _paged.Clear();
             _ring = new (CacheEvent, long)[CapacityMin];
-            // One past the last: a watcher that had read everything falls off too.
+            // Skip one position, so that even the cursor of a fully caught-up watcher becomes invalid.
             _first = _next = _next + 1;
             _revision = revision;
             _horizon = revision;
@@ -196,7 +202,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         changed.SetResult();
     }
 
-    /// <summary>The items of one namespace (or all), in key order, from a key on.</summary>
+    /// <summary>The items of one namespace, or of all, in key order from <paramref name="startKey"/>.</summary>
     public static IEnumerable<StoredObject> Range(ImmutableSortedSet<StoredObject> items, string ns, string startKey)
     {
         string prefix = ns.Length == 0 ? "" : ns + "/";
@@ -213,7 +219,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    /// <summary>The place of the first key that is not before this one.</summary>
+    /// <summary>The index of the first item whose key is not less than <paramref name="key"/>.</summary>
     public static int IndexOf(ImmutableSortedSet<StoredObject> items, string key)
     {
         int at = key.Length == 0 ? 0 : items.IndexOf(StoredObject.Probe(key));
@@ -221,10 +227,9 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     }
 
     /// <summary>
-    /// Lets go of changes and pages that are too old. A change does this by itself; a resource
-    /// without changes would keep the last flood for good.
+    /// Evicts expired events and list snapshots. Each write does this too, but an idle resource would keep its last burst forever.
     /// </summary>
-    /// <returns>How many changes were forgotten.</returns>
+    /// <returns>The number of evicted events.</returns>
     public long Trim()
     {
         lock (_lock)
@@ -263,7 +268,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private void ForgetOld()
     {
         ForgetPages();
-        // A resource without objects keeps no old changes at all: its definition may be gone.
+        // An empty resource keeps no minimum of old events, because its CRD may have been deleted.
         while (_next - _first >= (_items.IsEmpty ? 1 : CapacityMin) && time.GetElapsedTime(At(_first).Timestamp) > Keep)
         {
             Forget();
@@ -309,7 +314,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         _ring = ring;
     }
 
-    /// <summary>UTF-8 byte order of keys, which for the ASCII that names are made of is ordinal order.</summary>
+    /// <summary>Orders keys ordinally, which for ASCII names equals etcd's byte order.</summary>
     private sealed class ByKey : IComparer<StoredObject>
     {
         public int Compare(StoredObject? x, StoredObject? y) => string.CompareOrdinal(x?.Key, y?.Key);

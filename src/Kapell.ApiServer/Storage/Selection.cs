@@ -3,7 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>Which objects of a resource a list or watch wants (upstream: storage.SelectionPredicate).</summary>
+/// <summary>The namespace, label selector and field selector of a list or watch.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage SelectionPredicate</remarks>
 internal sealed class Selection
 {
     private readonly ResourceDefinition _definition;
@@ -43,10 +44,10 @@ internal sealed class Selection
 
     public string Namespace => _namespace;
 
-    /// <summary>The exact name wanted, when there is one.</summary>
+    /// <summary>The name that the field selector requires, or null.</summary>
     public string? Name => _name;
 
-    /// <summary>True when all objects of the namespace (or all) are wanted.</summary>
+    /// <summary>True if there is no label or field selector.</summary>
     public bool IsEverything => _labels.IsEverything && _fields.IsEverything;
 
     public bool Matches(StoredObject stored)

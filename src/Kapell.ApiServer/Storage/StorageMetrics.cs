@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>How long the store took, per operation and resource (upstream: etcd_request_duration_seconds).</summary>
+/// <summary>Records the metric etcd_request_duration_seconds, by operation and resource.</summary>
 internal sealed class StorageMetrics(ServerMeter meter, TimeProvider time)
 {
     private readonly Histogram<double> _latency = meter.Histogram(

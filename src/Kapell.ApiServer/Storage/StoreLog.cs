@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>What the storage side says to the operator.</summary>
+/// <summary>The log messages of the storage layer.</summary>
 internal static partial class StoreLog
 {
     [LoggerMessage(4101, LogLevel.Warning, "compaction of the store failed: {Why}")]

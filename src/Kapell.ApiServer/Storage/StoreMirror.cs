@@ -11,15 +11,16 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// Keeps every <see cref="ResourceCache"/> fresh through one list and one watch over all of this server's keys. Because the watch
-/// sees every write, its revision is a progress mark for all resources at once: a consistent list waits for one number.
+/// Updates every <see cref="ResourceCache"/> through one list and one watch over all of this server's keys. That watch sees every write, so
+/// its revision is the progress of all resources: a consistent list waits for this one number.
 /// </summary>
 internal sealed class StoreMirror
 {
     private const int PageSize = 1000;
 
     /// <summary>
-    /// How long an event of a write may take before the store is asked for progress. Writes to keys of others cause no event here.
+    /// How long to wait for a watch event before requesting a progress notification. Writes outside the prefix raise etcd's revision
+    /// without an event.
     /// </summary>
     private static readonly TimeSpan FirstQuestion = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan NextQuestion = TimeSpan.FromMilliseconds(50);
@@ -27,15 +28,15 @@ internal sealed class StoreMirror
     private readonly TimeProvider _time;
     private readonly ILogger _log;
 
-    // Those of custom resources are made when their first object or their definition is seen, whichever comes first.
+    // The cache of a custom resource is created when its first object or its CRD is seen, whichever comes first.
     private readonly ConcurrentDictionary<string, ResourceCache> _byKey = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, ResourceCache>.AlternateLookup<ReadOnlySpan<char>> _bySpan;
 
-    // Guards the signal.
+    // Guards _progress.
     private readonly Lock _lock = new();
     private TaskCompletionSource _progress = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _revision;
-    private volatile IEtcdWatch? _watch; // null while nothing can be asked
+    private volatile IEtcdWatch? _watch; // null without a watch, or if etcd's progress notifications are unordered
 
     public StoreMirror(EtcdStorage storage, ResourceSet resources, TimeProvider time, ILogger log)
     {
@@ -50,7 +51,7 @@ internal sealed class StoreMirror
         _bySpan = _byKey.GetAlternateLookup<ReadOnlySpan<char>>();
     }
 
-    /// <summary>All changes up to here are in the caches. 0 until the first list is in.</summary>
+    /// <summary>The revision up to which all changes are in the caches; 0 until the initial list has loaded.</summary>
     public long Revision => Volatile.Read(ref _revision);
 
     public bool IsReady => Revision > 0;
@@ -58,15 +59,15 @@ internal sealed class StoreMirror
     /// <summary>The mirrors of resources that other stores keep, by storage key; set before the first request.</summary>
     public IReadOnlyDictionary<string, StoreMirror>? Others { get; set; }
 
-    /// <summary>The mirror whose <see cref="Revision"/> counts for a resource.</summary>
+    /// <summary>The mirror of the store that holds the resource.</summary>
     public StoreMirror Of(ResourceDefinition definition) => Others?.GetValueOrDefault(definition.StorageKey) ?? this;
 
     public ResourceCache For(ResourceDefinition definition) => Of(definition).For(definition.StorageKey);
 
-    /// <summary>See <see cref="ResourceCache.Trim"/>.</summary>
+    /// <summary>Trims all caches with <see cref="ResourceCache.Trim"/>, and returns the number of evicted events.</summary>
     public long Trim() => _byKey.Values.Sum(static c => c.Trim()) + (Others?.Values.Distinct().Sum(static m => m.Trim()) ?? 0);
 
-    /// <summary>Waits until the caches have reached a revision; false when they have not in time.</summary>
+    /// <summary>Waits until the caches have reached a revision; false on timeout.</summary>
     public async Task<bool> WaitForAsync(long revision, TimeSpan atMost, CancellationToken cancellation)
     {
         if (Revision >= revision && IsReady)
@@ -110,7 +111,7 @@ internal sealed class StoreMirror
         }
     }
 
-    /// <summary>Lists and watches until stopped; starts over when the store has forgotten what was missed.</summary>
+    /// <summary>Lists and watches until stopped. Relists after an etcd error, such as a compacted revision.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         while (true)
@@ -128,7 +129,7 @@ internal sealed class StoreMirror
         }
     }
 
-    // A cache that is new has no objects yet, and so is complete from where the mirror stands.
+    // A new cache's resource has no objects yet, so the cache is complete from the mirror's current revision.
     private ResourceCache For(string storageKey) => _byKey.GetOrAdd(storageKey, _ => new ResourceCache(_time, Revision));
 
     private async Task<long> LoadAsync(CancellationToken stopping)
@@ -226,7 +227,7 @@ internal sealed class StoreMirror
         old.SetResult();
     }
 
-    /// <summary>Which cache an entry belongs to; null for keys of resources that this server does not know, or keeps elsewhere.</summary>
+    /// <summary>The cache of an etcd entry; null if its resource is unknown or belongs to another store.</summary>
     private ResourceCache? Locate(EtcdEntry entry, out string storageKey, out string key) =>
         CacheOf(entry, out storageKey, out key) is { } cache && _storage.Keeps(storageKey) ? cache : null;
 
@@ -240,7 +241,7 @@ internal sealed class StoreMirror
             return null;
         }
 
-        // services/specs and services/endpoints have two segments.
+        // The storage keys services/specs and services/endpoints have two path segments.
         int second = path.IndexOf('/', slash + 1);
         if (second > 0 && _bySpan.TryGetValue(path.AsSpan(0, second), out ResourceCache? two))
         {
@@ -250,7 +251,7 @@ internal sealed class StoreMirror
 
         if (second > 0 && path.AsSpan(0, slash).Contains('.'))
         {
-            // GROUP/PLURAL of a custom resource: only their groups have dots here.
+            // A first segment with a dot is the group of a custom resource, whose storage key is GROUP/PLURAL.
             (storageKey, key) = (path[..second], path[(second + 1)..]);
             return For(storageKey);
         }

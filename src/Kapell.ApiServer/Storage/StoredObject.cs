@@ -9,8 +9,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// One stored object as the cache holds it and the wire gets it: the JSON with its resourceVersion spliced in, and the little that
-/// lists and watches decide by. Immutable; the JSON is never parsed again unless somebody asks.
+/// An object as it is cached and sent: its JSON with the resourceVersion spliced in, plus the key and labels that selectors need.
+/// Immutable; the JSON is parsed again only on demand.
 /// </summary>
 internal sealed class StoredObject
 {
@@ -19,7 +19,7 @@ internal sealed class StoredObject
     private readonly int _versionLength;
     private WeakReference<StoredObject>? _view;
     private ResourceDefinition? _shownAs;
-    private Converted? _converted; // by a webhook: one for each version that somebody reads
+    private Converted? _converted; // conversion webhook results, one per requested version
     private FieldValues? _fields;
 
     private StoredObject(string key, long revision, byte[] json, int versionAt, int versionLength,
@@ -36,7 +36,7 @@ internal sealed class StoredObject
         Name = key[(slash + 1)..];
     }
 
-    /// <summary>Below the resource's prefix: <c>namespace/name</c> or <c>name</c>.</summary>
+    /// <summary>The key relative to the resource's prefix: <c>namespace/name</c> or <c>name</c>.</summary>
     public string Key { get; }
 
     public string Namespace { get; }
@@ -50,18 +50,16 @@ internal sealed class StoredObject
 
     public IReadOnlyDictionary<string, string> Labels { get; }
 
-    /// <summary>
-    /// True when it lies in the store in another way than the server would write it now: an update that changes nothing writes it then.
-    /// </summary>
+    /// <summary>True if the stored encoding or encryption key is outdated, so that even a no-op update rewrites the object.</summary>
     public bool IsStale { get; set; }
 
-    /// <summary>For probing a sorted set: only the key counts.</summary>
+    /// <summary>Creates a placeholder with only a key, for lookups in a sorted set.</summary>
     public static StoredObject Probe(string key) => new(key, 0, [], 0, 0, Empty);
 
-    /// <param name="key">Below the resource's prefix.</param>
+    /// <param name="key">The key relative to the resource's prefix.</param>
     /// <param name="value">The stored JSON, without resourceVersion.</param>
     /// <param name="revision">The key's mod revision.</param>
-    /// <exception cref="JsonException">The value is no object with metadata: somebody else wrote it.</exception>
+    /// <exception cref="JsonException">The value is not a JSON object with metadata.</exception>
     public static StoredObject Read(string key, ReadOnlySpan<byte> value, long revision)
     {
         int at = FindMetadata(value, out bool empty, out IReadOnlyDictionary<string, string> labels);
@@ -83,10 +81,10 @@ internal sealed class StoredObject
         return new StoredObject(key, revision, json, versionAt, count, labels);
     }
 
-    /// <summary>An object that was only tried (dry-run create): no resourceVersion.</summary>
+    /// <summary>Wraps the result of a dry-run create, which has no resourceVersion.</summary>
     public static StoredObject Unstored(string key, byte[] json) => new(key, 0, json, 0, 0, Empty);
 
-    /// <summary>The same state under another resourceVersion (deletions carry the revision they happened at).</summary>
+    /// <summary>Copies the object with another resourceVersion, such as the revision of its deletion.</summary>
     public StoredObject At(long revision)
     {
         byte[] digits = Encoding.ASCII.GetBytes(revision.ToString(CultureInfo.InvariantCulture));
@@ -105,8 +103,8 @@ internal sealed class StoredObject
     }
 
     /// <summary>
-    /// As this resource shows it: itself, or converted when another group's resource is stored (events.k8s.io). The next reader gets the
-    /// same one while anybody holds it.
+    /// The object in the definition's group and version, converted if it is stored in another (events.k8s.io). The converted view is cached
+    /// through a weak reference.
     /// </summary>
     public StoredObject ViewFor(ResourceDefinition definition)
     {
@@ -136,7 +134,7 @@ internal sealed class StoredObject
         definition.Custom?.Conversion is null || ReferenceEquals(_shownAs, definition) || Known(definition) is not null;
 
     /// <summary>
-    /// Keeps what a webhook has made of the object for the definition's version: asking again would cost more than the memory.
+    /// Caches the conversion webhook's result for the definition's version; another call would cost more than the memory.
     /// </summary>
     public void Keep(ResourceDefinition definition, JsonObject converted)
     {
@@ -145,7 +143,7 @@ internal sealed class StoredObject
         Converted? now;
         do
         {
-            // An older definition of the same version has no readers any more.
+            // Drop entries for an older definition of the same version, which is no longer served.
             before = _converted;
             now = new Converted(definition, made, null);
             for (Converted? one = before; one is not null; one = one.Next)
@@ -179,7 +177,7 @@ internal sealed class StoredObject
         return null;
     }
 
-    /// <summary>The value of a selectable field of this view; read from the JSON once for all askers.</summary>
+    /// <summary>The value of a selectable field. All selectable fields are parsed once and cached.</summary>
     public string Field(ResourceDefinition definition, string name)
     {
         if (name == "metadata.name")
@@ -210,7 +208,7 @@ internal sealed class StoredObject
 
     private static readonly IReadOnlyDictionary<string, string> Empty = new Dictionary<string, string>();
 
-    /// <summary>The offset just inside <c>metadata</c>'s brace.</summary>
+    /// <summary>Returns the offset after the opening brace of <c>metadata</c>, and reads the labels.</summary>
     private static int FindMetadata(ReadOnlySpan<byte> value, out bool empty, out IReadOnlyDictionary<string, string> labels)
     {
         Utf8JsonReader reader = new(value, ReaderOptions);
@@ -271,7 +269,7 @@ internal sealed class StoredObject
         return labels;
     }
 
-    /// <summary>References, so that readers on other threads see one whole.</summary>
+    /// <summary>An immutable list node. It is a reference type, so that other threads read it atomically.</summary>
     private sealed record Converted(ResourceDefinition Definition, StoredObject Object, Converted? Next);
 
     private sealed record FieldValues(ResourceDefinition Definition, IReadOnlyDictionary<string, string> Fields);

@@ -7,13 +7,11 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>Objects as upstream's API servers store them: most in protobuf, some in an older version of their kind.</summary>
+/// <summary>Reads objects that upstream's API servers stored: most are protobuf, and some are in an older API version.</summary>
 internal static class UpstreamForm
 {
-    /// <summary>
-    /// Versions that are not served here, and whose kinds have the same fields in the one that is
-    /// (kubeapiserver/default_storage_factory_builder.go).
-    /// </summary>
+    /// <summary>Upstream's storage versions that are not served here, mapped to a served version with the same fields.</summary>
+    /// <remarks>Kubernetes: pkg/kubeapiserver/default_storage_factory_builder.go</remarks>
     private static readonly Dictionary<string, string> Renamed = new(StringComparer.Ordinal)
     {
         ["coordination.k8s.io/v1beta1"] = "coordination.k8s.io/v1",
@@ -23,8 +21,8 @@ internal static class UpstreamForm
         ["scheduling.k8s.io/v1beta1"] = "scheduling.k8s.io/v1", ["storage.k8s.io/v1beta1"] = "storage.k8s.io/v1",
     };
 
-    /// <returns>The object as this server stores it; null when it is stored so already.</returns>
-    /// <exception cref="JsonException">Not such an object, or one of a kind that this server does not know.</exception>
+    /// <returns>The object in Kapell's storage format; null if the value already has that format.</returns>
+    /// <exception cref="JsonException">The value is malformed, or of an unknown kind.</exception>
     public static byte[]? Renewed(string storageKey, ReadOnlyMemory<byte> value)
     {
         if (value.Span.StartsWith(ProtobufEnvelope.Magic))
@@ -32,7 +30,7 @@ internal static class UpstreamForm
             return ToJson(value);
         }
 
-        // Definitions can be large, so their bytes say whether there may be anything to do.
+        // CRDs can be large, so search the bytes for the old version before parsing.
         if (storageKey != OldDefinition.StorageKey || value.Span.IndexOf("\"apiextensions.k8s.io/v1beta1\""u8) < 0)
         {
             return null;

@@ -6,15 +6,16 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>Has a definition's webhook turn objects into another version (apiextensions: conversion/webhook_converter.go).</summary>
+/// <summary>Converts custom resources to another version by calling their CRD's conversion webhook.</summary>
+/// <remarks>Kubernetes: apiextensions-apiserver conversion/webhook_converter.go</remarks>
 internal sealed class VersionConverter(WebhookClient client)
 {
     private const string Group = "apiextensions.k8s.io/";
-    private const int ObjectsMax = 500; // in one question
+    private const int ObjectsMax = 500; // per ConversionReview
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    /// <returns>One for each object, in order.</returns>
-    /// <exception cref="StatusException">500: the webhook failed, or changed what it may not.</exception>
+    /// <returns>The converted objects, in the same order.</returns>
+    /// <exception cref="StatusException">500: the webhook failed or returned an invalid result.</exception>
     public async Task<List<JsonObject>> ConvertAsync(
         ResourceDefinition definition, WebhookConversion how, IReadOnlyList<JsonObject> objects, string apiVersion,
         CancellationToken cancellation)
@@ -68,7 +69,7 @@ internal sealed class VersionConverter(WebhookClient client)
         return converted.Zip(objects, (now, before) => Checked(now, before, apiVersion));
     }
 
-    /// <summary>Labels and annotations may change with a version, nothing else of the metadata.</summary>
+    /// <summary>Checks a converted object's kind and version, and restores its metadata except for labels and annotations.</summary>
     private static JsonObject Checked(JsonObject converted, JsonObject before, string apiVersion)
     {
         if (converted.Text("apiVersion") != apiVersion || converted.Text("kind") != before.Text("kind"))

@@ -1,13 +1,11 @@
 namespace Kapell.ApiServer.Storage;
 
-/// <summary>A request that may write.</summary>
-/// <param name="Reason">The authorizer's reason for letting it pass.</param>
-/// <param name="Began">Timestamp of its arrival.</param>
+/// <summary>The origin of a mutating request.</summary>
+/// <param name="Reason">The authorizer's reason for allowing the request.</param>
+/// <param name="Began">The timestamp of the request's arrival.</param>
 internal sealed record WritingRequest(string User, string Agent, string Reason, long Began);
 
-/// <summary>
-/// Remembers who made this server's latest writes: the store keeps only what was written. Safe for concurrent use.
-/// </summary>
+/// <summary>A ring buffer with the authors of this server's recent writes, which etcd does not record. Safe for concurrent use.</summary>
 internal sealed class WriterLog(TimeProvider time)
 {
     private const int WritesMax = 8192;
@@ -17,7 +15,7 @@ internal sealed class WriterLog(TimeProvider time)
         new (long, WritingRequest, int)[WritesMax];
     private long _count;
 
-    /// <summary>Names the request that later writes of the calling task belong to.</summary>
+    /// <summary>Attributes the later writes of the current async flow to this request.</summary>
     public void Begin(WritingRequest request) => _request.Value = request;
 
     public void Note(long revision)

@@ -7,13 +7,12 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>
-/// pods/binding and the older bindings: puts a pod on a node, once (upstream: pkg/registry/core/pod/storage BindingREST).
-/// </summary>
+/// <summary>Serves pods/binding and the legacy resource bindings: assigns an unscheduled pod to a node.</summary>
+/// <remarks>Kubernetes: pkg/registry/core/pod/storage BindingREST</remarks>
 internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pods, bool isSubresource, AdmissionChain admission,
     TimeProvider time) : ISubresourceEndpoint
 {
-    /// <summary>The older resource, which nothing stores. Rules of webhooks and policies can name it.</summary>
+    /// <summary>The legacy resource bindings. It is not stored, but rules of webhooks and policies can name it.</summary>
     private static readonly ResourceDefinition Bindings = new()
     {
         Group = "", Version = "v1", Kind = "Binding", Plural = "bindings", Singular = "binding", Namespaced = true,

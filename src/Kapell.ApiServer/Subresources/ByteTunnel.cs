@@ -5,12 +5,12 @@ using Kapell.Client;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>Carries bytes both ways between two connections until both ends have said all they had to say.</summary>
+/// <summary>Copies bytes in both directions between two connections until the stream ends.</summary>
 internal static class ByteTunnel
 {
     private const int BufferBytes = 32 * 1024;
 
-    /// <summary>How long the back end may still talk after the client has gone quiet.</summary>
+    /// <summary>How long the backend may keep sending after the client has half-closed.</summary>
     private static readonly TimeSpan LingerMax = TimeSpan.FromSeconds(30);
 
     public static async Task RelayAsync(Stream front, Stream back, TimeProvider time, CancellationToken cancellation)
@@ -20,7 +20,7 @@ internal static class ByteTunnel
         Task down = CopyAsync(back, front, stop.Token);
         if (await Task.WhenAny(up, down) == up && !down.IsCompleted)
         {
-            // The client has sent its last byte: say so to the back end, and wait for the rest of its answer.
+            // The client half-closed: pass that on to the backend, and wait for its remaining output.
             if (up.IsCompletedSuccessfully)
             {
                 await ShutdownAsync(back);
@@ -67,11 +67,11 @@ internal static class ByteTunnel
         }
         catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException or InvalidOperationException)
         {
-            // The back end was faster and is gone: nothing left to tell it.
+            // The backend has already closed the connection.
         }
     }
 
-    /// <summary>A broken connection is the usual end of a tunnel, not a fault.</summary>
+    /// <summary>Awaits a copy task and ignores connection errors, which are the normal end of a tunnel.</summary>
     private static async Task QuietAsync(Task copy)
     {
         try

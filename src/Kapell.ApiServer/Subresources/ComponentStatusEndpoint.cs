@@ -11,16 +11,16 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Subresources;
 
 /// <summary>
-/// Answers <c>kubectl get componentstatuses</c>: how the store is, and whether a scheduler and a controller manager work. A component works
-/// while it renews its lease, wherever it runs. Without such a lease, the server asks this machine's ports, as upstream does
-/// (pkg/registry/core/componentstatus).
+/// Serves <c>kubectl get componentstatuses</c>: the health of etcd, the scheduler and the controller manager. A component is healthy while
+/// it renews its leader lease, wherever it runs. Without a current lease, its localhost port is probed, as upstream does.
 /// </summary>
+/// <remarks>Kubernetes: pkg/registry/core/componentstatus</remarks>
 internal sealed class ComponentStatusEndpoint : ISubresourceEndpoint
 {
     private const string Plural = "componentstatuses";
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
-    /// <summary>For its columns; nothing of it is stored.</summary>
+    /// <summary>A definition used only for discovery and table columns; ComponentStatus is not stored.</summary>
     private static readonly ResourceDefinition Shown = new()
     {
         Group = "", Version = "v1", Kind = "ComponentStatus", Plural = Plural, Singular = "componentstatus", Namespaced = false,
@@ -43,10 +43,10 @@ internal sealed class ComponentStatusEndpoint : ISubresourceEndpoint
     private readonly TimeProvider _time;
     private readonly (string Name, Func<CancellationToken, Task<(bool IsWell, string Message)>> Ask)[] _components;
 
-    /// <param name="store">What is wrong with the store, or null.</param>
+    /// <param name="store">Checks etcd's health; returns the error, or null.</param>
     /// <param name="objects">Holds the components' leases.</param>
-    /// <param name="network">The way to the machine's own ports.</param>
-    /// <param name="time">For patience.</param>
+    /// <param name="network">Connects to the components' localhost ports.</param>
+    /// <param name="time">The clock for timeouts and lease expiry.</param>
     public ComponentStatusEndpoint(Func<CancellationToken, Task<string?>> store, IObjectStore objects, IBackendNetwork network,
         TimeProvider time)
     {
@@ -106,7 +106,9 @@ internal sealed class ComponentStatusEndpoint : ISubresourceEndpoint
             && found.Spec.Get("leaseDurationSeconds").TryGetInt32(out int seconds) && renewed.AddSeconds(seconds) > _time.GetUtcNow();
     }
 
-    /// <summary>Such ports show certificates that nobody has signed.</summary>
+    /// <summary>
+    /// Probes a component's /healthz on localhost. TLS is not verified, because these ports have self-signed certificates.
+    /// </summary>
     private static Func<CancellationToken, Task<(bool IsWell, string Message)>> Port(int port, IBackendNetwork network, TimeProvider time)
     {
         Uri url = new($"https://127.0.0.1:{port}/healthz");

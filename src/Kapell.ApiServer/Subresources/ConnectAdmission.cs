@@ -5,21 +5,21 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>Asks the webhooks and policies of users before somebody is connected to a pod, a node or a service.</summary>
+/// <summary>Runs admission webhooks and policies for CONNECT requests to pods, nodes and services.</summary>
 internal sealed class ConnectAdmission(IReadOnlyList<IAdmission> plugins, ResourceSet resources)
 {
-    // The fields of PodExecOptions and its likes that are no texts.
+    // The fields of PodExecOptions and similar kinds that are not strings.
     private static readonly string[] Flags = ["stdin", "stdout", "stderr", "tty"];
     private static readonly string[] Lists = ["command", "ports"];
 
-    /// <param name="kind">What the request's query is: PodExecOptions, NodeProxyOptions, ...</param>
-    /// <exception cref="StatusException">Somebody says no.</exception>
+    /// <param name="kind">The kind that the query parameters represent, such as PodExecOptions or NodeProxyOptions.</param>
+    /// <exception cref="StatusException">A webhook or policy denied the request.</exception>
     public async Task DemandAsync(HttpContext context, RequestInfo info, UserInfo user, GroupVersionKind kind,
         CancellationToken cancellation)
     {
         AdmissionRequest request = new()
         {
-            // The endpoint is one of its.
+            // CONNECT endpoints belong to built-in core resources, so Find cannot return null.
             Operation = AdmissionOperation.Connect, Definition = resources.Find("", info.Resource)!, Subresource = info.Subresource,
             Namespace = info.Namespace, Name = info.Name, User = user, Object = OptionsOf(context.Request.Query, kind),
             AuditAnnotations = context.AuditAnnotations(),

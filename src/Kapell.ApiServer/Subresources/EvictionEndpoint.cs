@@ -9,9 +9,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>
-/// pods/eviction: a graceful deletion that a disruption budget may refuse (upstream: pkg/registry/core/pod/storage/eviction.go).
-/// </summary>
+/// <summary>Serves pods/eviction: a graceful deletion that a PodDisruptionBudget may refuse.</summary>
+/// <remarks>Kubernetes: pkg/registry/core/pod/storage/eviction.go</remarks>
 internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition pods, ResourceDefinition? budgets, AdmissionChain admission,
     TimeProvider time) : ISubresourceEndpoint
 {
@@ -69,7 +68,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
 
     private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 
-    /// <summary>Takes one allowed disruption from the only budget that selects the pod, if there is one.</summary>
+    /// <summary>Decrements disruptionsAllowed of the PodDisruptionBudget that selects the pod, if there is one.</summary>
     private async Task SpendBudgetAsync(KubeObject pod, bool dryRun, CancellationToken cancellation)
     {
         if (budgets is null || pod.Status.Text("phase") is "Succeeded" or "Failed" or "Pending" || pod.IsDeleting)
@@ -102,7 +101,9 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         }, cancellation);
     }
 
-    /// <summary>A pod that is not ready counts for nothing, so that its going costs nothing (KEP-3017).</summary>
+    /// <summary>
+    /// True if the budget's unhealthyPodEvictionPolicy allows evicting an unready pod without using up a disruption (KEP-3017).
+    /// </summary>
     private static bool MayGoUnhealthy(KubeObject budget)
     {
         long desired = budget.Status.Long("desiredHealthy");

@@ -3,10 +3,8 @@ using System.Text;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>
-/// Finds the links of an HTML page and puts others in their place; every other character stays as it is (upstream: util/proxy/transport.go
-/// rewriteHTML). Comments, scripts and styles are passed over.
-/// </summary>
+/// <summary>Rewrites the links of an HTML page and leaves all other text unchanged. Comments, scripts and styles are skipped.</summary>
+/// <remarks>Kubernetes: apimachinery/pkg/util/proxy/transport.go rewriteHTML</remarks>
 internal static class HtmlLinks
 {
     private static readonly Dictionary<string, string[]> LinksOf = new(StringComparer.OrdinalIgnoreCase)
@@ -64,7 +62,7 @@ internal static class HtmlLinks
                 }
             }
 
-            // What stands in these is no HTML.
+            // The content of script and style elements is not HTML.
             if (name.Equals("script", StringComparison.OrdinalIgnoreCase) || name.Equals("style", StringComparison.OrdinalIgnoreCase))
             {
                 at = EndOf(html, "</" + name, at);
@@ -86,8 +84,8 @@ internal static class HtmlLinks
     }
 
     /// <summary>
-    /// The next attribute of the tag that <paramref name="at"/> is in; false, behind the tag, when there is
-    /// none. An attribute without a value has an empty one.
+    /// Reads the next attribute of the tag at <paramref name="at"/>. At the tag's end, returns false and moves past it. An attribute
+    /// without a value gets an empty range.
     /// </summary>
     private static bool NextAttribute(string html, ref int at, out string name, out Range value)
     {

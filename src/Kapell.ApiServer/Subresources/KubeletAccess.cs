@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>What the endpoints that talk to kubelets need.</summary>
+/// <summary>The dependencies that the endpoints for logs, exec and proxy share.</summary>
 internal sealed record KubeletAccess(IObjectStore Store, ResourceDefinition Pods, ResourceDefinition Nodes, KubeletTransport Transport,
     ProxyRequest Proxy)
 {

@@ -10,25 +10,24 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>Where a kubelet (or another back end) listens.</summary>
-/// <param name="SkipVerify">The caller wants no check of the kubelet's certificate (kubectl logs
-/// --insecure-skip-tls-verify-backend).</param>
+/// <summary>The address of a kubelet or another backend.</summary>
+/// <param name="SkipVerify">True to skip verifying the kubelet's certificate (kubectl logs --insecure-skip-tls-verify-backend).</param>
 internal record ProxyTarget(string Scheme, string Host, int Port, bool IsKubelet, bool SkipVerify = false)
 {
     public string Authority => (Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host) + ":" + Port;
 }
 
 /// <summary>
-/// A server that extends this one, behind a service. It proves itself with a certificate for its
-/// name, and this server with that of a front proxy.
+/// An aggregated API server behind a Service. Its certificate must be valid for <c>ServerName</c>; this server authenticates with its front
+/// proxy client certificate.
 /// </summary>
-/// <param name="Bundle">The authority of its certificate, base64 of PEM; empty for the machine's own.</param>
+/// <param name="Bundle">The CA bundle for its certificate, as base64-encoded PEM. Empty: the system's trust store.</param>
 internal sealed record ServiceTarget(string Address, int ServicePort, string ServerName, string Bundle, bool SkipsVerify)
     : ProxyTarget("https", Address, ServicePort, IsKubelet: false, SkipsVerify);
 
 /// <summary>
-/// Connections to kubelets: mutual TLS with --kubelet-client-certificate, the server's certificate checked against
-/// --kubelet-certificate-authority (not at all without one, as upstream). And plain ones to pods, services and other ports of nodes.
+/// Opens connections to kubelets, pods, services and node ports. Kubelets get mutual TLS with --kubelet-client-certificate; their
+/// certificate is verified only if --kubelet-certificate-authority is set, as upstream.
 /// </summary>
 internal sealed class KubeletTransport : IDisposable
 {
@@ -41,7 +40,7 @@ internal sealed class KubeletTransport : IDisposable
     private readonly Lazy<X509Certificate2?> _frontProxy;
     private readonly Lazy<X509Certificate2Collection?> _authorities;
 
-    // One pool of connections for each way to treat the other side.
+    // One connection pool per TLS mode.
     private readonly ConcurrentDictionary<(bool Secure, bool Kubelet, bool SkipVerify), HttpMessageInvoker> _invokers = new();
 
     public KubeletTransport(ServerOptions options, IBackendNetwork network)
@@ -58,8 +57,8 @@ internal sealed class KubeletTransport : IDisposable
     }
 
     /// <summary>
-    /// Sends a request whose answer is streamed. TLS is done by the connection, since a pod's
-    /// certificate is not checked while a kubelet's is.
+    /// Sends a request and streams its response. TLS is set up in the connect callback, because a kubelet's certificate is verified and a
+    /// pod's is not.
     /// </summary>
     public Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, ProxyTarget target, CancellationToken cancellation) =>
         _invokers.GetOrAdd((target.Scheme == "https", target.IsKubelet, target.SkipVerify), _ => Invoker(target)).SendAsync(request,
@@ -86,10 +85,11 @@ internal sealed class KubeletTransport : IDisposable
     }
 
     /// <summary>
-    /// Finds the address of a back end that a node or user has named, and refuses those that lead into a machine itself: loopback,
-    /// link-local, multicast. What comes back is the address that was checked (upstream: proxy/util IsProxyableHostname).
+    /// Resolves a backend address that a node or user supplied, and refuses loopback, link-local and multicast addresses (SSRF). Returns
+    /// the checked IP address, so that it is not resolved again.
     /// </summary>
-    /// <exception cref="StatusException">400.</exception>
+    /// <remarks>Kubernetes: pkg/proxy/util IsProxyableHostname</remarks>
+    /// <exception cref="StatusException">400: the address is not allowed.</exception>
     public async Task<ProxyTarget> GuardAsync(ProxyTarget target, CancellationToken cancellation)
     {
         IPAddress[] addresses = target.Host.Length == 0 ? [] : await _network.ResolveAsync(target.Host, cancellation);
@@ -149,7 +149,7 @@ internal sealed class KubeletTransport : IDisposable
             }
             catch (SocketException) when (i + 1 < addresses.Length)
             {
-                // The name has another address.
+                // Try the host's next address.
             }
         }
 
@@ -194,8 +194,8 @@ internal sealed class KubeletTransport : IDisposable
         }
         else
         {
-            // Upstream: without an authority for kubelets, and for pods and services, the peer's certificate is not checked.
-#pragma warning disable CA5359 // The operator chose so by leaving the flag out; upstream behaves the same.
+            // As upstream, certificates of pods and services are not verified, nor those of kubelets without a configured CA.
+#pragma warning disable CA5359 // Verification is off here by design, as in upstream.
             options.RemoteCertificateValidationCallback = static (_, _, _, _) => true;
 #pragma warning restore CA5359
         }
@@ -214,7 +214,7 @@ internal sealed class KubeletTransport : IDisposable
 
         if (target.SkipVerify)
         {
-#pragma warning disable CA5359 // insecureSkipTLSVerify of the APIService says so.
+#pragma warning disable CA5359 // The APIService sets insecureSkipTLSVerify.
             options.RemoteCertificateValidationCallback = static (_, _, _, _) => true;
 #pragma warning restore CA5359
         }

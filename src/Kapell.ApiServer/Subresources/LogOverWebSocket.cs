@@ -5,7 +5,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>Sends a stream of bytes as WebSocket messages; the client only listens (upstream: util/wsstream Reader).</summary>
+/// <summary>Sends a byte stream as WebSocket messages, one way to the client.</summary>
+/// <remarks>Kubernetes: util/wsstream Reader</remarks>
 internal static class LogOverWebSocket
 {
     private const string Binary = "binary.k8s.io";
@@ -20,7 +21,7 @@ internal static class LogOverWebSocket
         Task closed = WebSocketRequests.WaitForCloseAsync(socket, gone);
         try
         {
-            // An empty message first: the client sees that the log is open.
+            // An initial empty message signals to the client that the stream is open.
             await SendAsync(socket, protocol, default, gone.Token);
             byte[] buffer = new byte[BufferBytes];
             int length;
@@ -31,7 +32,7 @@ internal static class LogOverWebSocket
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException && gone.IsCancellationRequested)
         {
-            // Nobody listens any more.
+            // The client disconnected.
         }
 
         await WebSocketRequests.CloseAsync(socket, closed, gone, time);

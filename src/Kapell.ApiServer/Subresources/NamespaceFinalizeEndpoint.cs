@@ -7,7 +7,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>namespaces/finalize: the only way to change spec.finalizers; the last one gone ends a deleted namespace.</summary>
+/// <summary>
+/// Serves namespaces/finalize, the only way to change spec.finalizers. Removing the last finalizer completes the deletion of a terminating
+/// namespace.
+/// </summary>
 internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefinition namespaces, AdmissionChain admission)
     : ISubresourceEndpoint
 {
@@ -53,7 +56,7 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
             try
             {
                 written = await store.UpdateAsync(
-                    // An update has an object.
+                    // request.Object is never null in an update.
                     namespaces, key, PreconditionsOf(wanted, current), o => dryRun ? null : WithFinalizers(o, request.Object!),
                     cancellation);
                 context.AddWarnings(request.Warnings);
@@ -62,7 +65,7 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
             catch (StatusException e) when (e.IsConflict && wanted.Object("metadata").Text("resourceVersion").Length == 0
                 && wanted.Object("metadata").Text("uid") is var uid && (uid.Length == 0 || uid == current.Uid))
             {
-                // Somebody else wrote meanwhile: admission judges the new state.
+                // A concurrent write caused a conflict: run admission again on the new state.
             }
         }
 

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>nodes/proxy, pods/proxy and services/proxy: a plain HTTP reverse proxy; the name may be <c>scheme:name:port</c>.</summary>
+/// <summary>Serves nodes/proxy, pods/proxy and services/proxy as an HTTP reverse proxy. The name may be <c>scheme:name:port</c>.</summary>
 internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access, ResourceSet resources, ConnectAdmission admission,
     ulong seed) : ISubresourceEndpoint
 {
@@ -32,7 +32,8 @@ internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access,
         if (rest.Length == 0 && (HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method))
             && context.Request.Headers.Upgrade.Count == 0)
         {
-            // Relative links of the page only work below a slash (upstream: proxyRedirectsforRootPath).
+            // Redirect to a trailing slash, which the page's relative links need.
+            // Kubernetes: apimachinery/pkg/util/proxy proxyRedirectsforRootPath
             context.Response.StatusCode = StatusCodes.Status301MovedPermanently;
             context.Response.Headers.Location = prefix + "/" + context.Request.QueryString.ToUriComponent();
             return;
@@ -52,8 +53,8 @@ internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access,
         await access.Proxy.ForwardAsync(context, target, path, Resource, info.Name, links, cancellation);
     }
 
-    /// <summary>Everything after <c>/proxy</c>, as the client escaped it; empty, or from a slash on.</summary>
-    /// <param name="prefix">The path up to there.</param>
+    /// <summary>The escaped path after <c>/proxy</c>: empty, or beginning with a slash.</summary>
+    /// <param name="prefix">The path up to and including <c>/proxy</c>.</param>
     private static string RestOf(HttpContext context, RequestInfo info, out string prefix)
     {
         string raw = context.Request.Path.ToUriComponent();

@@ -2,7 +2,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>Container names in upstream's words (pkg/registry/core/pod/strategy.go).</summary>
+/// <summary>Selects and validates the container for logs, exec and attach, with upstream's error messages.</summary>
+/// <remarks>Kubernetes: pkg/registry/core/pod/strategy.go</remarks>
 internal static class PodContainers
 {
     public static string Choose(KubeObject pod, string wanted)

@@ -6,7 +6,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>pods/log: the kubelet's log, streamed.</summary>
+/// <summary>Serves pods/log by streaming the container's log from the kubelet.</summary>
 internal sealed class PodLogEndpoint(KubeletAccess access) : ISubresourceEndpoint
 {
     private static readonly string[] BoolOptions = ["follow", "previous", "timestamps"];
@@ -35,7 +35,8 @@ internal sealed class PodLogEndpoint(KubeletAccess access) : ISubresourceEndpoin
         string node = pod.Spec.Text("nodeName");
         if (node.Length == 0)
         {
-            // Not yet on a node: nothing was logged (upstream: LogLocation returns no location).
+            // An unscheduled pod has no log yet: answer 204.
+            // Kubernetes: pkg/registry/core/pod/strategy.go LogLocation
             context.Response.StatusCode = StatusCodes.Status204NoContent;
             return;
         }

@@ -41,7 +41,8 @@ internal sealed class PodTunnelEndpoint(string subresource, string kind, Kubelet
             cancellation);
     }
 
-    /// <summary>A WebSocket begins with GET, yet it does what POST does (upstream: AuthorizePodWebsocketUpgradeCreatePermission).</summary>
+    /// <summary>Requires the verb create: a WebSocket upgrade is a GET, but has the same effect as the POST.</summary>
+    /// <remarks>Kubernetes: feature gate AuthorizePodWebsocketUpgradeCreatePermission</remarks>
     private async ValueTask DemandCreateAsync(RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
         AuthorizationAttributes wanted = AuthorizationAttributes.Of(user, info) with { Verb = "create" };

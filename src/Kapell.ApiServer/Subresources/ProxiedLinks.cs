@@ -4,16 +4,14 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>
-/// Makes pages that were written for a server's root work below the proxy's path: links and redirects within the same host get the path
-/// in front (upstream: util/proxy/transport.go).
-/// </summary>
-/// <param name="Prefix">The request's path without what the back end sees: <c>/api/v1/namespaces/d/services/s/proxy</c>.</param>
-/// <param name="BackHost">The back end's host and port.</param>
-/// <param name="FrontHost">What the client calls this server.</param>
+/// <summary>Rewrites a proxied page's same-host links and redirects, so that they work below the proxy's path.</summary>
+/// <remarks>Kubernetes: apimachinery/pkg/util/proxy/transport.go</remarks>
+/// <param name="Prefix">The proxy's path, such as <c>/api/v1/namespaces/d/services/s/proxy</c>.</param>
+/// <param name="BackHost">The backend's host and port.</param>
+/// <param name="FrontHost">The Host header of the client's request.</param>
 internal sealed record ProxiedLinks(string Prefix, string BackHost, string FrontHost)
 {
-    /// <summary>Larger pages go through as they are: nobody reads them in a browser.</summary>
+    /// <summary>The size limit for rewriting. Larger pages are unlikely to be read in a browser, and pass through unchanged.</summary>
     private const int PageBytesMax = 16 * 1024 * 1024;
 
     public string Rewrite(string link)
@@ -35,7 +33,7 @@ internal sealed record ProxiedLinks(string Prefix, string BackHost, string Front
 
     private string Move(string path) => path.StartsWith(Prefix, StringComparison.Ordinal) ? path : Prefix + path;
 
-    /// <summary>Sends the page on. False: it is none that can be changed, and nothing has been read.</summary>
+    /// <summary>Sends an HTML response with rewritten links. False, without reading the body, if it cannot be rewritten.</summary>
     public async Task<bool> TrySendPageAsync(HttpContext context, HttpResponseMessage response, CancellationToken cancellation)
     {
         string encoding = string.Join(',', response.Content.Headers.ContentEncoding);
@@ -71,7 +69,7 @@ internal sealed record ProxiedLinks(string Prefix, string BackHost, string Front
         context.Response.Headers.ContentEncoding = default;
         context.Response.ContentLength = null;
         bool whole = length <= PageBytesMax;
-        // Latin-1 keeps every byte, whatever the page is written in.
+        // Latin-1 round-trips every byte, whatever the page's encoding is.
         ReadOnlyMemory<byte> first = whole
             ? Encoding.Latin1.GetBytes(HtmlLinks.Rewrite(Encoding.Latin1.GetString(page, 0, length), Rewrite))
             : page.AsMemory(0, length);

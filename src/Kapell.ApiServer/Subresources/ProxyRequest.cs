@@ -13,22 +13,25 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
 {
     private const int ErrorBytesMax = 50_000;
 
-    // Fields of one connection (RFC 9110 §7.6.1). The caller's credentials are gone already.
+    // Hop-by-hop headers (RFC 9110 §7.6.1). The caller's credentials were removed earlier.
     private static readonly HashSet<string> NotForwarded = new(StringComparer.OrdinalIgnoreCase)
     {
         "Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection", "TE", "Trailer", "Transfer-Encoding",
         "Upgrade", "Host", "Content-Length",
     };
 
-    // What a back end allows other sites is not for it to allow in our name (upstream: corsRemovingTransport).
+    // A backend's CORS headers are removed, because they would grant access to the API server's origin.
+    // Kubernetes: apimachinery/pkg/util/proxy corsRemovingTransport
     private static readonly HashSet<string> OfOtherOrigins = new(StringComparer.OrdinalIgnoreCase)
     {
         "Access-Control-Allow-Credentials", "Access-Control-Allow-Headers", "Access-Control-Allow-Methods", "Access-Control-Allow-Origin",
     };
 
-    /// <param name="pathAndQuery">Begins with a slash, already escaped.</param>
-    /// <param name="links">For a plain proxy, which passes every answer on: how to make its links work here. Null for logs and exec:
-    /// answers of 300 and more become a Status.</param>
+    /// <param name="pathAndQuery">The escaped path and query, beginning with a slash.</param>
+    /// <param name="links">
+    /// The link rewriter for the proxy subresources, which pass every response on. Null for logs and exec, where a status of 300 or more
+    /// becomes a Status error.
+    /// </param>
     public async Task ForwardAsync(
         HttpContext context, ProxyTarget target, string pathAndQuery, GroupResource resource, string name, ProxiedLinks? links,
         CancellationToken cancellation)
@@ -50,7 +53,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
         }
     }
 
-    /// <summary>Sends what a kubelet streams as WebSocket messages.</summary>
+    /// <summary>Streams a kubelet's log response to the client as WebSocket messages.</summary>
     public async Task ForwardLogAsync(HttpContext context, ProxyTarget target, string pathAndQuery, GroupResource resource, string name,
         CancellationToken cancellation)
     {
@@ -113,7 +116,8 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
 
         if (links is not null)
         {
-            // The back end hears how its client got here (upstream: httputil.ReverseProxy and util/proxy/transport.go).
+            // Pass the client's host, URI and address to the backend, as Go's httputil.ReverseProxy does.
+            // Kubernetes: apimachinery/pkg/util/proxy/transport.go
             request.Headers.Host = context.Request.Host.Value;
             request.Headers.TryAddWithoutValidation("X-Forwarded-Uri", links.Prefix + pathAndQuery.Split('?')[0]);
             request.Headers.TryAddWithoutValidation("X-Forwarded-For", ClientAddress.Of(context));
@@ -158,7 +162,8 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
         ResponseHead head = await ResponseHead.ReadAsync(back, cancellation);
         if (head.Code != StatusCodes.Status101SwitchingProtocols)
         {
-            // The refusal goes on as it is: clients print its text. Upstream: UpgradeAwareHandler writes the backend's response through.
+            // Pass a refused upgrade's response through unchanged, because clients print its text.
+            // Kubernetes: apimachinery/pkg/util/proxy UpgradeAwareHandler
             string text = await head.ReadBodyAsync(back, ErrorBytesMax, cancellation);
             context.Response.StatusCode = head.Code;
             context.Response.ContentType =
@@ -206,7 +211,8 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
         return (context.Request.Method is "POST" or "PUT" ? head.Add("Content-Length", "0") : head).ToBytes();
     }
 
-    /// <summary>Upstream: registry/generic/rest/response_checker.go.</summary>
+    /// <summary>Translates a backend's error response into a Status.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/registry/generic/rest/response_checker.go</remarks>
     private static Status ErrorOf(int code, string? phrase, string text, GroupResource resource, string name)
     {
         text = text.TrimEnd('\n', '\r');
@@ -246,7 +252,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
                     return;
                 }
 
-                // Flushed each time: a follower of a log wants each line now.
+                // Flush each chunk, so that a followed log is not delayed.
                 await to.WriteAsync(buffer.AsMemory(0, length), cancellation);
                 await to.FlushAsync(cancellation);
             }

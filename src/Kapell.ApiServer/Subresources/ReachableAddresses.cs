@@ -3,10 +3,10 @@ using System.Net.Sockets;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>Tells addresses of other machines and pods from those that mean something else on every machine.</summary>
+/// <summary>Distinguishes unicast addresses from loopback, link-local, multicast, broadcast and unspecified ones.</summary>
 internal static class ReachableAddresses
 {
-    /// <summary>As Go's net.IP.IsGlobalUnicast: private ranges count.</summary>
+    /// <summary>Like Go's net.IP.IsGlobalUnicast, which is also true for private ranges.</summary>
     public static bool IsGlobalUnicast(IPAddress address)
     {
         IPAddress plain = address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>The head of an HTTP/1.1 answer read from a raw connection, with whatever bytes came after it.</summary>
+/// <summary>The head of an HTTP/1.1 response read from a raw connection. <c>Rest</c> holds the bytes that were read beyond it.</summary>
 internal sealed record ResponseHead(int Code, string Reason, IReadOnlyList<(string Name, string Value)> Headers, ReadOnlyMemory<byte> Rest)
 {
     private const int BytesMax = 64 * 1024;
@@ -31,7 +31,7 @@ internal sealed record ResponseHead(int Code, string Reason, IReadOnlyList<(stri
         throw new IOException($"the backend's response head is larger than {BytesMax} bytes");
     }
 
-    /// <summary>What is left of the body up to a limit; for errors only.</summary>
+    /// <summary>Reads the body of an error response as text, up to <paramref name="bytesMax"/>.</summary>
     public async Task<string> ReadBodyAsync(Stream stream, int bytesMax, CancellationToken cancellation)
     {
         string stated = Headers.FirstOrDefault(h => h.Name.Equals("Content-Length", StringComparison.OrdinalIgnoreCase)).Value ?? "";

@@ -9,7 +9,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
 
-/// <summary>serviceaccounts/token: issues a bound token (upstream: pkg/registry/core/serviceaccount/storage/token.go).</summary>
+/// <summary>Serves serviceaccounts/token (TokenRequest): issues a bound service account token.</summary>
+/// <remarks>Kubernetes: pkg/registry/core/serviceaccount/storage/token.go</remarks>
 internal sealed class TokenRequestEndpoint(
     ServiceAccountTokens tokens, IObjectLookup objects, IObjectStore store, ResourceSet resources, AdmissionChain admission,
     TimeSpan lifeMax, bool extendsProjected, TimeProvider time) : ISubresourceEndpoint
@@ -19,9 +20,10 @@ internal sealed class TokenRequestEndpoint(
     private const long SecondsMin = 600;
 
     /// <summary>
-    /// The lifetime that kubelets ask for in projected volumes. Such tokens are accepted for a year, because old clients read them only at
-    /// their start (upstream: WarnOnlyBoundTokenExpirationSeconds).
+    /// The lifetime that kubelets request for projected volumes. Such tokens are extended to a year, because old clients read them only at
+    /// startup.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/serviceaccount WarnOnlyBoundTokenExpirationSeconds</remarks>
     private const long SecondsOfProjected = 3607;
 
     private static readonly TimeSpan Extended = TimeSpan.FromDays(365);
@@ -156,7 +158,7 @@ internal sealed class TokenRequestEndpoint(
         return order;
     }
 
-    /// <summary>Straight from the store: a token must not be issued for what memory still believes in.</summary>
+    /// <summary>Reads from the store, not the cache, so that no token is issued for an object that was just deleted.</summary>
     private async Task<KubeObject> FindAsync(string resource, string space, string name, CancellationToken cancellation)
     {
         KubeObject? found = resources.Find("", resource) is { } definition

@@ -9,9 +9,10 @@ using OpenTelemetry.Trace;
 namespace Kapell.ApiServer.Tracing;
 
 /// <summary>
-/// A span for each authenticated request, exported in batches by OpenTelemetry's protocol. No request waits for the collector, and what it
-/// does not take is dropped.
+/// Creates a span for each authenticated request, and exports the spans in batches over OTLP. No request waits for the collector; spans
+/// that it does not accept are dropped. Names and attributes are upstream's.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/traces.go</remarks>
 /// <remarks>Names and attributes are upstream's: endpoints/filters/traces.go.</remarks>
 internal sealed class RequestTraces : IDisposable
 {
@@ -19,7 +20,7 @@ internal sealed class RequestTraces : IDisposable
     private readonly ActivitySource _source = new(SourceName);
     private readonly TracerProvider _provider;
 
-    /// <param name="instance">Tells this server's spans from those of the cluster's other API servers.</param>
+    /// <param name="instance">The service instance ID, which distinguishes this API server's spans from those of the others.</param>
     public RequestTraces(TracingSettings settings, string instance)
         : this(settings.SamplingPerMillion, instance, builder => builder.AddOtlpExporter(
             exporter => (exporter.Endpoint, exporter.Protocol) = (settings.Collector, OtlpExportProtocol.Grpc)))
@@ -42,7 +43,7 @@ internal sealed class RequestTraces : IDisposable
         bool hasParent = ActivityContext.TryParse(
             request.Headers.TraceParent.ToString(), request.Headers.TraceState.ToString(), isRemote: true, out ActivityContext parent);
 
-        // Only privileged clients continue their trace: any other could have all its requests sampled. Theirs is linked instead.
+        // Only privileged clients may continue their trace; any other could force sampling of all its requests, so its span is linked.
         bool continues = hasParent && (user.Groups.Contains("system:masters") || user.Groups.Contains("system:monitoring"));
         Activity.Current = null; // Kestrel's own activity has adopted the header already
         Activity? span = _source.StartActivity(
@@ -76,7 +77,7 @@ internal sealed class RequestTraces : IDisposable
         Activity.Current is { Recorded: true } current && current.Source == _source
             ? _source.StartActivity(name, ActivityKind.Client) : null;
 
-    /// <summary>Sends the remaining spans, for some seconds at most.</summary>
+    /// <summary>Flushes the remaining spans, waiting a few seconds at most.</summary>
     public void Dispose()
     {
         _provider.Dispose();

@@ -4,8 +4,8 @@ using Kapell.Etcd.Client;
 namespace Kapell.ApiServer.Tracing;
 
 /// <summary>
-/// Gives each call that a sampled request makes to the store a span. .NET's HTTP client passes the current span on in the header
-/// <c>traceparent</c>, so a store that traces too continues the trace.
+/// Creates a span for each etcd call of a sampled request. .NET's HTTP client propagates it in the <c>traceparent</c> header, so an etcd
+/// with tracing continues the trace.
 /// </summary>
 internal sealed class TracedStore(IEtcdClient etcd, RequestTraces traces) : IEtcdClient
 {
@@ -17,7 +17,7 @@ internal sealed class TracedStore(IEtcdClient etcd, RequestTraces traces) : IEtc
     public Task<long> LeaseGrantAsync(long seconds, CancellationToken cancel) =>
         CallAsync("Lease", "LeaseGrant", () => etcd.LeaseGrantAsync(seconds, cancel));
 
-    // Only background tasks make the other calls.
+    // The remaining calls come only from background tasks, which are not traced.
     public Task CompactAsync(long revision, CancellationToken cancel) => etcd.CompactAsync(revision, cancel);
 
     public Task<long> LeaseKeepAliveAsync(long lease, CancellationToken cancel) => etcd.LeaseKeepAliveAsync(lease, cancel);

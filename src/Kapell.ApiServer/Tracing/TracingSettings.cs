@@ -6,14 +6,14 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Tracing;
 
 /// <summary>A TracingConfiguration, the file of <c>--tracing-config-file</c>.</summary>
-/// <param name="Collector">Takes OTLP by gRPC, without TLS.</param>
-/// <param name="SamplingPerMillion">The share of requests that begin a trace, of those for which no trusted client has decided.</param>
+/// <param name="Collector">The OTLP collector, reached over gRPC without TLS.</param>
+/// <param name="SamplingPerMillion">The sampling rate for requests without a trusted parent span.</param>
 internal sealed record TracingSettings(Uri Collector, long SamplingPerMillion)
 {
     public const long Million = 1_000_000;
     private const string Rate = "samplingRatePerMillion";
 
-    /// <exception cref="FormatException">With the file, the field and what is wrong.</exception>
+    /// <exception cref="FormatException">The file is invalid; the message names the field.</exception>
     public static TracingSettings Parse(string path, ReadOnlySpan<byte> content)
     {
         JsonObject file = ConfigurationFile.Parse(path, content, "TracingConfiguration", "v1", "v1beta1", "v1alpha1");

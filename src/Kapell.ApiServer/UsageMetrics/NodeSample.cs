@@ -4,10 +4,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.UsageMetrics;
 
-/// <summary>What a container, or a whole node, had used by a moment.</summary>
+/// <summary>The cumulative CPU time and the working set of a container or node at one time.</summary>
 internal readonly record struct UsageReading(DateTimeOffset Time, ulong CpuNanoSeconds, ulong MemoryBytes);
 
-/// <summary>What a kubelet says of its node and its containers at one moment (<c>/stats/summary</c>).</summary>
+/// <summary>One <c>/stats/summary</c> of a kubelet: the usage of its node and containers.</summary>
 internal sealed class NodeSample
 {
     private NodeSample(UsageReading node, IReadOnlyDictionary<(ObjectKey Pod, string Container), UsageReading> containers) =>
@@ -17,7 +17,7 @@ internal sealed class NodeSample
 
     public IReadOnlyDictionary<(ObjectKey Pod, string Container), UsageReading> Containers { get; }
 
-    /// <exception cref="JsonException">It is no such summary.</exception>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
     public static NodeSample Parse(ReadOnlyMemory<byte> json)
     {
         using JsonDocument document = JsonDocument.Parse(json);

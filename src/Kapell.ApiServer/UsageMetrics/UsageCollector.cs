@@ -8,12 +8,12 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.UsageMetrics;
 
-/// <summary>The CPU that something uses per second, and its memory.</summary>
+/// <summary>The CPU rate and the memory use of a container or node over a time window.</summary>
 internal readonly record struct Usage(ulong NanoCores, ulong MemoryBytes, DateTimeOffset Time, TimeSpan Window);
 
 /// <summary>
-/// Asks kubelets what their containers use, but only while somebody wants to know. A rate needs two looks, so the first question waits
-/// for the second look.
+/// Scrapes resource usage from kubelets, but only while clients request metrics. A CPU rate needs two samples, so the first request waits
+/// for the second scrape.
 /// </summary>
 internal sealed class UsageCollector(IObjectStore store, ResourceDefinition nodes, KubeletTransport transport, TimeProvider time)
 {
@@ -27,7 +27,7 @@ internal sealed class UsageCollector(IObjectStore store, ResourceDefinition node
     private readonly SemaphoreSlim _look = new(1, 1);
     private DateTimeOffset _askedAt = DateTimeOffset.MinValue, _lookedAt = DateTimeOffset.MinValue;
 
-    /// <summary>The usage of nodes; one that does not answer is left out.</summary>
+    /// <summary>The usage by node. Nodes whose kubelet did not answer are left out.</summary>
     public async Task<IReadOnlyDictionary<string, Usage>> NodesAsync(CancellationToken cancellation)
     {
         await FreshAsync(cancellation);
@@ -45,7 +45,7 @@ internal sealed class UsageCollector(IObjectStore store, ResourceDefinition node
             .ToLookup(static c => c.Pod, static c => (c.Container, c.Usage));
     }
 
-    /// <summary>Goes on looking while somebody is interested.</summary>
+    /// <summary>Scrapes periodically while metrics were requested recently, and otherwise drops the samples.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         while (true)
@@ -65,7 +65,7 @@ internal sealed class UsageCollector(IObjectStore store, ResourceDefinition node
     private static Usage Rate(UsageReading before, UsageReading now)
     {
         double seconds = (now.Time - before.Time).TotalSeconds;
-        // A container that was started again counts from zero.
+        // A restarted container's CPU counter starts at zero again.
         ulong used = now.CpuNanoSeconds >= before.CpuNanoSeconds ? now.CpuNanoSeconds - before.CpuNanoSeconds : now.CpuNanoSeconds;
         return new Usage(seconds > 0 ? (ulong)(used / seconds) : 0, now.MemoryBytes, now.Time, now.Time - before.Time);
     }
@@ -81,8 +81,7 @@ internal sealed class UsageCollector(IObjectStore store, ResourceDefinition node
         }
     }
 
-    /// <param name="unless">Somebody else has looked within this time.</param>
-    /// <param name="cancellation">Ends it.</param>
+    /// <summary>Scrapes all kubelets, unless the last scrape was within <paramref name="unless"/>.</summary>
     private async Task LookAsync(TimeSpan unless, CancellationToken cancellation)
     {
         await _look.WaitAsync(cancellation);

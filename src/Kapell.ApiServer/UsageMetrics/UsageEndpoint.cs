@@ -7,8 +7,8 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.UsageMetrics;
 
 /// <summary>
-/// metrics.k8s.io/v1beta1: what <c>kubectl top</c> and autoscalers ask. An APIService of that
-/// name, such as metrics-server's, takes its place.
+/// Serves metrics.k8s.io/v1beta1 for <c>kubectl top</c> and autoscalers. An APIService for that group version, such as metrics-server's,
+/// replaces it.
 /// </summary>
 /// <param name="plural">nodes or pods.</param>
 internal sealed class UsageEndpoint(string plural, UsageCollector usage, IObjectStore store, ResourceDefinition objects)

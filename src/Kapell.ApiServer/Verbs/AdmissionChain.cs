@@ -2,7 +2,7 @@ using Kapell.ApiServer.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Runs the plugins in order, and their undoing when the request fails after all.</summary>
+/// <summary>Runs the admission plugins in order, and their rollback actions if the request fails later.</summary>
 internal sealed class AdmissionChain(IReadOnlyList<IAdmission> plugins)
 {
     public async Task MutateAsync(AdmissionRequest request, CancellationToken cancellation)
@@ -27,12 +27,12 @@ internal sealed class AdmissionChain(IReadOnlyList<IAdmission> plugins)
         }
     }
 
-    /// <summary>Gives back what the plugins took, newest first.</summary>
+    /// <summary>Runs the plugins' rollback actions, newest first.</summary>
     public static async Task UndoAsync(AdmissionRequest request)
     {
         for (int i = request.OnFailure.Count - 1; i >= 0; i--)
         {
-            // The caller may have gone away already; what was taken is given back all the same.
+            // Not cancellable: allocations must be released even if the client has disconnected.
             await request.OnFailure[i](CancellationToken.None);
         }
 

@@ -9,12 +9,12 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Bodies to objects of an expected kind, as strict as the request wants.</summary>
+/// <summary>Decodes request bodies into objects of an expected kind, honoring the request's fieldValidation.</summary>
 internal sealed class Decoder(SchemaSet schemas)
 {
     private const string UnknownField = "unknown field \"";
 
-    /// <summary>The schema of a kind; null when the program has none (then anything goes through).</summary>
+    /// <summary>The schema of a built-in kind; null if there is none, in which case bodies are not checked.</summary>
     public TypeSchema? SchemaOf(GroupVersionKind kind) => schemas.Find(kind);
 
     public TypeSchema? SchemaOf(ResourceDefinition definition) => definition.Custom?.Typed ?? schemas.Find(definition.SchemaName);
@@ -71,9 +71,7 @@ internal sealed class Decoder(SchemaSet schemas)
         return obj;
     }
 
-    /// <summary>
-    /// Decodes an apply's configuration: who applies must know the fields, so that an unknown one fails whatever is asked for.
-    /// </summary>
+    /// <summary>Decodes a server-side apply configuration. Unknown fields always fail, regardless of fieldValidation.</summary>
     /// <exception cref="StatusException">400; 500 for unknown fields, as upstream.</exception>
     public JsonObject Applied(byte[] json, GroupVersionKind expected, TypeSchema schema, VerbRequest request)
     {
@@ -108,9 +106,11 @@ internal sealed class Decoder(SchemaSet schemas)
         });
     }
 
-    /// <summary>Checks what a patch has made of an object.</summary>
-    /// <param name="shown">What upstream calls the invalid value: the patched document, or a strategic patch itself.</param>
-    /// <param name="ofPatch">What strict decoding said of the patch itself.</param>
+    /// <summary>Decodes and checks the result of a patch.</summary>
+    /// <param name="shown">
+    /// Returns the invalid value for upstream's error message: the patched document, or a strategic merge patch itself.
+    /// </param>
+    /// <param name="ofPatch">The strict decoding errors of the patch itself.</param>
     /// <exception cref="StatusException">422 about the field <c>patch</c>, as upstream.</exception>
     public JsonObject Patched(JsonObject raw, TypeSchema? schema, VerbRequest request, Func<string> shown, IReadOnlyList<string> ofPatch)
     {
@@ -134,7 +134,7 @@ internal sealed class Decoder(SchemaSet schemas)
         }
         catch (StatusException e) when (e.Status.Code == 400)
         {
-            // The fault itself, without the sentence about the body's kind.
+            // Keep only the JSON error, without the prefix about the body's kind.
             int at = e.Message.IndexOf(": json: ", StringComparison.Ordinal);
             throw InvalidPatch(shown(), at < 0 ? e.Message : e.Message[(at + 2)..]);
         }
@@ -147,10 +147,8 @@ internal sealed class Decoder(SchemaSet schemas)
     private static StatusException InvalidPatch(string shown, string why) => new(Status.Invalid(
         new GroupKind("", ""), "", [FieldError.Invalid(FieldPath.New("patch"), shown, why)]));
 
-    /// <summary>
-    /// The body must say it is what the URL stands for, or say nothing; what it leaves out is taken as expected (upstream: serializer
-    /// json.go gvkWithDefaults, then conversion, then AcceptsGroupVersion).
-    /// </summary>
+    /// <summary>Checks that the body's apiVersion and kind match the URL; missing ones default to the expected values.</summary>
+    /// <remarks>Kubernetes: serializer json.go gvkWithDefaults, then conversion, then AcceptsGroupVersion</remarks>
     private void CheckKind(byte[] json, GroupVersionKind expected)
     {
         (string apiVersion, string kind) = ReadKind(json);
@@ -174,7 +172,7 @@ internal sealed class Decoder(SchemaSet schemas)
             : $"{given.Kind} in version \"{given.Version}\" cannot be handled as a {expected.Kind}: {why}"));
     }
 
-    /// <summary>Where upstream keeps the types all versions of a group convert to.</summary>
+    /// <summary>The Go package of a group's internal types, which upstream's error messages name.</summary>
     private static string InternalPackage(string group) => group is "" or "events.k8s.io" ? "core" : group.Split('.')[0];
 
     private static (string ApiVersion, string Kind) ReadKind(byte[] json)
@@ -206,7 +204,7 @@ internal sealed class Decoder(SchemaSet schemas)
         }
         catch (JsonException)
         {
-            // The real decoder says what is wrong, in its words.
+            // Invalid JSON is reported later by the full decoder.
             return ("", "");
         }
 

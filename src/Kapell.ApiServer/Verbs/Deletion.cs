@@ -6,11 +6,12 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Delete with grace, finalizers and propagation (upstream: store.go Delete, registry/rest/delete.go).</summary>
+/// <summary>Implements delete, with grace periods, finalizers and propagation policies.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/registry generic/registry/store.go Delete, rest/delete.go</remarks>
 internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
 {
-    /// <param name="Object">The last or the marked state.</param>
-    /// <param name="Removed">False: only marked, something still holds it.</param>
+    /// <param name="Object">The object's last state, or its state with the deletionTimestamp.</param>
+    /// <param name="Removed">False if the object is only marked for deletion, because of a grace period or finalizers.</param>
     public readonly record struct Outcome(StoredObject Object, bool Removed);
 
     public async Task<Outcome> DeleteAsync(VerbRequest request, DeleteOptions options)
@@ -99,7 +100,9 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
         }
     }
 
-    /// <summary>What is to be done; for <see cref="Plan.Mark"/> the object has been changed to what is to be stored.</summary>
+    /// <summary>
+    /// Decides what a delete does. For <see cref="Plan.Mark"/>, <paramref name="obj"/> is changed to the state to be stored.
+    /// </summary>
     internal static Plan Decide(ResourceDefinition definition, JsonObject obj, DeleteOptions options, DateTimeOffset now)
     {
         JsonObject metadata = ObjectMeta.Of(obj);
@@ -157,9 +160,8 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
         metadata["deletionGracePeriodSeconds"] = asked;
     }
 
-    /// <summary>
-    /// Finalizers for the garbage collector, as the propagation policy says (store.go deletionFinalizersForGarbageCollection).
-    /// </summary>
+    /// <summary>Sets the orphan and foregroundDeletion finalizers according to the propagation policy; true if they changed.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/registry/generic/registry/store.go deletionFinalizersForGarbageCollection</remarks>
     private static bool UpdateFinalizers(JsonObject metadata, DeleteOptions options, bool orphansDependents)
     {
         List<string> finalizers = ObjectMeta.Finalizers(metadata);
@@ -226,10 +228,10 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
         }
     }
 
-    /// <summary>What a delete comes to.</summary>
+    /// <summary>The action that a delete request results in.</summary>
     internal enum Plan
     {
-        /// <summary>It is on its way already.</summary>
+        /// <summary>The object is already terminating, and the request changes nothing.</summary>
         Nothing,
         Mark,
         Remove,

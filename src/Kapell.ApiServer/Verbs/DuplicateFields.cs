@@ -3,13 +3,13 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Names that stand twice in one object of a JSON text, in upstream's words for strict decoding (sigs.k8s.io/json).</summary>
+/// <summary>Finds duplicate keys in JSON objects, and reports them as upstream's strict decoding does (sigs.k8s.io/json).</summary>
 internal static class DuplicateFields
 {
-    /// <summary>More than this tell nobody more.</summary>
+    /// <summary>The maximum number of duplicates reported for one body.</summary>
     private const int ReportedMax = 100;
 
-    /// <param name="json">A text that has been parsed before: its depth is bounded.</param>
+    /// <param name="json">JSON that was already parsed once, so that its depth is known to be bounded.</param>
     public static List<string> In(byte[] json)
     {
         List<string> found = [];

@@ -4,10 +4,10 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Keeps <c>metadata.managedFields</c> of every write that is not an apply (upstream: fieldmanager).</summary>
+/// <summary>Updates <c>metadata.managedFields</c> on every write other than server-side apply, like upstream's field manager.</summary>
 internal sealed class FieldOwnership(SchemaSet schemas)
 {
-    /// <summary>Notes who changed which fields in <paramref name="next"/> against <paramref name="old"/>.</summary>
+    /// <summary>Records the request's field manager as the owner of the fields that differ between the old and the new object.</summary>
     public void OnWrite(VerbRequest request, JsonObject? old, JsonObject next)
     {
         if (!request.FieldsAreTracked && (request.Definition.Custom?.Typed ?? schemas.Find(request.Definition.SchemaName)) is { } schema)

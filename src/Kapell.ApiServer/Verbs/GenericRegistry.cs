@@ -6,21 +6,21 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>
-/// Create and update over any <see cref="ResourceDefinition"/> (upstream: registry/generic/registry/store.go and
-/// endpoints/handlers). Deletes are in <see cref="Deletion"/>.
-/// </summary>
+/// <summary>Implements create and update for any <see cref="ResourceDefinition"/>. Delete is in <see cref="Deletion"/>.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/registry/generic/registry/store.go, endpoints/handlers</remarks>
 internal sealed class GenericRegistry(
     AdmissionChain admission, EtcdStorage storage, StoreMirror mirror, FieldOwnership ownership, Func<int, int> randomBelow)
 {
     private const int GeneratedNameAttempts = 8;
     private static readonly FieldPath MetadataPath = FieldPath.New("metadata");
 
-    /// <summary>(current or null) to the object wanted. May run several times, each time with a private copy.</summary>
+    /// <summary>
+    /// Computes the desired object from the stored one (null if absent). May run several times, each with a private copy.
+    /// </summary>
     public delegate JsonObject Produce(JsonObject? current);
 
-    /// <param name="request">Its <c>Name</c> counts when set (create by PUT); otherwise the object's.</param>
-    /// <param name="obj">Decoded and defaulted; becomes the registry's.</param>
+    /// <param name="request">The request. If it has a <c>Name</c> (create by PUT), the object's name must match.</param>
+    /// <param name="obj">The decoded and defaulted object, which this method modifies.</param>
     public async Task<StoredObject> CreateAsync(VerbRequest request, JsonObject obj)
     {
         ResourceDefinition definition = request.Definition;
@@ -54,12 +54,16 @@ internal sealed class GenericRegistry(
         }
     }
 
-    /// <summary>Read, produce, compare and swap (GuaranteedUpdate). Created is true when CreateOnUpdate made it.</summary>
-    /// <param name="createIfAbsent">Apply, and PUT for kinds that allow it.</param>
+    /// <summary>
+    /// Updates an object by compare-and-swap and retries on conflict, like upstream's GuaranteedUpdate. <c>Created</c> is true if the
+    /// object did not exist.
+    /// </summary>
+    /// <param name="createIfAbsent">True for apply, and for PUT on kinds that allow create-on-update.</param>
     public async Task<(StoredObject Object, bool Created)> UpdateAsync(VerbRequest request, bool createIfAbsent, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        // The cache may be behind: what fails on its state is tried once more on the store's (upstream: origStateIsCurrent).
+        // The cached object may be stale, so a failure on it is retried once with the object from etcd.
+        // Kubernetes: apiserver/pkg/storage/etcd3/store.go origStateIsCurrent
         StoredObject? current = mirror.IsReady ? mirror.For(definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name)) : null;
         bool stale = current is not null;
         if (current is not null)
@@ -80,7 +84,7 @@ internal sealed class GenericRegistry(
                 JsonObject wanted = produce(null);
                 if (request.FieldsAreTracked && ObjectMeta.Of(wanted).Text("uid") is { Length: > 0 } uid)
                 {
-                    // Whoever names a uid means an object that was there: making another one would bring back a deleted one.
+                    // An apply with a UID targets an existing object; creating one would resurrect a deleted object.
                     throw new StatusException(Status.Conflict(definition.GroupResource, request.Name,
                         $"uid mismatch: the provided object specified uid {uid}, and no existing object was found"));
                 }
@@ -101,7 +105,7 @@ internal sealed class GenericRegistry(
                 }
                 else
                 {
-                    // A write that fails may have reached the store all the same: a second attempt could apply a patch twice.
+                    // No retry after a failed write: it may have reached etcd anyway, and a second attempt could apply a patch twice.
                     stale = false;
                     (StoredObject? done, StoredObject? found) = await WriteAsync(request, current, next, admitted!);
                     if (done is not null)
@@ -115,7 +119,7 @@ internal sealed class GenericRegistry(
             }
             catch (StatusException) when (stale)
             {
-                // Decided on the store's own state below.
+                // The failure was based on the cached object: retry below with the one from etcd.
             }
 
             current = await storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
@@ -136,7 +140,8 @@ internal sealed class GenericRegistry(
 
             if (IsFinished(definition, next))
             {
-                // Its last finalizer went with this update (upstream: deleteWithoutFinalizers).
+                // This update removed the last finalizer of a terminating object, so the object is deleted.
+                // Kubernetes: apiserver/pkg/registry/generic/registry/store.go deleteWithoutFinalizers
                 (long revision, StoredObject? other) =
                     await storage.RemoveAsync(definition, request.Namespace, request.Name, current.Revision, request.Cancel);
                 return revision > 0 ? (Preview(current, next).At(revision), null) : (null, other);
@@ -158,9 +163,9 @@ internal sealed class GenericRegistry(
         }
     }
 
-    /// <summary>The object to store, or null when it is the stored one already.</summary>
-    /// <param name="current">In the version of the request.</param>
-    /// <param name="stored">The same as it lies in the store.</param>
+    /// <summary>Runs admission and validation for an update. Returns the object to store, or null if the update is a no-op.</summary>
+    /// <param name="current">The stored object in the request's version.</param>
+    /// <param name="stored">The stored object in its storage version.</param>
     private async Task<(JsonObject? Next, AdmissionRequest? Admitted)> PrepareUpdateAsync(
         VerbRequest request, StoredObject current, StoredObject stored, Produce produce)
     {
@@ -228,7 +233,7 @@ internal sealed class GenericRegistry(
         ObjectMeta.KubeFinalizers(errors, ObjectMeta.Of(next), request.Definition);
         errors.AddRange(request.Subresource?.ValidateUpdate?.Invoke(next, old) ?? []);
 
-        // A view (scale) writes into the parent's own spec, so the parent's rules hold.
+        // A view such as scale writes into the parent's spec, so the parent's validation applies.
         if (request.Subresource is null or { View: not null })
         {
             errors.AddRange(request.Definition.Validate?.Invoke(next) ?? []);
@@ -245,7 +250,7 @@ internal sealed class GenericRegistry(
         return copy;
     }
 
-    /// <summary>A view is validated as what it is, before its parent (upstream: autoscaling validation in each ScaleREST).</summary>
+    /// <summary>Validates a view such as Scale by its own rules, before the parent is validated, as upstream's ScaleREST does.</summary>
     private static void ValidateView(VerbRequest request, JsonObject next)
     {
         if (request.Subresource is { View: { } view, ValidateView: { } validate } sub && validate(view(next)) is { Count: > 0 } errors)
@@ -308,7 +313,7 @@ internal sealed class GenericRegistry(
             }
             catch (StatusException e) when (e.IsAlreadyExists && generated)
             {
-                // KEP-4420: a few more draws before giving up.
+                // Retry with another generated name, up to a limit (KEP-4420).
                 if (attempt >= GeneratedNameAttempts)
                 {
                     throw new StatusException(e.Status with
@@ -358,12 +363,12 @@ internal sealed class GenericRegistry(
     }
 
     /// <summary>
-    /// Migrations write each object as it is, so that it lies in the store in the version that its definition stores now.
+    /// True if a custom resource is stored in an outdated version. Storage migration relies on a no-op update rewriting it.
     /// </summary>
     private static bool IsOfOldVersion(ResourceDefinition definition, StoredObject stored) =>
         definition.Custom is { } custom && stored.ToNode().Text("apiVersion") != custom.StoredApiVersion;
 
-    /// <summary>Marked for deletion and nothing holds it any more.</summary>
+    /// <summary>True if the object is marked for deletion, and has no grace period or finalizer left.</summary>
     private static bool IsFinished(ResourceDefinition definition, JsonObject obj)
     {
         JsonObject metadata = ObjectMeta.Of(obj);
@@ -401,7 +406,8 @@ internal sealed class GenericRegistry(
         {
             if (!request.Definition.UnconditionalUpdate && request.Subresource is null)
             {
-                // Upstream names the resource here, not the kind (store.go Update).
+                // Upstream's error names the resource here, not the kind.
+                // Kubernetes: apiserver/pkg/registry/generic/registry/store.go Update
                 throw new StatusException(Status.Invalid(new GroupKind(request.Definition.Group, request.Definition.Plural), request.Name,
                     [FieldError.Invalid(MetadataPath.Child("resourceVersion"), 0L, "must be specified for an update")]));
             }

@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Events as an HTTP answer without end.</summary>
+/// <summary>Writes watch events to a streaming HTTP response.</summary>
 internal sealed class HttpWatchOutput : IWatchOutput
 {
     private readonly HttpContext _context;
@@ -26,7 +26,7 @@ internal sealed class HttpWatchOutput : IWatchOutput
 
     public void EndEvent()
     {
-        // Each event has its own newline or length.
+        // No framing is needed: each event has its own newline or length prefix.
     }
 
     public async ValueTask FlushAsync(CancellationToken cancellation) => await _context.Response.BodyWriter.FlushAsync(cancellation);

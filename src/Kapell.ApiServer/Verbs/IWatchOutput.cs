@@ -2,16 +2,16 @@ using System.Buffers;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Where the events of one watch go: an HTTP answer without end, or WebSocket messages.</summary>
+/// <summary>The transport of one watch's events: a streaming HTTP response or a WebSocket.</summary>
 internal interface IWatchOutput : IAsyncDisposable
 {
-    /// <summary>Takes the bytes of the events, one after the other.</summary>
+    /// <summary>The buffer that events are written to.</summary>
     IBufferWriter<byte> Buffer { get; }
 
-    /// <summary>How much waits to be sent.</summary>
+    /// <summary>The number of buffered bytes that have not been flushed.</summary>
     long Waiting { get; }
 
-    /// <summary>Cancelled when the client has gone.</summary>
+    /// <summary>Cancelled when the client disconnects.</summary>
     CancellationToken Gone { get; }
 
     /// <summary>Called after the last byte of each event.</summary>

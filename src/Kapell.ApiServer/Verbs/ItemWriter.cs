@@ -17,7 +17,7 @@ namespace Kapell.ApiServer.Verbs;
 /// <summary>One list's metadata.</summary>
 internal sealed record ListMeta(long Revision, string Continue = "", long? Remaining = null);
 
-/// <summary>Writes stored objects as one answer wants them: as they are, as metadata only, or as Table rows.</summary>
+/// <summary>Writes stored objects in the negotiated representation: whole, as PartialObjectMetadata, or as Table rows.</summary>
 internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat format, string includeObject, DateTimeOffset now)
 {
     public OutputFormat Format => format;
@@ -26,7 +26,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     public static OutputFormat Negotiate(HttpRequest request, ResourceDefinition definition) => OutputFormat.Negotiate(
         request, Allows, definition.Custom is null && ProtobufEncoder.Knows(BuiltinSchemas.Set, definition.GroupVersionKind));
 
-    /// <summary>The transforms every resource can be asked for.</summary>
+    /// <summary>True for the transforms that every resource supports.</summary>
     private static bool Allows(Transform transform, string version) =>
         transform is Transform.Table or Transform.PartialMetadata or Transform.PartialMetadataList && version is "v1" or "v1beta1";
 
@@ -42,7 +42,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         return buffer.WrittenMemory;
     }
 
-    /// <summary>The object of an answer or event.</summary>
+    /// <summary>Writes the single object of a response or watch event.</summary>
     public void One(IBufferWriter<byte> to, StoredObject stored, bool withColumns)
     {
         switch (format.Transform)
@@ -61,7 +61,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         }
     }
 
-    /// <summary>A list without its items, and the field that they go into.</summary>
+    /// <summary>The list object without its items, and the name of the field for the items.</summary>
     public (JsonObject Head, string Field) ListHead(ListMeta meta)
     {
         (string kind, string apiVersion) = format.Transform switch
@@ -97,7 +97,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         }
     }
 
-    /// <summary>A bookmark's object: nothing but the revision.</summary>
+    /// <summary>The object of a BOOKMARK event, which carries only the resourceVersion and the initial-events-end annotation.</summary>
     public byte[] Bookmark(long revision, bool initialEventsEnd)
     {
         JsonObject metadata = new() { ["resourceVersion"] = revision.ToString(), ["creationTimestamp"] = null };

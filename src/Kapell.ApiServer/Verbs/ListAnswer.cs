@@ -11,7 +11,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Sends a list item by item, straight from the cache's own bytes.</summary>
+/// <summary>Streams a list response item by item from the cached JSON.</summary>
 internal static class ListAnswer
 {
     private static readonly JsonWriterOptions Indented = new() { Indented = true, Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
@@ -55,7 +55,7 @@ internal static class ListAnswer
         await answer.EndAsync(cancellation);
     }
 
-    // The length of a message stands before it. Each item is encoded twice, to count and to send, so that the list is never in memory.
+    // Protobuf needs the length first. Each item is encoded twice, to measure and to send, so that the list is never in memory.
     private static async Task WriteProtobufAsync(
         StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
     {

@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Verbs;
 
 /// <summary>
-/// Lists with upstream's meaning of resourceVersion, resourceVersionMatch, limit and continue (upstream: etcd3/store.go GetList,
-/// cacher/delegator.go). Whatever may come from the cache does. Objects come as they are stored: see <see cref="StoredObject.ViewFor"/>.
+/// Reads lists with upstream's semantics of resourceVersion, resourceVersionMatch, limit and continue, from the watch cache where those
+/// allow it. Objects are in their stored version; see <see cref="StoredObject.ViewFor"/>.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage etcd3/store.go GetList, cacher/delegator.go</remarks>
 internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
 {
     private const int PageSize = 500;
@@ -56,7 +57,8 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         long revision = options.Revision.Value;
         if (revision == 0)
         {
-            // Any state will do, and upstream's cache does not cut such a list. But nobody expects to miss what he has just written here.
+            // resourceVersion=0 accepts any state and, as upstream, ignores the limit. Still wait briefly for this server's own writes,
+            // which clients expect to see.
             await SeeOwnWritesAsync(selection.Definition, cancellation);
             return mirror.Of(selection.Definition).IsReady ? await FromCacheAsync(selection, 0, cancellation)
                 : await FromStoreAsync(selection, options.Limit, "", 0, false, cancellation);
@@ -72,11 +74,11 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         return await FromCacheAsync(selection, options.Limit, cancellation);
     }
 
-    /// <summary>Waits a moment until the cache has what this server wrote last.</summary>
+    /// <summary>Waits briefly until the watch cache has this server's latest write (read-your-writes).</summary>
     public Task SeeOwnWritesAsync(ResourceDefinition definition, CancellationToken cancellation) =>
         mirror.Of(definition).WaitForAsync(storage.Of(definition).LastWrite, OwnWriteWait, cancellation);
 
-    /// <exception cref="StatusException">504 when the store is not that far.</exception>
+    /// <exception cref="StatusException">504: etcd has not reached the revision.</exception>
     public async Task EnsureReachedAsync(ResourceDefinition definition, long revision, CancellationToken cancellation)
     {
         if (await mirror.Of(definition).WaitForAsync(revision, FutureWait, cancellation))
@@ -214,7 +216,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         ? snapshot.Items.Count - ResourceCache.IndexOf(snapshot.Items, from)
         : ResourceCache.Range(snapshot.Items, selection.Namespace, from).LongCount();
 
-    // Tokens are relative to the list's own prefix, keys to the resource's.
+    // Continue tokens are relative to the list's namespace prefix, cache keys to the resource's prefix.
     private static string Relative(Selection selection, string key) =>
         selection.Namespace.Length == 0 ? key : key[(selection.Namespace.Length + 1)..];
 

@@ -4,13 +4,13 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Verbs;
 
 /// <summary>
-/// A change is refused only for faults that it brings. What an older server took must not block the removal of a finalizer or a new label
-/// (upstream: "ratcheting validation", there field by field).
+/// Validation ratcheting: an update is refused only for errors that the stored object does not already have. An object that an older server
+/// accepted must still allow removing a finalizer or adding a label. Upstream ratchets field by field.
 /// </summary>
 internal static partial class NewFaults
 {
-    /// <param name="faults">Of the changed object.</param>
-    /// <param name="before">Those of the stored object, asked for only when there are any.</param>
+    /// <param name="faults">The validation errors of the updated object.</param>
+    /// <param name="before">Validates the stored object; called only if <paramref name="faults"/> is not empty.</param>
     public static List<FieldError> Of(List<FieldError> faults, Func<List<FieldError>> before)
     {
         if (faults.Count == 0)
@@ -22,7 +22,7 @@ internal static partial class NewFaults
         return [.. faults.Where(f => !old.Contains(Identity(f)))];
     }
 
-    // An item may have moved in its list, so that its place does not count.
+    // List indexes are ignored, because an item may have moved within its list.
     private static (FieldErrorType, string, string?, string) Identity(FieldError fault) =>
         (fault.Type, Place().Replace(fault.Path.ToString(), "[]"), fault.BadValueText, fault.Detail);
 

@@ -4,7 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>What the server itself writes into <c>metadata</c> (upstream: registry/rest/meta.go, create.go, update.go).</summary>
+/// <summary>Manages the fields of <c>metadata</c> that the server owns.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/registry/rest meta.go, create.go, update.go</remarks>
 internal static class ObjectMeta
 {
     private static readonly string[] OwnerFields = ["uid", "apiVersion", "kind", "name", "controller", "blockOwnerDeletion"];
@@ -26,7 +27,7 @@ internal static class ObjectMeta
         return made;
     }
 
-    /// <summary>What a creator may not choose.</summary>
+    /// <summary>Removes the fields that a client must not set on create.</summary>
     public static void WipeSystemFields(JsonObject metadata)
     {
         foreach (string field in (ReadOnlySpan<string>)["creationTimestamp", "uid", "deletionTimestamp", "deletionGracePeriodSeconds",
@@ -36,7 +37,7 @@ internal static class ObjectMeta
         }
     }
 
-    /// <exception cref="StatusException">400: the body's namespace is another one.</exception>
+    /// <exception cref="StatusException">400: the body's namespace differs from the URL's.</exception>
     public static void EnsureNamespace(JsonObject metadata, ResourceDefinition definition, string requested)
     {
         string own = metadata.Text("namespace");
@@ -57,7 +58,8 @@ internal static class ObjectMeta
 
     public static string GenerateName(string prefix, Func<int, int> below)
     {
-        // Without vowels and look-alikes, so that no words come out (apimachinery: util/rand).
+        // No vowels or look-alike characters, so that suffixes form no words.
+        // Kubernetes: apimachinery/pkg/util/rand
         const string Letters = "bcdfghjklmnpqrstvwxz2456789";
         Span<char> suffix = stackalloc char[SuffixLength];
         for (int i = 0; i < suffix.Length; i++)
@@ -68,7 +70,8 @@ internal static class ObjectMeta
         return string.Concat(prefix.AsSpan(0, Math.Min(prefix.Length, NameMax - SuffixLength)), suffix);
     }
 
-    /// <summary>An update cannot change these; leaving them out keeps them (validation.ValidateObjectMetaAccessorUpdate).</summary>
+    /// <summary>Copies the immutable metadata fields from the stored object, so that an update may omit them.</summary>
+    /// <remarks>Kubernetes: apimachinery/pkg/api/validation ValidateObjectMetaAccessorUpdate</remarks>
     public static void CarryOver(JsonObject metadata, JsonObject old)
     {
         if (metadata.Text("uid").Length == 0)
@@ -130,12 +133,11 @@ internal static class ObjectMeta
         metadata["finalizers"] = array;
     }
 
-    /// <summary>
-    /// Built-in kinds take finalizers with a domain, or those the system itself knows (core validation: validateKubeFinalizerName).
-    /// </summary>
+    /// <summary>Checks that the finalizers of a built-in kind are domain-qualified or standard.</summary>
+    /// <remarks>Kubernetes: pkg/apis/core/validation validateKubeFinalizerName</remarks>
     public static void KubeFinalizers(List<FieldError> errors, JsonObject metadata, ResourceDefinition definition)
     {
-        // Definitions, custom resources and API services have upstream's general check only: any qualified name.
+        // As upstream, CRDs, custom resources and APIServices accept any qualified name.
         if (definition.Custom is not null || definition.Group is "apiextensions.k8s.io" or "apiregistration.k8s.io")
         {
             return;
@@ -152,9 +154,8 @@ internal static class ObjectMeta
         }
     }
 
-    /// <summary>
-    /// Drops owner references that say the same twice; the warning upstream gives, or null (endpoints/handlers: dedupOwnerReferences).
-    /// </summary>
+    /// <summary>Removes duplicate owner references; returns upstream's warning, or null if there were none.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers dedupOwnerReferences</remarks>
     public static string? DropOwnersSaidTwice(JsonObject metadata)
     {
         if (metadata["ownerReferences"] is not JsonArray { Count: > 1 } owners)
@@ -167,7 +168,7 @@ internal static class ObjectMeta
         HashSet<string> seen = new(StringComparer.Ordinal);
         foreach (JsonNode? owner in owners)
         {
-            // All fields that decoding leaves in an owner reference, in one order.
+            // Compare by all fields of an owner reference, in a fixed order.
             if (seen.Add(string.Join('\n', OwnerFields.Select(f => (owner as JsonObject)?[f]?.ToJsonString()))))
             {
                 kept.Add(owner);

@@ -8,12 +8,13 @@ using Kapell.Machinery.Schemas;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>One patch, read once however often it is applied.</summary>
-/// <param name="Config">For apply: the configuration, decoded.</param>
-/// <param name="Strict">What strict decoding says of the patch itself.</param>
+/// <summary>A checked patch, which can be applied again after a conflict.</summary>
+/// <param name="Config">The decoded configuration of a server-side apply; null for other patch types.</param>
+/// <param name="Strict">The strict decoding errors of the patch itself.</param>
 internal sealed record Patch(PatchType Type, byte[] Body, bool Force, JsonObject? Config, IReadOnlyList<string> Strict);
 
-/// <summary>Patches to objects: current state, patch, decoding, defaults (upstream: endpoints/handlers/patch.go).</summary>
+/// <summary>Applies a patch to the stored object, then decodes and defaults the result.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/patch.go</remarks>
 internal sealed class PatchEngine(Decoder decoder)
 {
     public Patch Prepare(VerbRequest request, PatchType type, byte[] body, bool force)
@@ -90,9 +91,8 @@ internal sealed class PatchEngine(Decoder decoder)
         return result;
     }
 
-    /// <summary>
-    /// Refuses a patch that is malformed, whatever object it is for (upstream: validateAndTranscodePatch, then each patcher's decoding).
-    /// </summary>
+    /// <summary>Refuses a malformed patch, independently of the target object.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/patch.go validateAndTranscodePatch, then each patcher's decoding</remarks>
     private static void Check(PatchType type, byte[] body)
     {
         JsonValueKind kind;
@@ -121,7 +121,7 @@ internal sealed class PatchEngine(Decoder decoder)
         }
     }
 
-    /// <summary>What begins like JSON may still be YAML's flow style.</summary>
+    /// <summary>Converts YAML to JSON. Text that begins like JSON may be YAML in flow style, so all of it is checked.</summary>
     private static byte[] FromYaml(byte[] body, out List<string> repeated)
     {
         repeated = [];
@@ -130,7 +130,7 @@ internal sealed class PatchEngine(Decoder decoder)
             Utf8JsonReader reader = new(body, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
             while (reader.Read())
             {
-                // To the end: only then it is JSON.
+                // Read to the end to check that the whole body is valid JSON.
             }
 
             return body;
@@ -159,7 +159,8 @@ internal sealed class PatchEngine(Decoder decoder)
                 + "application/merge-patch+json, application/apply-patch+yaml")),
     };
 
-    /// <summary>Of an operation that fails upstream tells its log only (patch.go applyJSPatch, NewGenericServerResponse).</summary>
+    /// <summary>Applies a JSON patch. A failed operation gets a generic message, because upstream only logs the details.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/patch.go applyJSPatch</remarks>
     private static JsonObject ApplyOperations(JsonObject target, byte[] operations)
     {
         try

@@ -11,7 +11,7 @@ internal enum PatchType
     Apply,
 }
 
-/// <summary>Tells patches apart.</summary>
+/// <summary>Maps a request's media type to its patch type.</summary>
 internal static class Patching
 {
     public static PatchType TypeOf(string mediaType) => mediaType switch

@@ -7,7 +7,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>The generic verbs over HTTP, for any resource and its views (upstream: endpoints/handlers).</summary>
+/// <summary>The HTTP handlers of the standard verbs, for any resource and its views.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers</remarks>
 internal sealed class ResourceHandler(
     GenericRegistry registry, Deletion deletion, EtcdStorage storage, StoreMirror mirror, ListReader lists, WatchStream watches,
     Decoder decoder, PatchEngine patches, ServerOptions options, TimeProvider time, Func<double> random)
@@ -73,7 +74,7 @@ internal sealed class ResourceHandler(
         ListOptions asked = ListOptions.Parse(context.Request.Query, watch: true);
         FieldSelector fields = info.NameInPath && info.Name.Length > 0 ? FieldSelector.Parse("metadata.name=" + info.Name) : asked.Fields;
         Selection selection = new(definition, NamespaceOf(info, definition), asked.Labels, fields);
-        // Spread out, so that watches opened together do not all come back together.
+        // The default timeout has jitter, so that watches opened together do not all reconnect together.
         TimeSpan lifetime = asked.TimeoutSeconds is > 0
             ? TimeSpan.FromSeconds(Math.Min(asked.TimeoutSeconds.Value, 86400))
             : options.MinRequestTimeout * (1 + random());
@@ -180,7 +181,7 @@ internal sealed class ResourceHandler(
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                // Somebody was faster.
+                // Another client deleted the object first.
                 continue;
             }
         }
@@ -203,7 +204,7 @@ internal sealed class ResourceHandler(
         return body.Length == 0 ? body : Bodies.ToJson(body, Bodies.MediaType(context.Request));
     }
 
-    /// <summary>What a delete that removed its object says; kubectl waits for the uid in it.</summary>
+    /// <summary>The Status response of a completed delete. kubectl uses its UID to wait for the deletion.</summary>
     private static JsonObject DeletedStatus(ResourceDefinition definition, StoredObject deleted)
     {
         Status status = new()

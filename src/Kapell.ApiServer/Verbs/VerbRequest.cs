@@ -15,17 +15,17 @@ internal sealed class VerbRequest
 
     public required string Namespace { get; init; }
 
-    /// <summary>From the URL; empty on create and for collections.</summary>
+    /// <summary>The name from the URL; empty on create and for collections.</summary>
     public required string Name { get; init; }
 
     public required UserInfo User { get; init; }
 
     public bool DryRun { get; init; }
 
-    /// <summary>Who owns the fields written (managedFields).</summary>
+    /// <summary>The field manager that managedFields records for this write.</summary>
     public string FieldManager { get; init; } = "";
 
-    /// <summary>An apply has written managedFields itself.</summary>
+    /// <summary>True for server-side apply, which updates managedFields itself.</summary>
     public bool FieldsAreTracked { get; set; }
 
     public FieldValidation Validation { get; init; } = FieldValidation.Warn;
@@ -34,16 +34,16 @@ internal sealed class VerbRequest
 
     public required CancellationToken Cancel { get; init; }
 
-    /// <summary>Keys that stand twice in the YAML of the body, which its JSON does not show any more.</summary>
+    /// <summary>The duplicate keys of a YAML body, which are lost in its conversion to JSON.</summary>
     public IReadOnlyList<string> RepeatedKeys { get; set; } = [];
 
-    /// <summary>Filled on the way, sent as <c>Warning</c> headers.</summary>
+    /// <summary>The warnings collected while handling the request, sent as <c>Warning</c> headers.</summary>
     public List<string> Warnings { get; } = [];
 
-    /// <summary>Filled on the way, for the audit log.</summary>
+    /// <summary>The annotations collected for the request's audit event.</summary>
     public ConcurrentDictionary<string, string> AuditAnnotations { get => field ??= new(StringComparer.Ordinal); init; }
 
-    /// <summary>One warning, once; null is none.</summary>
+    /// <summary>Adds a warning unless it is null or already present.</summary>
     public void Warn(string? warning)
     {
         if (warning is not null && !Warnings.Contains(warning))

@@ -7,8 +7,11 @@ using Kapell.Machinery.Protobuf;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Encodes the events of one watch: as lines of JSON, or as protobuf messages (upstream: endpoints/handlers/watch.go).</summary>
-/// <param name="isFramed">The output marks the end of each event itself, as a WebSocket does. Otherwise protobuf gets a length.</param>
+/// <summary>Encodes the events of one watch as JSON lines or protobuf messages.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/watch.go</remarks>
+/// <param name="isFramed">
+/// True if the output frames each event itself, as a WebSocket does. Otherwise protobuf gets a length prefix.
+/// </param>
 internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool isFramed)
 {
     private readonly ProtobufEncoder? _protobuf = writer.Format.Protobuf ? new ProtobufEncoder(BuiltinSchemas.Set) : null;
@@ -25,7 +28,7 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
         }
 
         BeginLine(type);
-        writer.One(output.Buffer, item, withColumns: _isFirst); // a Table's columns go out once
+        writer.One(output.Buffer, item, withColumns: _isFirst); // only the first event has a Table's column definitions
         EndLine();
         _isFirst = false;
     }

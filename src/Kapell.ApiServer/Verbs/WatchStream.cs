@@ -6,11 +6,11 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>
-/// Serves one watch: what there is (when asked), then every change, bookmarks in between (upstream: cacher/cache_watcher.go).
-/// </summary>
+/// <summary>Serves one watch: the initial objects if requested, then every change, with periodic bookmarks.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage/cacher/cache_watcher.go</remarks>
 /// <param name="retirementOf">
-/// Cancelled when a resource is no longer served as it was. Its watches then send what is left and end, as upstream's do.
+/// Returns a token that is cancelled when a resource's CRD changes or is deleted. Its watches then send the remaining events and end, as
+/// upstream's do.
 /// </param>
 internal sealed class WatchStream(
     EtcdStorage storage, StoreMirror mirror, ListReader lists, Func<ResourceDefinition, CancellationToken> retirementOf, TimeProvider time)
@@ -31,7 +31,8 @@ internal sealed class WatchStream(
         }
         catch (StatusException e) when (e.IsGone)
         {
-            // Past the checks of the request a watch fails within the stream (upstream: cacher.go Watch, newErrWatcher).
+            // A 410 is sent as an ERROR event in the stream, not as the HTTP status.
+            // Kubernetes: apiserver/pkg/storage/cacher/cacher.go Watch, newErrWatcher
             await using IWatchOutput failed = await BeginAsync(context, writer.Format, cancellation);
             new WatchEvents(failed, writer, isWebSocket).Send("ERROR", JsonBytes.Of(e.Status.ToJson()));
             await failed.FlushAsync(cancellation);
@@ -46,7 +47,7 @@ internal sealed class WatchStream(
         }
         catch (OperationCanceledException) when (output.Gone.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
-            // The client has seen enough.
+            // The client closed the watch.
         }
     }
 
@@ -65,7 +66,7 @@ internal sealed class WatchStream(
             }
         }
 
-        // The watch goes on for an hour; these objects may not live as long.
+        // Release the initial objects, which the watch would otherwise keep in memory for up to an hour.
         opened.Initial.Clear();
         opened.Initial.TrimExcess();
         if (opened.AnnounceEnd && options.AllowWatchBookmarks)
@@ -94,13 +95,13 @@ internal sealed class WatchStream(
         while (true)
         {
             batch.Clear();
-            // Read before the events are: the deletions of a retired resource's objects are then in the ring.
+            // Check retirement before reading events, so that the deletions of a retired resource's objects are already in the ring.
             bool isRetired = retirement.IsCancellationRequested;
-            // Read before the events are: all of them up to here are then in the ring.
+            // Read the revision before the events, so that all events up to it are already in the ring.
             long progress = mirror.Of(selection.Definition).Revision;
             if (!cache.TryRead(ref cursor, batch, EventsMax, out Task changed))
             {
-                // Fell behind, or everything was read anew: the client lists again.
+                // The watcher fell behind the ring, or the cache was reset: the client must relist.
                 events.Send("ERROR",
                     JsonBytes.Of(Status.Expired("too old resource version: " + revision + " (" + progress + ")").ToJson()));
                 await output.FlushAsync(cancellation);
@@ -113,7 +114,7 @@ internal sealed class WatchStream(
             {
                 revision = Math.Max(revision, e.Revision);
 
-                // A watch may begin at a revision that the cache has not reached yet: the changes up to it are not news.
+                // A watch may start at a revision that the cache has not reached yet: skip the events up to that revision.
                 if (e.Revision > options.Revision.GetValueOrDefault())
                 {
                     Deliver(events, selection, e);
@@ -193,7 +194,7 @@ internal sealed class WatchStream(
         return (initial, cursor, snapshot.Revision, options.SendInitialEvents == true);
     }
 
-    /// <summary>What the change is for this watcher: an object may come into or go out of what it selects.</summary>
+    /// <summary>Sends a change as this watcher sees it: an object that enters or leaves its selector becomes ADDED or DELETED.</summary>
     private static void Deliver(WatchEvents events, Selection selection, CacheEvent e)
     {
         ResourceDefinition definition = selection.Definition;

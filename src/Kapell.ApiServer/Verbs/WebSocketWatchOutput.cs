@@ -5,7 +5,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>Each event as one message (upstream: endpoints/handlers/watch.go HandleWS).</summary>
+/// <summary>Sends each watch event as one WebSocket message.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/watch.go HandleWS</remarks>
 internal sealed class WebSocketWatchOutput : IWatchOutput
 {
     private readonly WebSocket _socket;

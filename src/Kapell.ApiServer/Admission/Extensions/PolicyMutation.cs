@@ -16,7 +16,7 @@ internal static class PolicyMutation
 {
     /// <summary>Applies patchType ApplyConfiguration: merges as server-side apply does, but records no field manager.</summary>
     /// <exception cref="StatusException">The fields cannot be applied.</exception>
-    /// <exception cref="CelException">The expression gave no fields.</exception>
+    /// <exception cref="CelException">The result is not an object, or changes atomic fields.</exception>
     public static JsonObject Merge(AdmissionRequest request, object? value)
     {
         JsonObject given = JsonValues.ToJson(value) as JsonObject ?? throw new CelException("an ApplyConfiguration must be an Object");
@@ -36,7 +36,7 @@ internal static class PolicyMutation
 
     /// <summary>Applies patchType JSONPatch. If a <c>test</c> operation fails, the object stays unchanged.</summary>
     /// <exception cref="StatusException">The operations do not fit the object.</exception>
-    /// <exception cref="CelException">The expression gave no operations.</exception>
+    /// <exception cref="CelException">The result is not a list of operations.</exception>
     public static JsonObject Patch(AdmissionRequest request, object? value)
     {
         JsonArray operations = JsonValues.ToJson(value) as JsonArray ?? throw new CelException("a JSONPatch must be a list of operations");

@@ -57,7 +57,7 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
     {
         if (ViewOf(request) is { Merge: { } merge })
         {
-            JsonObject parent = request.Object!.DeepClone().AsObject(); // a view is of an object
+            JsonObject parent = request.Object!.DeepClone().AsObject(); // a request for a view always has an object
             merge(parent, after);
             return parent;
         }

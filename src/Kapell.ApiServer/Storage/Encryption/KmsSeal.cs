@@ -9,9 +9,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Storage.Encryption;
 
 /// <summary>
-/// Keys that a plugin guards (apiserver: storage/value/encrypt/envelope/kmsv2). The plugin encrypts one seed, which lies beside each value.
-/// The seed gives every value a key of its own. It is exchanged when the plugin has a new key.
+/// KMS v2 envelope encryption. The plugin encrypts one seed, which is stored with each value; each value's key is derived from that seed. A
+/// new seed is generated when the plugin's key ID changes.
 /// </summary>
+/// <remarks>Kubernetes: apiserver/pkg/storage/value/encrypt/envelope/kmsv2</remarks>
 internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger log) : ISeal
 {
     private const int SeedBytes = 32;
@@ -19,15 +20,15 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
     private const int FieldBytesMax = 1024;
     private const int SeedsMax = 10_000;
 
-    // Of one that the plugin refuses although it is well.
+    // The maximum number of attempts to decrypt a seed that a healthy plugin refuses.
     private const int TriesMax = 3;
 
-    // Upstream asks so often, and writes nothing with a key that nobody has vouched for in so long.
+    // Upstream's intervals for polling the plugin's status, and how long a seed may encrypt without a successful poll.
     private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan PeriodWhenIll = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan GoodFor = TimeSpan.FromMinutes(3);
 
-    // Many requests may want to know at once.
+    // The minimum interval between status calls, because many requests may trigger a refresh at once.
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
 
     private readonly KmsClient _client = new(settings, time);
@@ -41,7 +42,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
 
     public string Name => settings.Name;
 
-    /// <summary>Null when the plugin is well.</summary>
+    /// <summary>The error of the last status check; null if the plugin is healthy.</summary>
     public string? Fault => _fault;
 
     public byte[] Close(ReadOnlySpan<byte> value, ReadOnlySpan<byte> key)
@@ -87,7 +88,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         }
         catch (CryptographicException)
         {
-            // Opening it says so.
+            // The value is corrupt; Open reports that error.
             return;
         }
 
@@ -112,7 +113,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         }
     }
 
-    /// <summary>Asks the plugin how it is, again and again.</summary>
+    /// <summary>Polls the plugin's status until stopped.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         while (true)
@@ -141,7 +142,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         }
     }
 
-    /// <summary>What the seed depends on.</summary>
+    /// <summary>The cache key of a value's seed: a hash of the encrypted seed, its type, the key ID and the annotations.</summary>
     private static string SourceOf(EncryptedObject value)
     {
         EncryptedObject source = value.Clone();
@@ -170,7 +171,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         _seeds[source] = seed;
     }
 
-    /// <summary>Brings <see cref="Fault"/> and the seed up to date.</summary>
+    /// <summary>Checks the plugin's status, updates <see cref="Fault"/>, and generates a new seed if the key ID changed.</summary>
     private async Task RefreshAsync(CancellationToken cancellation)
     {
         await _turn.WaitAsync(cancellation);
@@ -224,6 +225,6 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         return new State(source, seed, time.GetTimestamp());
     }
 
-    /// <summary>What values are closed with, and when the plugin last stood by it.</summary>
+    /// <summary>The seed that encrypts new values, its encrypted form, and when the plugin last confirmed its key ID.</summary>
     private sealed record State(EncryptedObject Source, byte[] Seed, long At);
 }

@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 
 namespace Kapell.ApiServer.Storage.Encryption;
 
-/// <summary>Values in the clear.</summary>
+/// <summary>The identity provider: values are stored unencrypted.</summary>
 internal sealed class OpenSeal : ISeal
 {
     public string Prefix => "";
@@ -12,7 +12,7 @@ internal sealed class OpenSeal : ISeal
     public byte[] Open(ReadOnlySpan<byte> value, ReadOnlySpan<byte> key) => value.ToArray();
 }
 
-/// <summary>AES-GCM as upstream stores it: nonce, ciphertext, tag; the store's key is authenticated too.</summary>
+/// <summary>AES-GCM in upstream's layout: nonce, ciphertext, tag. The etcd key is authenticated as associated data.</summary>
 internal sealed class GcmSeal(string name, byte[] secret) : ISeal
 {
     private const int NonceBytes = 12;
@@ -46,7 +46,7 @@ internal sealed class GcmSeal(string name, byte[] secret) : ISeal
 }
 
 /// <summary>
-/// AES-CBC as upstream stores it: initialization vector, then the padded ciphertext. It does not notice changes by others.
+/// AES-CBC in upstream's layout: initialization vector, then the padded ciphertext. Unauthenticated: tampering is not detected.
 /// </summary>
 internal sealed class CbcSeal(string name, byte[] secret) : ISeal
 {

@@ -5,7 +5,7 @@ using Kapell.ApiServer.Registry;
 
 namespace Kapell.ApiServer.Storage.Encryption;
 
-/// <summary>Closes and opens the values of the store as the encryption configuration says.</summary>
+/// <summary>Encrypts and decrypts stored values according to the encryption configuration.</summary>
 internal sealed class StorageSeals
 {
     private readonly EncryptionRules _rules;
@@ -24,9 +24,7 @@ internal sealed class StorageSeals
 
     private static ReadOnlySpan<byte> Mark => "k8s:enc:"u8;
 
-    /// <param name="storageKey">Of the resource.</param>
-    /// <param name="key">The value's key in the store.</param>
-    /// <param name="value">The object's JSON.</param>
+    /// <summary>Encrypts an object's JSON with the first provider of its resource. <paramref name="key"/> is the etcd key.</summary>
     public byte[] Close(string storageKey, byte[] key, byte[] value)
     {
         if (For(storageKey) is not [{ Prefix.Length: > 0 } seal, ..])
@@ -37,11 +35,12 @@ internal sealed class StorageSeals
         return [.. Encoding.UTF8.GetBytes(seal.Prefix), .. seal.Close(value, key)];
     }
 
-    /// <param name="storageKey">Of the resource.</param>
-    /// <param name="key">The value's key in the store.</param>
-    /// <param name="value">As stored.</param>
-    /// <param name="isStale">True when it would be written in another way now.</param>
-    /// <exception cref="CryptographicException">No key of this server opens it.</exception>
+    /// <summary>Decrypts a stored value with the provider that its prefix names.</summary>
+    /// <param name="storageKey">The resource's storage key.</param>
+    /// <param name="key">The etcd key.</param>
+    /// <param name="value">The stored value.</param>
+    /// <param name="isStale">True if the value would now be written with another provider or key.</param>
+    /// <exception cref="CryptographicException">No configured key decrypts the value.</exception>
     public ReadOnlyMemory<byte> Open(string storageKey, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, out bool isStale)
     {
         string wanted = For(storageKey) is [var first, ..] ? first.Prefix : "";
@@ -67,13 +66,13 @@ internal sealed class StorageSeals
                 + $"have");
     }
 
-    /// <summary>To be called before <see cref="Close"/>.</summary>
+    /// <summary>Fetches the KMS key material for a resource. Must be called before <see cref="Close"/>.</summary>
     public ValueTask PrepareToCloseAsync(string storageKey, CancellationToken cancellation) =>
         For(storageKey) is [var seal, ..] ? seal.PrepareToCloseAsync(cancellation) : ValueTask.CompletedTask;
 
-    /// <summary>To be called before <see cref="Open"/>.</summary>
-    /// <param name="values">As stored.</param>
-    /// <param name="isPatient">Waits for keepers of keys that do not answer.</param>
+    /// <summary>Fetches the KMS key material for stored values. Must be called before <see cref="Open"/>.</summary>
+    /// <param name="values">The stored values.</param>
+    /// <param name="isPatient">True to wait for unavailable KMS plugins.</param>
     /// <param name="cancellation">Ends the wait.</param>
     public async ValueTask PrepareToOpenAsync(IEnumerable<ReadOnlyMemory<byte>> values, bool isPatient, CancellationToken cancellation)
     {
@@ -91,7 +90,7 @@ internal sealed class StorageSeals
 
     private IReadOnlyList<ISeal> For(string storageKey) => _byStorageKey.GetOrAdd(storageKey, key =>
     {
-        // Custom resources lie under GROUP/PLURAL.
+        // The storage key of a custom resource is GROUP/PLURAL.
         int slash = key.IndexOf('/', StringComparison.Ordinal);
         (string group, string plural) = _builtin.TryGetValue(key, out (string, string) known) ? known : slash > 0
             ? (key[..slash], key[(slash + 1)..]) : ("", key);
