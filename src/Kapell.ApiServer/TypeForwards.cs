@@ -5,7 +5,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.ApiServer.Tables;
 
-// These public types are defined in Kapell.Kinds. The forwards keep programs working that were compiled against Kapell.ApiServer.
+// Type forwards for public types in Kapell.Kinds, so that programs compiled against Kapell.ApiServer still find them.
 [assembly: TypeForwardedTo(typeof(BuiltinResources))]
 [assembly: TypeForwardedTo(typeof(BuiltinSchemas))]
 [assembly: TypeForwardedTo(typeof(CustomType))]

@@ -16,7 +16,7 @@ internal static class AdmissionPlugins
         "ValidatingAdmissionWebhook",
     ];
 
-    // AlwaysAdmit does nothing, upstream too.
+    // AlwaysAdmit is accepted but has no effect, as upstream.
     private static readonly string[] OffByDefault =
     [
         "AlwaysAdmit", "AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit", "NodeRestriction", "PodNodeSelector",

@@ -82,7 +82,7 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
 
     private static string KeyOf(AdmissionRequest request) => request.Definition.Group + "/" + request.Definition.Plural;
 
-    /// <summary>Describes the pod's violations of the level; null if there are none.</summary>
+    /// <summary>Describes the pod's violations of the level; null if the pod complies.</summary>
     private static string? Judge(LevelVersion level, PodShape pod) =>
         SecurityStandards.Violations(level, pod) is { Count: > 0 } violations ? $"PodSecurity \"{level}\": {Violation.Describe(violations)}"
             : null;

@@ -63,7 +63,7 @@ internal sealed class PodTolerationRestriction(IObjectLookup objects) : IAdmissi
         catch (JsonException e)
         {
             throw AdmissionErrors.Forbidden(request,
-                $"annotation {annotation} of namespace \"{request.Namespace}\" is no list of tolerations: {e.Message}");
+                $"annotation {annotation} of namespace \"{request.Namespace}\" is not a list of tolerations: {e.Message}");
         }
     }
 

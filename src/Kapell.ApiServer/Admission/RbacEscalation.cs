@@ -42,7 +42,7 @@ internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool e
         List<PolicyRule> held = index.RulesOf(request.User.Name, request.User.Groups, request.Namespace, errors);
         Refuse(request, held, RulesOf(request.Object!), errors);
 
-        // An aggregated role can collect any rule later on.
+        // An aggregationRule can pull in any permission later, so using one requires all permissions.
         if ((IsAggregated(request.Object) || IsAggregated(request.OldObject)) && RuleCoverage.Missing(held, Everything).Count > 0)
         {
             throw AdmissionErrors.Forbidden(request, "must have cluster-admin privileges to use the aggregationRule");

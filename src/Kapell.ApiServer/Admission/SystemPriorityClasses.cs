@@ -37,7 +37,7 @@ internal static class SystemPriorityClasses
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another API server created the class first.
+                // API servers that start together race to create the same class.
             }
         }
     }

@@ -188,7 +188,7 @@ internal sealed class AggregationKeeper(
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another API server created the APIService first.
+                // All API servers race to create the same APIService.
             }
         }
     }

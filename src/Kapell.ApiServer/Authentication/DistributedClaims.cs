@@ -41,7 +41,7 @@ internal sealed class DistributedClaims(RemoteServer remote, Func<Jwt, IssuerKey
         try
         {
             string text = await remote.GetTextAsync(endpoint, place.Text("access_token"), Patience, cancellation);
-            Jwt token = Jwt.TryParse(text.Trim()) ?? throw Wrong($"what {endpoint} gives is no token");
+            Jwt token = Jwt.TryParse(text.Trim()) ?? throw Wrong($"the response of {endpoint} is not a JWT");
             if (_keys.Count > IssuersMax || !IsSecure(token.Issuer, out _))
             {
                 throw Wrong($"the issuer \"{token.Issuer}\" of the token at {endpoint} cannot be asked");

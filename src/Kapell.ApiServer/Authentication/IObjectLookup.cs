@@ -6,8 +6,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Gets one object of a built-in kind, such as the secret of a bootstrap token; null when there is none. The API server answers from its
-/// watch cache, and asks the store for what the cache lacks.
+/// Gets one object of a built-in kind, such as the secret of a bootstrap token; null if it does not exist. Reads the in-memory mirror
+/// first, and the store on a miss.
 /// </summary>
 internal interface IObjectLookup
 {

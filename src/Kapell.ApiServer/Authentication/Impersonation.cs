@@ -45,7 +45,7 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
         Dictionary<string, IReadOnlyList<string>> extra = ExtraOf(headers);
         if (name.Length == 0)
         {
-            // The other Impersonate-* headers are an error without Impersonate-User.
+            // Impersonate-Group, -Uid and -Extra require Impersonate-User.
             return groups.Length == 0 && uid.Length == 0 && extra.Count == 0
                 ? caller
                 : throw new StatusException(Status.InternalError("requested [{...}] without impersonating a user"));

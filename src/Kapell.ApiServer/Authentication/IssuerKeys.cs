@@ -87,7 +87,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
 
             JsonObject set = Uri.TryCreate(document.Text("jwks_uri"), UriKind.Absolute, out Uri? keys) && keys.Scheme is "https" or "http"
                 ? await remote.GetAsync(keys, Patience, CancellationToken.None)
-                : throw new RemoteFailedException($"{url}: jwks_uri \"{document.Text("jwks_uri")}\" is no address", mayPass: false);
+                : throw new RemoteFailedException($"{url}: jwks_uri \"{document.Text("jwks_uri")}\" is not an HTTP URL", mayPass: false);
             _keys = [.. (set.Array("keys") ?? []).OfType<JsonObject>().Select(IssuerKey.TryRead).OfType<IssuerKey>()];
             Volatile.Write(ref _fetchedAt, time.GetTimestamp());
         }

@@ -38,7 +38,7 @@ internal sealed class Jwt
 
     public string Algorithm => _header.Text("alg");
 
-    /// <summary>Empty when the token names no key.</summary>
+    /// <summary>The <c>kid</c> header; empty if the token has none.</summary>
     public string KeyId => _header.Text("kid");
 
     /// <summary>Null when the text is not a JWT at all.</summary>

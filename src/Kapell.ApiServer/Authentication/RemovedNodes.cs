@@ -5,9 +5,9 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster. There is no certificate revocation, so the
-/// ConfigMap kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are refused. A node that
-/// is invited again gets a newer certificate.
+/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster. Certificates cannot be revoked, so the ConfigMap
+/// kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are refused. A node that is invited
+/// again gets a newer certificate.
 /// </summary>
 internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
 {

@@ -79,7 +79,7 @@ internal sealed class ServiceAccountKeys(IReadOnlyList<TokenKey> verifying, Toke
 
     public IReadOnlyList<TokenKey> Verifying { get; } = verifying;
 
-    /// <summary>Null when this server issues no tokens.</summary>
+    /// <summary>The key that signs new tokens; null if this server issues none.</summary>
     public TokenKey? Signing { get; } = signing;
 
     public static ServiceAccountKeys Load(IReadOnlyList<string> keyFiles, string signingKeyFile)

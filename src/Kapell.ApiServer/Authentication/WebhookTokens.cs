@@ -44,7 +44,7 @@ internal sealed class WebhookTokens(RemoteServer server, WebhookOptions options,
         }
         catch (RemoteFailedException e)
         {
-            HttpLog.RemoteFailed(log, "the webhook that knows tokens cannot be asked", e.Message);
+            HttpLog.RemoteFailed(log, "the authentication webhook call failed", e.Message);
             return AuthenticationResult.Fail(e.Message);
         }
     }

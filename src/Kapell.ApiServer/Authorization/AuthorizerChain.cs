@@ -57,7 +57,7 @@ internal sealed class AuthorizerChain : IAuthorizer
         if (Types.Count > 0 && !types.Where(static t => t != AuthorizationFile.Webhook).ToHashSet().SetEquals(fixedTypes))
         {
             throw new FormatException(
-                $"{path}: authorizers: only those of type Webhook can come and go while the server runs; have "
+                $"{path}: authorizers: only authorizers of type Webhook can be added or removed at runtime; keep "
                     + $"{string.Join(", ", fixedTypes)}, or start the server again");
         }
 

@@ -48,13 +48,13 @@ internal sealed class AuthorizerUnion(IReadOnlyList<IAuthorizer> rules) : IAutho
     }
 }
 
-/// <summary>--authorization-mode=AlwaysAllow.</summary>
+/// <summary>The authorizer of --authorization-mode=AlwaysAllow.</summary>
 internal sealed class AlwaysAllowRule : IMemoryAuthorizer
 {
     public AuthorizationResult Decide(AuthorizationAttributes request) => AuthorizationResult.Allow();
 }
 
-/// <summary>--authorization-mode=RBAC.</summary>
+/// <summary>The authorizer of --authorization-mode=RBAC.</summary>
 internal sealed class RbacRule(RbacIndex index) : IMemoryAuthorizer
 {
     public AuthorizationResult Decide(AuthorizationAttributes request)
@@ -74,7 +74,7 @@ internal sealed class RbacRule(RbacIndex index) : IMemoryAuthorizer
     }
 }
 
-/// <summary>--authorization-mode=AlwaysDeny.</summary>
+/// <summary>The authorizer of --authorization-mode=AlwaysDeny.</summary>
 internal sealed class AlwaysDenyRule : IMemoryAuthorizer
 {
     public AuthorizationResult Decide(AuthorizationAttributes request) => AuthorizationResult.NoOpinion("Everything is forbidden.");

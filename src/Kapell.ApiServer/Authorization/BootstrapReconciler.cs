@@ -47,7 +47,7 @@ internal sealed class BootstrapReconciler(IObjectStore store, ResourceSet resour
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another API server created the same object first.
+                // API servers that start together race to create the same object.
             }
 
             return;

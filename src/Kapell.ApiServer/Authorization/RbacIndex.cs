@@ -78,7 +78,7 @@ internal sealed class RbacIndex
         return rules;
     }
 
-    /// <summary>The rules of the role a binding names, or null when there is none.</summary>
+    /// <summary>The rules of the role that a binding names; null if the role does not exist.</summary>
     public IReadOnlyList<PolicyRule>? RulesOfRole(string roleKind, string space, string name) =>
         _state.Rules.GetValueOrDefault(new ObjectKey(roleKind == "ClusterRole" ? "" : space, name));
 

@@ -57,7 +57,7 @@ internal sealed class WebhookRule(WebhookRuleSettings settings, TimeProvider tim
         }
         catch (Exception e) when (e is RemoteFailedException or CelException)
         {
-            HttpLog.RemoteFailed(log, $"the authorizer {settings.Name} cannot be asked", e.Message);
+            HttpLog.RemoteFailed(log, $"the authorizer {settings.Name} could not be called", e.Message);
             return settings.IsFailureNo ? AuthorizationResult.Deny($"the authorizer {settings.Name} failed")
                 : AuthorizationResult.NoOpinion();
         }

@@ -26,8 +26,8 @@ internal static class FlowBootstrap
         "u:system:kube-controller-manager,s:kube-system/endpoint-controller,s:kube-system/endpointslice-controller,"
             + "s:kube-system/endpointslicemirroring-controller";
 
-    // NAME PRECEDENCE LEVEL DISTINGUISHER SUBJECTS RULES. Subjects: g: group, u: user, s: service
-    // account. Rules: all, GROUP/RESOURCES, or paths.
+    // Columns: NAME PRECEDENCE LEVEL DISTINGUISHER SUBJECTS RULES. Subject prefixes: g: group, u: user, s: service account. RULES is "all",
+    // GROUP/RESOURCES, or paths.
     private const string Schemas = $"""
         exempt 1 exempt - g:system:masters all
         probes 2 exempt - g:system:unauthenticated,g:system:authenticated /healthz,/readyz,/livez

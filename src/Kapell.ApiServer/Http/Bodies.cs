@@ -67,7 +67,7 @@ internal static class Bodies
             : throw new StatusException(Status.BadRequest($"the body of the request is {other} text: send it as UTF-8"));
     }
 
-    /// <summary>The request's media type without parameters; JSON if there is none, as upstream assumes.</summary>
+    /// <summary>The request's media type without parameters; defaults to JSON, as upstream.</summary>
     public static string MediaType(HttpRequest request)
     {
         string type = (request.ContentType ?? "").Split(';')[0].Trim().ToLowerInvariant();

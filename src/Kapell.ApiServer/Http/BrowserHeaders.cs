@@ -17,7 +17,9 @@ internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyLis
             : new(options.CorsAllowedOrigins, options.HstsDirectives);
 
     /// <summary>Compiles one item of <c>--cors-allowed-origins</c>.</summary>
-    /// <exception cref="FlagException">The item is no regular expression, or would also match hosts that only contain the name.</exception>
+    /// <exception cref="FlagException">
+    /// The item is not a regular expression, or would also match hosts that only contain the name.
+    /// </exception>
     public static Regex Compile(string origin)
     {
         if (!(origin.Contains('^', StringComparison.Ordinal) || origin.Contains("//", StringComparison.Ordinal))
@@ -33,7 +35,7 @@ internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyLis
         }
         catch (Exception e) when (e is ArgumentException or NotSupportedException)
         {
-            throw new FlagException($"--cors-allowed-origins: \"{origin}\" is no regular expression: {e.Message.TrimEnd('.')}");
+            throw new FlagException($"--cors-allowed-origins: \"{origin}\" is not a regular expression: {e.Message.TrimEnd('.')}");
         }
     }
 

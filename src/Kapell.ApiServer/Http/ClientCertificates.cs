@@ -9,7 +9,7 @@ namespace Kapell.ApiServer.Http;
 internal sealed class ClientCertificates
 {
     private const int NotedMax = 1000;
-    private const string NoAuthority = "this server was started without an authority for such certificates";
+    private const string NoAuthority = "this server was started without a CA for such certificates";
     private static readonly TimeSpan NoteEvery = TimeSpan.FromMinutes(10);
     private readonly ClientCertificateCheck? _users;
     private readonly ClientCertificateCheck? _proxies;

@@ -29,7 +29,7 @@ internal static class ConfigurationFile
 
         if (duplicates.Count > 0)
         {
-            throw new FormatException($"{path}: {duplicates[0]}: stands there twice; remove one");
+            throw new FormatException($"{path}: {duplicates[0]}: duplicate key; remove one");
         }
 
         return file is not null && file.Text("kind") == kind && versions.Any(v => file.Text("apiVersion") == Group + v) ? file

@@ -17,19 +17,19 @@ internal static partial class HttpLog
     [LoggerMessage(4003, LogLevel.Error, "background task {Name} failed and is started again")]
     public static partial void BackgroundFailed(ILogger log, string name, Exception exception);
 
-    [LoggerMessage(4005, LogLevel.Warning, "{Fault}; requests with it need another proof of who asks")]
+    [LoggerMessage(4005, LogLevel.Warning, "{Fault}; requests with this certificate need other credentials")]
     public static partial void CertificateRefused(ILogger log, string fault);
 
     [LoggerMessage(4004, LogLevel.Information, "serving on {Address}")]
     public static partial void Serving(ILogger log, string address);
 
-    [LoggerMessage(4010, LogLevel.Error, "the custom resource definition {Name} could not be dealt with")]
+    [LoggerMessage(4010, LogLevel.Error, "the custom resource definition {Name} could not be processed")]
     public static partial void DefinitionFailed(ILogger log, string name, Exception exception);
 
     [LoggerMessage(4006, LogLevel.Information, "{File} has changed and was read again")]
     public static partial void SettingsRead(ILogger log, string file);
 
-    [LoggerMessage(4007, LogLevel.Error, "{File} has changed and is wrong, so its old settings stay in force; correct it: {Why}")]
+    [LoggerMessage(4007, LogLevel.Error, "{File} has changed and is invalid, so the previous settings stay in effect; correct it: {Why}")]
     public static partial void SettingsKept(ILogger log, string file, string why);
 
     [LoggerMessage(4008, LogLevel.Error, "{Part}: {Why}")]

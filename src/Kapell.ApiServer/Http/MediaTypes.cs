@@ -51,7 +51,7 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
 
             if (!format.Protobuf)
             {
-                // A later clause for the whole object must not displace an earlier one for its metadata.
+                // Keep an earlier protobuf clause if this JSON clause requests another transform, such as the whole object.
                 return protobuf is not null && protobuf.Transform != format.Transform ? protobuf : format;
             }
 

@@ -35,7 +35,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
                 await time.DelayAsync(Interval, stopping);
                 if (IsDue(GC.GetTotalAllocatedBytes(), Environment.WorkingSet, forgetOldChanges()))
                 {
-                    // This collection pauses the process, so it runs only when the server is idle.
+                    // A blocking, compacting collection pauses the process, so it runs only when the server is idle.
                     GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
                     NativeHeap.Trim();
                     Released(Environment.WorkingSet);

@@ -6,7 +6,7 @@ namespace Kapell.ApiServer.Http;
 /// <remarks>Kubernetes: apimachinery/pkg/runtime/conversion.go</remarks>
 internal static class QueryReading
 {
-    /// <summary>The first value; empty when there is none.</summary>
+    /// <summary>The parameter's first value; empty if the parameter is absent.</summary>
     public static string First(this IQueryCollection query, string name) => query[name] is [{ } first, ..] ? first : "";
 
     /// <summary>True when the parameter is there and its first value is neither "false" nor "0".</summary>

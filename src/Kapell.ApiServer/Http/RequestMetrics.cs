@@ -22,7 +22,7 @@ internal sealed class RequestMetrics(ServerMeter meter)
     private readonly Histogram<double> _sliDuration = meter.Histogram("apiserver_request_sli_duration_seconds",
         "How long requests took without their waits for webhooks and in the queues of priority and fairness.", SliBuckets);
     private readonly UpDownCounter<long> _inflight = meter.UpDownCounter("apiserver_current_inflight_requests",
-        "Requests at work or in a queue, without long-running ones.");
+        "Requests being served or queued, without long-running ones.");
     private readonly UpDownCounter<long> _longRunning = meter.UpDownCounter("apiserver_longrunning_requests",
         "Open watches, logs, and connections to pods.");
     private readonly Histogram<double> _certificates = meter.Histogram("apiserver_client_certificate_expiration_seconds",

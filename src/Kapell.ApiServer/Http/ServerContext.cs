@@ -30,6 +30,6 @@ public sealed record ServerContext
     /// <summary>Opens connections to kubelets, pods and services.</summary>
     public required IBackendNetwork Network { get; init; }
 
-    /// <summary>Null: the server has no metrics.</summary>
+    /// <summary>The server's meter; null if the server has no metrics.</summary>
     internal ServerMeter? Meter { get; init; }
 }

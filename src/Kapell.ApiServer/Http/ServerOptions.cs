@@ -23,7 +23,7 @@ public sealed record ServerOptions
     /// <summary>The path of the private key for <see cref="EtcdCertFile"/>.</summary>
     public string EtcdKeyFile { get; init; } = "";
 
-    /// <summary>The socket of the history service; empty if there is none.</summary>
+    /// <summary>The socket of the history service. Empty: history requests are refused.</summary>
     internal string HistorySocket { get; init; } = "";
 
     /// <summary>The prefix of the server's keys in etcd.</summary>
@@ -80,7 +80,7 @@ public sealed record ServerOptions
     /// <summary>The path of the private key that signs service account tokens. Empty: no tokens are issued.</summary>
     public string ServiceAccountSigningKeyFile { get; init; } = "";
 
-    /// <summary>The maximum lifetime that a TokenRequest is granted. Zero is no limit.</summary>
+    /// <summary>The maximum lifetime that a TokenRequest is granted. Zero means unlimited.</summary>
     public TimeSpan ServiceAccountMaxTokenExpiration { get; init; }
 
     /// <summary>The audiences that this server accepts in tokens. Empty: <see cref="ServiceAccountIssuers"/>.</summary>
@@ -138,7 +138,7 @@ public sealed record ServerOptions
     /// <summary>The path of the audit log; <c>-</c> is standard output, and empty means no log file.</summary>
     public string AuditLogPath { get; init; } = "";
 
-    /// <summary>The audit log's rotation: megabytes per file, number of backups, and their maximum age in days. 0 is no limit.</summary>
+    /// <summary>The audit log's rotation: megabytes per file, number of backups, and their age in days. 0 means unlimited.</summary>
     public (int Megabytes, int Files, int Days) AuditLogLimits { get; init; }
 
     /// <summary>The audit webhook, which can be used with or without the log file; null for none.</summary>
@@ -156,10 +156,10 @@ public sealed record ServerOptions
     /// </summary>
     public bool PriorityAndFairness { get; init; } = true;
 
-    /// <summary>The maximum number of concurrent read requests; 0 is no limit.</summary>
+    /// <summary>The maximum number of concurrent read requests; 0 means unlimited.</summary>
     public int MaxRequestsInflight { get; init; } = 400;
 
-    /// <summary>The maximum number of concurrent write requests; 0 is no limit.</summary>
+    /// <summary>The maximum number of concurrent write requests; 0 means unlimited.</summary>
     public int MaxMutatingRequestsInflight { get; init; } = 200;
 
     /// <summary>The timeout of requests that are not long-running.</summary>

@@ -76,7 +76,7 @@ internal static class WebSocketRequests
         {
             while ((await socket.ReceiveAsync(buffer.AsMemory(), gone.Token)).MessageType != WebSocketMessageType.Close)
             {
-                // These streams are one-way: messages from the client are ignored.
+                // Log and watch streams are one-way: messages from the client are ignored.
             }
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)

@@ -19,15 +19,16 @@ internal sealed class AccessFlags
         set.Group("Tokens of other issuers");
         _authentication = set.String("authentication-config", "",
             "File with issuers of tokens (AuthenticationConfiguration). It is read again when it changes.");
-        FlagValue<string> issuer = set.String("oidc-issuer-url", "", "URL of an OpenID issuer whose tokens are credentials; https only.");
-        FlagValue<string> client = set.String("oidc-client-id", "", "The client that its tokens must be for.");
-        FlagValue<string> authority = set.String("oidc-ca-file", "", "Authority of the issuer's certificate; the machine's by default.");
+        FlagValue<string> issuer = set.String("oidc-issuer-url", "",
+            "URL of the OpenID Connect issuer whose ID tokens are accepted; https only.");
+        FlagValue<string> client = set.String("oidc-client-id", "", "Client ID that must be an audience of the ID tokens.");
+        FlagValue<string> authority = set.String("oidc-ca-file", "", "CA bundle for the issuer's certificate; the system's by default.");
         FlagValue<string> userClaim = set.String("oidc-username-claim", "sub", "The claim with the user's name.");
         FlagValue<string> userPrefix = set.String("oidc-username-prefix", "",
-            "What names get in front; by default the issuer's URL, unless the claim is email. - is nothing.");
+            "Prefix of user names; by default the issuer's URL, unless the claim is email. - disables the prefix.");
         FlagValue<string> groupsClaim = set.String("oidc-groups-claim", "", "The claim with the user's groups.");
-        FlagValue<string> groupsPrefix = set.String("oidc-groups-prefix", "", "What groups get in front.");
-        FlagValue<IReadOnlyList<string>> algorithms = set.List("oidc-signing-algs", ["RS256"], "How tokens may be signed.",
+        FlagValue<string> groupsPrefix = set.String("oidc-groups-prefix", "", "Prefix of group names.");
+        FlagValue<IReadOnlyList<string>> algorithms = set.List("oidc-signing-algs", ["RS256"], "Accepted signature algorithms.",
             static a => IssuerKey.Algorithms.Contains(a) ? null
             : $"unsupported signing alg: \"{a}\"; there are {string.Join(", ", IssuerKey.Algorithms)}");
         FlagValue<IReadOnlyList<string>> required = set.List("oidc-required-claim", [],
@@ -37,19 +38,19 @@ internal sealed class AccessFlags
         set.Group("Webhooks of authentication and authorization");
         string[] versions = ["v1", "v1beta1"];
         FlagValue<string> tokens = set.String("authentication-token-webhook-config-file", "",
-            "Kubeconfig of a server that is asked whose a token is.");
+            "Kubeconfig of the webhook that authenticates tokens.");
         FlagValue<string> tokensVersion = set.Choice("authentication-token-webhook-version", "v1beta1", versions,
-            "Version of the TokenReview that it gets.");
+            "API version of the TokenReviews sent to the webhook.");
         FlagValue<TimeSpan> tokensLife = set.Duration("authentication-token-webhook-cache-ttl", TimeSpan.FromMinutes(2),
-            "How long its answers are kept.");
+            "How long the authentication webhook's responses are cached.");
         FlagValue<string> rights = set.String("authorization-webhook-config-file", "",
-            "Kubeconfig of a server that --authorization-mode=Webhook asks who may do what.");
+            "Kubeconfig of the webhook for --authorization-mode=Webhook.");
         FlagValue<string> rightsVersion = set.Choice("authorization-webhook-version", "v1beta1", versions,
-            "Version of the SubjectAccessReview that it gets.");
+            "API version of the SubjectAccessReviews sent to the webhook.");
         FlagValue<TimeSpan> yesLife = set.Duration("authorization-webhook-cache-authorized-ttl", TimeSpan.FromMinutes(5),
-            "How long a yes of that server is kept.");
+            "How long the authorization webhook's allowing responses are cached.");
         FlagValue<TimeSpan> noLife = set.Duration("authorization-webhook-cache-unauthorized-ttl", TimeSpan.FromSeconds(30),
-            "How long any other answer is kept.");
+            "How long the authorization webhook's other responses are cached.");
         _authorization = set.String("authorization-config", "",
             "File with authorizers in order (AuthorizationConfiguration), instead of the mode. It is read again when it changes.");
         _webhooks = options => options with

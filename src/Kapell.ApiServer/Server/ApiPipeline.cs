@@ -163,7 +163,7 @@ internal sealed class ApiPipeline(
         {
             if (!endpoint.LongRunning(info) && !endpoint.HasTables)
             {
-                // This endpoint has no Table output: fail content negotiation before the request has any effect.
+                // Negotiate first, so that a request for Table output fails with 406 before it has any effect.
                 OutputFormat.Negotiate(context.Request, static (_, _) => false, hasProtobuf: true);
             }
 

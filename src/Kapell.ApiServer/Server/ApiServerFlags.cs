@@ -23,14 +23,14 @@ internal sealed class ApiServerFlags
         FlagValue<IReadOnlyList<string>> servers = set.List("etcd-servers", [],
             "URLs of the etcd servers (http://host:port), comma-separated.");
         FlagValue<bool> followStore = set.Bool("etcd-follow-members", false,
-            "Learn of the store's other members by itself, use them while the first of --etcd-servers does not serve, and return to it "
+            "Discover the other etcd members, fail over to them while the first of --etcd-servers is unavailable, and return to it "
                 + "afterwards. Not a flag of kube-apiserver.");
-        FlagValue<string> etcdCa = set.String("etcd-cafile", "", "Authority that signed the etcd servers' certificates.");
+        FlagValue<string> etcdCa = set.String("etcd-cafile", "", "CA bundle that verifies the etcd servers' certificates.");
         FlagValue<string> etcdCert = set.String("etcd-certfile", "", "Client certificate for etcd.");
-        FlagValue<string> etcdKey = set.String("etcd-keyfile", "", "Key of that certificate.");
+        FlagValue<string> etcdKey = set.String("etcd-keyfile", "", "Private key for --etcd-certfile.");
         FlagValue<string> prefix = set.String("etcd-prefix", "/registry", "Prefix of all keys.");
         FlagValue<TimeSpan> compaction = set.Duration("etcd-compaction-interval", TimeSpan.FromMinutes(5),
-            "How often old revisions are forgotten; 0 never.");
+            "Age at which etcd revisions are compacted; 0 disables compaction.");
         FlagValue<TimeSpan> eventTtl = set.Duration("event-ttl", TimeSpan.FromHours(1), "How long events are kept.");
         FlagValue<string> encryption = set.String("encryption-provider-config", "",
             "File that says which resources are encrypted in the store, and with which keys.");
@@ -38,16 +38,16 @@ internal sealed class ApiServerFlags
         set.Group("Serving");
         FlagValue<int> port = set.Int("secure-port", 6443, "HTTPS port.");
         FlagValue<string> bind = set.String("bind-address", "0.0.0.0", "Address to listen on.");
-        FlagValue<string> advertise = set.String("advertise-address", "", "Address the cluster reaches this server under.");
+        FlagValue<string> advertise = set.String("advertise-address", "", "IP address at which the cluster reaches this server.");
         FlagValue<string> endpoints = set.Choice("endpoint-reconciler-type", "lease", ["lease", "master-count", "none"],
-            "Who keeps the endpoints of the service kubernetes: the servers that live (lease, and the older master-count), or none of "
-                + "them.");
+            "Whether the live API servers reconcile the endpoints of the service kubernetes: lease and master-count do, none disables "
+                + "this.");
         FlagValue<TimeSpan> delay = set.Duration("shutdown-delay-duration", TimeSpan.Zero,
-            "So long the server goes on after a stop is asked for, and says that it is not ready.");
+            "How long the server keeps serving after shutdown begins, while /readyz fails.");
         FlagValue<double> goaway = set.Double("goaway-chance", 0,
-            "Share of HTTP/2 requests whose client is asked to connect anew, at most 0.02; for several servers.");
+            "Fraction of HTTP/2 requests that get a GOAWAY, so that clients rebalance across servers; at most 0.02.");
         FlagValue<string> cert = set.String("tls-cert-file", "", "Serving certificate, PEM.");
-        FlagValue<string> key = set.String("tls-private-key-file", "", "Its key, PEM.");
+        FlagValue<string> key = set.String("tls-private-key-file", "", "Private key for --tls-cert-file, PEM.");
         FlagValue<string> certDir = set.String("cert-dir", "/var/run/kubernetes",
             "Where a self-signed certificate is kept when none is given.");
         ListenerFlags listener = new(set);
@@ -56,60 +56,65 @@ internal sealed class ApiServerFlags
         Func<ServerOptions, ServerOptions> browsers = BrowserFlags.Add(set);
         FlagValue<string> tracing = set.String("tracing-config-file", "",
             "File with a TracingConfiguration: spans of requests and of their calls to the store go to an OpenTelemetry collector.");
-        FlagValue<int> inflight = set.Int("max-requests-inflight", 400, "Reads at a time; 0 is no limit.");
-        FlagValue<int> mutating = set.Int("max-mutating-requests-inflight", 200, "Writes at a time; 0 is no limit.");
+        FlagValue<int> inflight = set.Int("max-requests-inflight", 400, "Maximum concurrent read requests; 0 is no limit.");
+        FlagValue<int> mutating = set.Int("max-mutating-requests-inflight", 200, "Maximum concurrent write requests; 0 is no limit.");
         FlagValue<bool> fair = set.Bool("enable-priority-and-fairness", true,
-            "Requests over the two limits wait for their turn by priority; otherwise they are refused.");
+            "Queue requests above the in-flight limits by priority level; otherwise they get 429.");
         FlagValue<TimeSpan> timeout = set.Duration("request-timeout", TimeSpan.FromSeconds(60),
-            "Longest time for a request that is no stream.");
+            "Timeout of requests that are not long-running.");
         FlagValue<int> minTimeout = set.Int("min-request-timeout", 1800, "Seconds a watch is kept open at least.");
         set.Group("Authentication");
-        FlagValue<string> clientCa = set.String("client-ca-file", "", "Authorities of client certificates.");
-        FlagValue<bool> anonymous = set.Bool("anonymous-auth", true, "Requests without credentials are those of system:anonymous.");
+        FlagValue<string> clientCa = set.String("client-ca-file", "", "CA bundle that verifies client certificates.");
+        FlagValue<bool> anonymous = set.Bool("anonymous-auth", true, "Treat requests without credentials as system:anonymous.");
         FlagValue<bool> bootstrap = set.Bool("enable-bootstrap-token-auth", false,
             "Secrets of type bootstrap.kubernetes.io/token are credentials.");
         FlagValue<string> tokens = set.String("token-auth-file", "", "Static tokens, CSV.");
         FlagValue<IReadOnlyList<string>> issuers = set.List("service-account-issuer", [],
-            "Issuer of service account tokens; the first signs.");
+            "Accepted issuers of service account tokens; new tokens name the first.");
         FlagValue<IReadOnlyList<string>> keyFiles = set.List("service-account-key-file", [],
             "Keys service account tokens are verified with.");
         FlagValue<string> signing = set.String("service-account-signing-key-file", "", "Key service account tokens are signed with.");
-        FlagValue<TimeSpan> maxToken = set.Duration("service-account-max-token-expiration", TimeSpan.Zero, "Longest life of such a token.");
+        FlagValue<TimeSpan> maxToken = set.Duration("service-account-max-token-expiration", TimeSpan.Zero,
+            "Maximum lifetime of a service account token; 0 is no limit.");
         FlagValue<bool> extend = set.Bool("service-account-extend-token-expiration", true,
             "Accept the tokens of projected volumes for a year, for old clients that read them only once.");
         FlagValue<string> jwks = set.String("service-account-jwks-uri", "",
             "The https URL of the token keys in /.well-known/openid-configuration; this server's own by default.");
         FlagValue<IReadOnlyList<string>> audiences = set.List("api-audiences", [], "Audiences of this server; the issuer by default.");
         FlagValue<string> proxyCert = set.String("proxy-client-cert-file", "",
-            "Certificate by which this server proves itself to servers that extend it.");
-        FlagValue<string> proxyKey = set.String("proxy-client-key-file", "", "Its private key.");
-        FlagValue<string> rhCa = set.String("requestheader-client-ca-file", "", "Authority of front proxies.");
+            "Client certificate that this server presents to aggregated API servers.");
+        FlagValue<string> proxyKey = set.String("proxy-client-key-file", "", "Private key for --proxy-client-cert-file.");
+        FlagValue<string> rhCa = set.String("requestheader-client-ca-file", "",
+            "CA bundle that verifies the certificates of front proxies.");
         FlagValue<IReadOnlyList<string>> rhNames = set.List("requestheader-allowed-names", [],
             "Common names of front proxies; empty is any.");
         FlagValue<IReadOnlyList<string>> rhUsers = set.List("requestheader-username-headers", [], "Headers with the user name.");
         FlagValue<IReadOnlyList<string>> rhGroups = set.List("requestheader-group-headers", [], "Headers with groups.");
-        FlagValue<IReadOnlyList<string>> rhExtra = set.List("requestheader-extra-headers-prefix", [], "Prefixes of headers with extra.");
+        FlagValue<IReadOnlyList<string>> rhExtra = set.List("requestheader-extra-headers-prefix", [],
+            "Prefixes of headers with the user's extra attributes.");
         FlagValue<IReadOnlyList<string>> rhUids = set.List("requestheader-uid-headers", [], "Headers with the user's UID.");
         AccessFlags access = new(set);
         set.Group("Authorization and admission");
         FlagValue<IReadOnlyList<string>> modes = set.List("authorization-mode", ["AlwaysAllow"],
             "In order: AlwaysAllow, AlwaysDeny, RBAC, Node, Webhook.");
         FlagValue<IReadOnlyList<string>> enable = set.List("enable-admission-plugins", [],
-            "Plugins beside the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, NodeRestriction.");
+            "Admission plugins to add to the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, NodeRestriction.");
         FlagValue<IReadOnlyList<string>> disable = set.List("disable-admission-plugins", [], "Default plugins to leave out.");
         FlagValue<string> admission = set.String("admission-control-config-file", "",
             "File with settings of the plugins EventRateLimit and PodSecurity.");
         FlagValue<bool> privileged = set.Bool("allow-privileged", true, "False refuses pods with privileged containers.");
         FlagValue<long> notReady = set.Long("default-not-ready-toleration-seconds", 300,
             "How long a pod without a toleration of its own stays on a node that is not ready.");
-        FlagValue<long> unreachable = set.Long("default-unreachable-toleration-seconds", 300, "The same for an unreachable node.");
+        FlagValue<long> unreachable = set.Long("default-unreachable-toleration-seconds", 300,
+            "How long a pod without a toleration of its own stays on an unreachable node.");
         set.Group("Audit");
         FlagValue<string> auditPolicy = set.String("audit-policy-file", "",
-            "File that says which requests are written down, and how much of them.");
-        FlagValue<string> auditLog = set.String("audit-log-path", "", "The file they are written to; - is standard output.");
-        FlagValue<int> auditSize = set.Int("audit-log-maxsize", 0, "Megabytes after which a new file begins; 0 never.");
-        FlagValue<int> auditFiles = set.Int("audit-log-maxbackup", 0, "How many full files are kept; 0 all.");
-        FlagValue<int> auditDays = set.Int("audit-log-maxage", 0, "For how many days they are kept; 0 for ever.");
+            "Audit policy file: which requests are audited, and at which level.");
+        FlagValue<string> auditLog = set.String("audit-log-path", "", "Path of the audit log; - is standard output.");
+        FlagValue<int> auditSize = set.Int("audit-log-maxsize", 0,
+            "Size in megabytes at which the audit log is rotated; 0 disables rotation.");
+        FlagValue<int> auditFiles = set.Int("audit-log-maxbackup", 0, "Number of rotated audit logs to keep; 0 keeps all.");
+        FlagValue<int> auditDays = set.Int("audit-log-maxage", 0, "Days to keep rotated audit logs; 0 is no limit.");
         Func<AuditLogForm> auditForm = AuditLogFlags.Add(set);
         FlagValue<string> historySocket = set.String("history-socket", "",
             "Socket of kapell story, which answers requests about the past. Not a flag of kube-apiserver.");
@@ -121,8 +126,9 @@ internal sealed class ApiServerFlags
         FlagValue<string> range = set.String("service-cluster-ip-range", "10.0.0.0/24", "Range of service addresses.");
         FlagValue<string> nodePorts = set.String("service-node-port-range", "30000-32767", "Range of node ports.");
         FlagValue<string> kubeletCert = set.String("kubelet-client-certificate", "", "Client certificate for kubelets.");
-        FlagValue<string> kubeletKey = set.String("kubelet-client-key", "", "Its key.");
-        FlagValue<string> kubeletCa = set.String("kubelet-certificate-authority", "", "Authority of the kubelets' serving certificates.");
+        FlagValue<string> kubeletKey = set.String("kubelet-client-key", "", "Private key for --kubelet-client-certificate.");
+        FlagValue<string> kubeletCa = set.String("kubelet-certificate-authority", "",
+            "CA bundle that verifies the kubelets' serving certificates.");
         FlagValue<IReadOnlyList<string>> addresses = set.List("kubelet-preferred-address-types",
             ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS", "ExternalIP"], "Which node address is used first.");
         FlagValue<TimeSpan> kubeletTimeout = set.Duration("kubelet-timeout", TimeSpan.FromSeconds(10),
@@ -201,7 +207,7 @@ internal sealed class ApiServerFlags
 
         if (options.AuditWebhook is not null && options.AuditPolicyFile.Length == 0)
         {
-            throw new FlagException("--audit-webhook-config-file needs --audit-policy-file, which says what is sent");
+            throw new FlagException("--audit-webhook-config-file needs --audit-policy-file, which selects the events");
         }
 
         if (options.ServiceAccountJwksUri.Length > 0

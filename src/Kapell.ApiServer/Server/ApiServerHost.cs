@@ -38,7 +38,7 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         await WaitForAsync(stopping);
         _server.BeginShutdown();
         await time.DelayAsync(options.ShutdownDelay, CancellationToken.None); // lets load balancers see /readyz fail
-        // This cancellation ends watches; other requests get DrainMax to finish.
+        // Cancelling the background token ends watches; other requests get DrainMax to finish.
         await background.CancelAsync();
         using (CancellationTokenSource drain = new(DrainMax, time))
         {

@@ -12,10 +12,11 @@ internal static class AuditLogFlags
     public static Func<AuditLogForm> Add(FlagSet set)
     {
         FlagValue<string> format = set.Choice("audit-log-format", "json", ["json", "legacy"], "json, or legacy for key=\"value\" pairs.");
-        set.Choice("audit-log-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "Version of the records.");
-        FlagValue<bool> compress = set.Bool("audit-log-compress", false, "Compress full files with gzip.");
-        FlagValue<bool> truncate = set.Bool("audit-log-truncate-enabled", false, "Whether large records lose their objects.");
-        FlagValue<long> bytes = set.Long("audit-log-truncate-max-event-size", 100 << 10, "Bytes from which a record is large.");
+        set.Choice("audit-log-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "API version of the audit events.");
+        FlagValue<bool> compress = set.Bool("audit-log-compress", false, "Compress rotated audit logs with gzip.");
+        FlagValue<bool> truncate = set.Bool("audit-log-truncate-enabled", false, "Drop the bodies from oversized audit events.");
+        FlagValue<long> bytes = set.Long("audit-log-truncate-max-event-size", 100 << 10,
+            "Size in bytes above which an event is truncated.");
         set.NoEffect("audit-log-mode", "blocking", Queued + "; blocking-strict is refused");
         set.NoEffect("audit-log-truncate-max-batch-size", 10 << 20, Queued);
         set.NoEffect("audit-log-batch-buffer-size", 10_000, Queued);

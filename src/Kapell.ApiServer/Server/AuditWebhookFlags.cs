@@ -9,26 +9,27 @@ internal static class AuditWebhookFlags
     /// <returns>A function that reads the values after parsing, and returns null if no webhook is configured.</returns>
     public static Func<AuditWebhookOptions?> Add(FlagSet set)
     {
-        FlagValue<string> file = set.String("audit-webhook-config-file", "", "Kubeconfig of a server that audit records are sent to.");
+        FlagValue<string> file = set.String("audit-webhook-config-file", "", "Kubeconfig of the webhook that receives audit events.");
         FlagValue<string> mode = set.Choice(
             "audit-webhook-mode", AuditWebhookOptions.Batch,
             [AuditWebhookOptions.Batch, AuditWebhookOptions.Blocking, AuditWebhookOptions.BlockingStrict],
-            "batch: many at a time, beside the requests; blocking: each before its answer; blocking-strict: a request whose first record "
-                + "is not taken fails.");
-        set.Choice("audit-webhook-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "Version of the records.");
+            "batch: send in the background; blocking: the request waits for each event; blocking-strict: a request whose first event "
+                + "cannot be sent fails.");
+        set.Choice("audit-webhook-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "API version of the audit events.");
         FlagValue<TimeSpan> pause = set.Duration("audit-webhook-initial-backoff", TimeSpan.FromSeconds(10),
-            "The pause after the first failure.");
-        FlagValue<int> buffer = set.Int("audit-webhook-batch-buffer-size", 10_000, "So many records wait at most; further ones are lost.");
-        FlagValue<int> size = set.Int("audit-webhook-batch-max-size", 400, "Records in a batch at most.");
+            "Delay before the first retry of a failed call.");
+        FlagValue<int> buffer = set.Int("audit-webhook-batch-buffer-size", 10_000,
+            "Maximum number of queued events; further ones are dropped.");
+        FlagValue<int> size = set.Int("audit-webhook-batch-max-size", 400, "Maximum number of events in a batch.");
         FlagValue<TimeSpan> wait = set.Duration("audit-webhook-batch-max-wait", TimeSpan.FromSeconds(30),
             "A batch that is not full is sent after this time.");
-        FlagValue<bool> throttle = set.Bool("audit-webhook-batch-throttle-enable", true, "Whether batches are held back.");
+        FlagValue<bool> throttle = set.Bool("audit-webhook-batch-throttle-enable", true, "Rate-limit the sending of batches.");
         FlagValue<double> rate = set.Double("audit-webhook-batch-throttle-qps", 10, "Batches a second on average.");
-        FlagValue<int> burst = set.Int("audit-webhook-batch-throttle-burst", 15, "Batches at once after a quiet time.");
+        FlagValue<int> burst = set.Int("audit-webhook-batch-throttle-burst", 15, "Burst size of the batch rate limit.");
         FlagValue<bool> truncate = set.Bool("audit-webhook-truncate-enabled", false,
-            "Whether large records lose their objects, and large batches are split.");
-        FlagValue<long> batchBytes = set.Long("audit-webhook-truncate-max-batch-size", 10 << 20, "Bytes of a batch.");
-        FlagValue<long> recordBytes = set.Long("audit-webhook-truncate-max-event-size", 100 << 10, "Bytes of a record.");
+            "Drop the bodies from oversized events, and split oversized batches.");
+        FlagValue<long> batchBytes = set.Long("audit-webhook-truncate-max-batch-size", 10 << 20, "Maximum bytes of a batch.");
+        FlagValue<long> recordBytes = set.Long("audit-webhook-truncate-max-event-size", 100 << 10, "Maximum bytes of an event.");
         return () =>
         {
             if (file.Value.Length == 0)

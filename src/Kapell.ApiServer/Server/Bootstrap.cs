@@ -190,7 +190,7 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
-                // Another API server created the object first.
+                // All API servers race to create the same object.
                 return;
             }
 

@@ -105,7 +105,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Another client deleted the object first.
+            // The object was deleted concurrently, which is the desired result.
         }
     }
 

@@ -53,6 +53,6 @@ internal static class OtherStores
 
     private static string StorageKeyOf(StoreOverride item, ResourceSet resources) =>
         resources.Find(item.Resource.Group, item.Resource.Resource)?.StorageKey
-        ?? throw new FlagException($"--etcd-servers-overrides: \"{item.Resource.Group}/{item.Resource.Resource}\" is no built-in resource; "
-            + "write GROUP/PLURAL, such as /events");
+        ?? throw new FlagException($"--etcd-servers-overrides: \"{item.Resource.Group}/{item.Resource.Resource}\" is not a built-in "
+            + "resource; write GROUP/PLURAL, such as /events");
 }

@@ -21,7 +21,7 @@ public sealed class ServerParts
     /// <summary>The audit policy and backends; null if auditing is off.</summary>
     internal (Audit.AuditPolicy Policy, IReadOnlyList<Audit.IAuditSink> Sinks)? Audit { get; set; }
 
-    /// <summary>Null without <c>--tracing-config-file</c>.</summary>
+    /// <summary>The request tracer; null without <c>--tracing-config-file</c>.</summary>
     internal Tracing.RequestTraces? Traces { get; set; }
 
     /// <summary>The etcd clients of <c>--etcd-servers-overrides</c>, which the server closes at shutdown.</summary>

@@ -14,9 +14,10 @@ internal static class StoreFlags
             "GROUP/PLURAL#URL;URL keeps a built-in resource in another store, such as /events#https://events:2379. Objects are not moved.");
         FlagValue<TimeSpan> live = set.Duration("etcd-healthcheck-timeout", TimeSpan.FromSeconds(2),
             "How long a store may take to answer the check of /livez.");
-        FlagValue<TimeSpan> ready = set.Duration("etcd-readycheck-timeout", TimeSpan.FromSeconds(2), "The same for /readyz and /healthz.");
+        FlagValue<TimeSpan> ready = set.Duration("etcd-readycheck-timeout", TimeSpan.FromSeconds(2),
+            "How long a store may take to answer the checks of /readyz and /healthz.");
         FlagValue<long> reuse = set.Long("lease-reuse-duration-seconds", 60,
-            "New events share one lease of the store for so long, and for a twentieth of --event-ttl at most.");
+            "Seconds for which new events share one etcd lease; at most a twentieth of --event-ttl.");
         return options => live.Value <= TimeSpan.Zero || ready.Value <= TimeSpan.Zero
             ? throw new FlagException("--etcd-healthcheck-timeout and --etcd-readycheck-timeout must be longer than 0s")
             : options with

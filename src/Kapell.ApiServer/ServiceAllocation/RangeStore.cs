@@ -159,7 +159,7 @@ internal sealed class RangeStore(AllocationRange range, IObjectStore store, ulon
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Another API server created the record first.
+            // A concurrent create by another API server is fine: the caller retries its update.
         }
     }
 }

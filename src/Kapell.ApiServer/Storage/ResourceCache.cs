@@ -33,7 +33,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private const int PagedMax = 4;
     private static readonly ImmutableSortedSet<StoredObject> EmptySet = ImmutableSortedSet.Create<StoredObject>(new ByKey());
 
-    // Guards everything below; never held over an await.
+    // Guards all fields below; never held across an await.
     private readonly Lock _lock = new();
     private ImmutableSortedSet<StoredObject> _items = EmptySet;
     private (CacheEvent Event, long Timestamp)[] _ring = new (CacheEvent, long)[CapacityMin];

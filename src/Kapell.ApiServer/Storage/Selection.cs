@@ -47,7 +47,7 @@ internal sealed class Selection
     /// <summary>The name that the field selector requires, or null.</summary>
     public string? Name => _name;
 
-    /// <summary>True if there is no label or field selector.</summary>
+    /// <summary>True if the label and field selectors are both empty.</summary>
     public bool IsEverything => _labels.IsEverything && _fields.IsEverything;
 
     public bool Matches(StoredObject stored)

@@ -143,7 +143,7 @@ internal sealed class StoredObject
         Converted? now;
         do
         {
-            // Drop entries for an older definition of the same version, which is no longer served.
+            // Drop entries for an older definition of the same version, which has been replaced.
             before = _converted;
             now = new Converted(definition, made, null);
             for (Converted? one = before; one is not null; one = one.Next)

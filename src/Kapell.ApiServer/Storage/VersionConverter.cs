@@ -63,7 +63,7 @@ internal sealed class VersionConverter(WebhookClient client)
         if (answer.Text("uid") != uid || converted.Length != objects.Length)
         {
             throw new WebhookFailedException(
-                $"the answer has {converted.Length} objects for {objects.Length}, or belongs to another question");
+                $"the answer has {converted.Length} objects for {objects.Length}, or its uid does not match the request");
         }
 
         return converted.Zip(objects, (now, before) => Checked(now, before, apiVersion));

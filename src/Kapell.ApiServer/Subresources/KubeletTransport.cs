@@ -64,7 +64,7 @@ internal sealed class KubeletTransport : IDisposable
         _invokers.GetOrAdd((target.Scheme == "https", target.IsKubelet, target.SkipVerify), _ => Invoker(target)).SendAsync(request,
             cancellation);
 
-    /// <summary>Where the node's kubelet listens, by --kubelet-preferred-address-types and the node's status.</summary>
+    /// <summary>The address of the node's kubelet, chosen from the node's status by --kubelet-preferred-address-types.</summary>
     public ProxyTarget TargetOf(KubeObject node)
     {
         int port = (int)node.Status.Get("daemonEndpoints", "kubeletEndpoint").Long("Port", KubeletPortDefault);

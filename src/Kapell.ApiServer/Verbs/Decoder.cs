@@ -14,7 +14,7 @@ internal sealed class Decoder(SchemaSet schemas)
 {
     private const string UnknownField = "unknown field \"";
 
-    /// <summary>The schema of a built-in kind; null if there is none, in which case bodies are not checked.</summary>
+    /// <summary>The schema of a built-in kind; null for an unknown kind, whose bodies are then not checked.</summary>
     public TypeSchema? SchemaOf(GroupVersionKind kind) => schemas.Find(kind);
 
     public TypeSchema? SchemaOf(ResourceDefinition definition) => definition.Custom?.Typed ?? schemas.Find(definition.SchemaName);

@@ -140,7 +140,7 @@ internal sealed class GenericRegistry(
 
             if (IsFinished(definition, next))
             {
-                // This update removed the last finalizer of a terminating object, so the object is deleted.
+                // The update removed the last finalizer of a terminating object, so the object is deleted.
                 // Kubernetes: apiserver/pkg/registry/generic/registry/store.go deleteWithoutFinalizers
                 (long revision, StoredObject? other) =
                     await storage.RemoveAsync(definition, request.Namespace, request.Name, current.Revision, request.Cancel);

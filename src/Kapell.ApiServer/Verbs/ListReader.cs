@@ -86,7 +86,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             return;
         }
 
-        // Writes outside our keys raise the store's revision without the cache seeing it.
+        // The cache may lag only because of writes outside this server's prefix, so check etcd's own revision.
         long current = await storage.Of(definition).CurrentRevisionAsync(cancellation);
         if (current < revision || !mirror.Of(definition).IsReady)
         {

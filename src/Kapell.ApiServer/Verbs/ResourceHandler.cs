@@ -181,7 +181,7 @@ internal sealed class ResourceHandler(
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                // Another client deleted the object first.
+                // Objects that were deleted concurrently are left out of the response.
                 continue;
             }
         }

@@ -10,7 +10,7 @@ internal sealed class VerbRequest
 {
     public required ResourceDefinition Definition { get; init; }
 
-    /// <summary>Null for the resource itself.</summary>
+    /// <summary>The requested subresource; null for the resource itself.</summary>
     public SubresourceDefinition? Subresource { get; init; }
 
     public required string Namespace { get; init; }

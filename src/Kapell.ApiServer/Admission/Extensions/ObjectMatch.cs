@@ -64,7 +64,7 @@ internal sealed class ObjectMatch
             && (names.Length == 0 || names.Contains(request.Name));
     }
 
-    // "pods", "pods/log", "pods/*", "*/scale", "*" for all resources without subresources, "*/*" for all.
+    // Matches a rule's resource: "pods", "pods/log", "pods/*", "*/scale", "*" (all resources, no subresources) or "*/*" (everything).
     private static bool IsResource(string rule, AdmissionRequest request)
     {
         string[] parts = rule.Split('/', 2);

@@ -29,7 +29,7 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
             return request;
         }
 
-        // Subresources such as eviction have objects of their own, which have one version.
+        // Subresources such as eviction have their own kinds, which exist in only one version and need no conversion.
         ResourceDefinition? other = !match.IsAbout(request) ? null : request.Subresource is not ("" or "status") ? request.Definition
             : served().All.FirstOrDefault(d => IsEquivalent(d, request.Definition) && match.IsAbout(request, d));
         if (other == request.Definition)

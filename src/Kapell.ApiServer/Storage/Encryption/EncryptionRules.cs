@@ -70,7 +70,7 @@ internal sealed class EncryptionRules
                 KmsSettings settings = Plugin(path, at + ".kms", provider.Object(kind) ?? []);
                 if (plugins.Keys.Any(p => p.Name == settings.Name && p != settings))
                 {
-                    throw Wrong(path, at + ".kms.name", $"\"{settings.Name}\" is another plugin already; give each a name of its own");
+                    throw Wrong(path, at + ".kms.name", $"\"{settings.Name}\" already names another plugin; use unique names");
                 }
 
                 return [plugins.TryGetValue(settings, out ISeal? known) ? known : plugins[settings] = connect(settings)];
@@ -121,7 +121,7 @@ internal sealed class EncryptionRules
         {
             string name = key.Text("name");
             byte[] secret = new byte[64];
-            // The message never shows the secret.
+            // The error message must never include the secret.
             if (name.Length == 0 || name.Contains(':', StringComparison.Ordinal)
                 || !Convert.TryFromBase64String(key.Text("secret"), secret, out int length) || !KeyLengths.Contains(length))
             {

@@ -36,7 +36,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
     private readonly SemaphoreSlim _turn = new(1);
     private long? _askedAt; // under _turn
     private volatile State? _state;
-    private volatile string? _fault = "it was not asked yet";
+    private volatile string? _fault = "its status has not been checked yet";
 
     public string Prefix { get; } = $"k8s:enc:kms:v2:{settings.Name}:";
 
@@ -159,7 +159,8 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         return Convert.ToHexString(hash.GetHashAndReset());
     }
 
-    private string Trouble() => $"the KMS provider {settings.Name} has not given its key{(_fault is { } fault ? ": " + fault : "")}";
+    private string Trouble() =>
+        $"the KMS provider {settings.Name} has not provided the encryption key{(_fault is { } fault ? ": " + fault : "")}";
 
     private void Keep(string source, byte[] seed)
     {
@@ -201,7 +202,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
             if (_fault != e.Message)
             {
                 _fault = e.Message;
-                HttpLog.RemoteFailed(log, $"the KMS provider {settings.Name} is not well", e.Message);
+                HttpLog.RemoteFailed(log, $"the KMS provider {settings.Name} is unhealthy", e.Message);
             }
         }
         finally
@@ -218,7 +219,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         source.Annotations.Add(answer.Annotations);
         if (answer.Ciphertext.Length is 0 or > FieldBytesMax || answer.KeyId.Length is 0 or > FieldBytesMax)
         {
-            throw new KmsException($"what it encrypts must have 1 to {FieldBytesMax} bytes, and so must the key's id");
+            throw new KmsException($"its ciphertext and its key ID must each have 1 to {FieldBytesMax} bytes");
         }
 
         Keep(SourceOf(source), seed);
