@@ -10,7 +10,8 @@ internal static class EndpointJson
     /// <summary>Reads the body as an object of the given kind. A missing kind or apiVersion is filled in.</summary>
     public static async Task<JsonObject> ReadAsync(HttpContext context, string apiVersion, string kind, CancellationToken cancellation)
     {
-        byte[] body = Bodies.ToJson(await Bodies.ReadAsync(context.Request, cancellation), Bodies.MediaType(context.Request));
+        byte[] body = Bodies.ToJson(await Bodies.ReadAsync(context.Request, cancellation),
+            Bodies.MediaType(context.Request));
         JsonObject json = Bodies.ParseObject(body);
         string group = apiVersion.Contains('/', StringComparison.Ordinal) ? apiVersion.Split('/')[0] : "";
         string sentKind = json.Text("kind");

@@ -192,8 +192,8 @@ internal sealed class ResourceHandler(
 
     private static async Task<byte[]> ReadJsonAsync(HttpContext context, VerbRequest request)
     {
-        byte[] json = Bodies.ToJson(await Bodies.ReadAsync(context.Request, request.Cancel), Bodies.MediaType(context.Request),
-            out List<string> repeated);
+        byte[] json = Bodies.ToJson(await Bodies.ReadAsync(context.Request, request.Cancel),
+            Bodies.MediaType(context.Request), out List<string> repeated);
         request.RepeatedKeys = repeated;
         return json;
     }

@@ -54,8 +54,8 @@ internal sealed class EncryptionRules
     private static bool Names(string name, string group, string plural) =>
         name == "*.*" || name == "*." + group || name == (group.Length == 0 ? plural : $"{plural}.{group}");
 
-    private static IEnumerable<ISeal> Seals(string path, string at, JsonObject provider, Dictionary<KmsSettings, ISeal> plugins,
-        Func<KmsSettings, ISeal> connect)
+    private static IEnumerable<ISeal> Seals(string path, string at, JsonObject provider,
+        Dictionary<KmsSettings, ISeal> plugins, Func<KmsSettings, ISeal> connect)
     {
         string kind = provider.Count == 1 ? provider.First().Key : throw Wrong(path, at, "must name exactly one provider");
         switch (kind)
