@@ -6,9 +6,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Admin access to devices that others use needs a label on the namespace, which only administrators can set (upstream:
-/// pkg/apis/resource/validation AuthorizedForAdmin).
+/// Refuses resource claims with adminAccess unless their namespace has the admin-access label. Admin access reaches devices that other pods
+/// use, and only administrators can set the label.
 /// </summary>
+/// <remarks>Kubernetes: pkg/apis/resource/validation AuthorizedForAdmin</remarks>
 internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
 {
     private const string Label = "resource.kubernetes.io/admin-access";
@@ -24,7 +25,7 @@ internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
         FieldPath[] asked = [.. AdminRequests(request.Object)];
         if (asked.Length == 0 || AdminRequests(request.OldObject).Any())
         {
-            return; // the spec cannot change
+            return; // the spec is immutable, so it was checked on create
         }
 
         KubeObject? space = await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);

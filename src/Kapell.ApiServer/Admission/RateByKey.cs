@@ -1,8 +1,6 @@
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>
-/// A rate for each of many keys: so many at once, and so many a second. Of too many keys the one that was silent the longest is forgotten.
-/// </summary>
+/// <summary>A token bucket rate limiter per key. Beyond <c>keysMax</c> keys, the least recently used bucket is evicted.</summary>
 internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvider time)
 {
     private readonly Lock _lock = new();
@@ -24,7 +22,7 @@ internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvi
                 _byKey[key] = node;
                 if (_byKey.Count > keysMax)
                 {
-                    _byKey.Remove(_newestFirst.Last!.Value.Key); // there are others than the one just made
+                    _byKey.Remove(_newestFirst.Last!.Value.Key); // the list is not empty: the limit is exceeded
                     _newestFirst.RemoveLast();
                 }
             }

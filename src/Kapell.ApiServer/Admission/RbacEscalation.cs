@@ -7,9 +7,10 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>
-/// Nobody grants more than they hold: creating or changing a role needs its rights or the verb <c>escalate</c>, a binding the
-/// rights of its role or the verb <c>bind</c> (upstream: pkg/registry/rbac/*/policybased).
+/// Prevents privilege escalation: writing a role requires all its permissions or the verb <c>escalate</c>; writing a binding requires its
+/// role's permissions or the verb <c>bind</c>.
 /// </summary>
+/// <remarks>Kubernetes: pkg/registry/rbac/*/policybased</remarks>
 internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool enabled) : IAdmission
 {
     private const string RbacGroup = "rbac.authorization.k8s.io";
@@ -41,7 +42,7 @@ internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool e
         List<PolicyRule> held = index.RulesOf(request.User.Name, request.User.Groups, request.Namespace, errors);
         Refuse(request, held, RulesOf(request.Object!), errors);
 
-        // An aggregated role can collect any rule later on.
+        // An aggregationRule can pull in any permission later, so using one requires all permissions.
         if ((IsAggregated(request.Object) || IsAggregated(request.OldObject)) && RuleCoverage.Missing(held, Everything).Count > 0)
         {
             throw AdmissionErrors.Forbidden(request, "must have cluster-admin privileges to use the aggregationRule");
@@ -50,8 +51,9 @@ internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool e
 
     /// <summary>
     /// True if an update changes only what garbage collection writes: owner references and finalizers. Every other change is checked,
-    /// because a new label can add the role's rules to an aggregated role (upstream: pkg/registry/rbac/helpers.go IsOnlyMutatingGCFields).
+    /// because a new label can add the role's rules to an aggregated role.
     /// </summary>
+    /// <remarks>Kubernetes: pkg/registry/rbac/helpers.go IsOnlyMutatingGCFields</remarks>
     private static bool ChangesOnlyCollectorFields(AdmissionRequest request) =>
         request.OldObject is { } old && JsonNode.DeepEquals(WithoutCollectorFields(old), WithoutCollectorFields(request.Object!));
 

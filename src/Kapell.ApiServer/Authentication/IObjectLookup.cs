@@ -6,15 +6,15 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Gets one object of a built-in kind, such as the secret of a bootstrap token; null when there is none. The API server answers from its
-/// watch cache, and asks the store for what the cache lacks.
+/// Gets one object of a built-in kind, such as the secret of a bootstrap token; null if it does not exist. Reads the in-memory mirror
+/// first, and the store on a miss.
 /// </summary>
 internal interface IObjectLookup
 {
     ValueTask<KubeObject?> FindAsync(string group, string resource, ObjectKey key, CancellationToken cancellation);
 }
 
-/// <summary>Looks in the mirrors first and asks the store when they have nothing, or for resources without a mirror.</summary>
+/// <summary>Looks objects up in the in-memory mirrors, and reads the store on a miss or for resources without a mirror.</summary>
 internal sealed class StoreLookup(ResourceSet resources, IObjectStore store, IReadOnlyList<ObjectMirror> mirrors) : IObjectLookup
 {
     public async ValueTask<KubeObject?> FindAsync(string group, string resource, ObjectKey key, CancellationToken cancellation)

@@ -5,9 +5,9 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Refuses the certificates of nodes that <c>kapell remove</c> took out of the cluster. Certificates cannot be called back, so the
-/// ConfigMap kube-system/kapell-removed-nodes has the time of each removal, and a certificate of an earlier time is worth nothing. A node
-/// that is invited again gets a newer one.
+/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster. Certificates cannot be revoked, so the ConfigMap
+/// kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are refused. A node that is invited
+/// again gets a newer certificate.
 /// </summary>
 internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
 {
@@ -28,7 +28,7 @@ internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
         long now = time.GetTimestamp();
         if (_readAt == 0 || time.GetElapsedTime(Interlocked.Read(ref _readAt), now) > Kept)
         {
-            Interlocked.Exchange(ref _readAt, now); // others use the former list meanwhile
+            Interlocked.Exchange(ref _readAt, now); // concurrent requests use the previous list during this read
             _list = await objects.FindAsync("", "configmaps", Key, cancellation);
         }
 

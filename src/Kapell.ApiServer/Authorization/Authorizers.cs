@@ -2,7 +2,7 @@ using Kapell.ApiServer.Http;
 
 namespace Kapell.ApiServer.Authorization;
 
-/// <summary>Decides from memory alone, so it never waits (production: RBAC, Node, AlwaysAllow).</summary>
+/// <summary>An authorizer that decides synchronously from in-memory state, such as RBAC and Node.</summary>
 internal interface IMemoryAuthorizer : IAuthorizer
 {
     AuthorizationResult Decide(AuthorizationAttributes request);
@@ -11,7 +11,8 @@ internal interface IMemoryAuthorizer : IAuthorizer
         ValueTask.FromResult(Decide(request));
 }
 
-/// <summary>Authorizers in order: the first yes or final no counts, reasons of the others are kept (upstream: union).</summary>
+/// <summary>Consults authorizers in order until one allows or denies, and collects their reasons.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/authorization/union</remarks>
 internal sealed class AuthorizerUnion(IReadOnlyList<IAuthorizer> rules) : IAuthorizer
 {
     public const string PrivilegedGroup = "system:masters";
@@ -47,13 +48,13 @@ internal sealed class AuthorizerUnion(IReadOnlyList<IAuthorizer> rules) : IAutho
     }
 }
 
-/// <summary>--authorization-mode=AlwaysAllow.</summary>
+/// <summary>The authorizer of --authorization-mode=AlwaysAllow.</summary>
 internal sealed class AlwaysAllowRule : IMemoryAuthorizer
 {
     public AuthorizationResult Decide(AuthorizationAttributes request) => AuthorizationResult.Allow();
 }
 
-/// <summary>--authorization-mode=RBAC.</summary>
+/// <summary>The authorizer of --authorization-mode=RBAC.</summary>
 internal sealed class RbacRule(RbacIndex index) : IMemoryAuthorizer
 {
     public AuthorizationResult Decide(AuthorizationAttributes request)
@@ -73,7 +74,7 @@ internal sealed class RbacRule(RbacIndex index) : IMemoryAuthorizer
     }
 }
 
-/// <summary>--authorization-mode=AlwaysDeny.</summary>
+/// <summary>The authorizer of --authorization-mode=AlwaysDeny.</summary>
 internal sealed class AlwaysDenyRule : IMemoryAuthorizer
 {
     public AuthorizationResult Decide(AuthorizationAttributes request) => AuthorizationResult.NoOpinion("Everything is forbidden.");

@@ -6,12 +6,11 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.FlowControl;
 
-/// <summary>
-/// The levels and schemas that each cluster begins with (apiserver: flowcontrol/bootstrap/default.go). Changed ones stay as they are.
-/// </summary>
+/// <summary>Creates the default PriorityLevelConfigurations and FlowSchemas. Existing ones are not modified.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/apis/flowcontrol/bootstrap/default.go</remarks>
 internal static class FlowBootstrap
 {
-    // NAME SHARES QUEUES HAND LENGTH; without queues requests are refused at once.
+    // Columns: NAME SHARES QUEUES HAND_SIZE QUEUE_LENGTH. A level without queues rejects excess requests at once.
     private const string Levels = """
         exempt
         catch-all 5
@@ -27,8 +26,8 @@ internal static class FlowBootstrap
         "u:system:kube-controller-manager,s:kube-system/endpoint-controller,s:kube-system/endpointslice-controller,"
             + "s:kube-system/endpointslicemirroring-controller";
 
-    // NAME PRECEDENCE LEVEL DISTINGUISHER SUBJECTS RULES. Subjects: g: group, u: user, s: service
-    // account. Rules: all, GROUP/RESOURCES, or paths.
+    // Columns: NAME PRECEDENCE LEVEL DISTINGUISHER SUBJECTS RULES. Subject prefixes: g: group, u: user, s: service account. RULES is "all",
+    // GROUP/RESOURCES, or paths.
     private const string Schemas = $"""
         exempt 1 exempt - g:system:masters all
         probes 2 exempt - g:system:unauthenticated,g:system:authenticated /healthz,/readyz,/livez
@@ -66,7 +65,7 @@ internal static class FlowBootstrap
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
-            // Made before, and perhaps changed by somebody since.
+            // The object exists and may have been edited: keep it.
         }
     }
 

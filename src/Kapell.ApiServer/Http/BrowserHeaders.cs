@@ -4,19 +4,22 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
 
-/// <summary>The headers that are meant for web browsers: CORS and HSTS (upstream: server/filters/cors.go and hsts.go).</summary>
+/// <summary>Adds the CORS and HSTS response headers.</summary>
+/// <remarks>Kubernetes: apiserver/pkg/server/filters cors.go, hsts.go</remarks>
 internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyList<string> hsts)
 {
     private readonly Regex[] _origins = [.. origins.Select(Compile)];
     private readonly string _hsts = string.Join("; ", hsts);
 
-    /// <summary>Null when the options ask for no such header.</summary>
+    /// <summary>Null if neither CORS nor HSTS is configured.</summary>
     public static BrowserHeaders? Of(ServerOptions options) =>
         options.CorsAllowedOrigins.Count + options.HstsDirectives.Count == 0 ? null
             : new(options.CorsAllowedOrigins, options.HstsDirectives);
 
     /// <summary>Compiles one item of <c>--cors-allowed-origins</c>.</summary>
-    /// <exception cref="FlagException">The item is no regular expression, or would also match hosts that only contain the name.</exception>
+    /// <exception cref="FlagException">
+    /// The item is not a regular expression, or would also match hosts that only contain the name.
+    /// </exception>
     public static Regex Compile(string origin)
     {
         if (!(origin.Contains('^', StringComparison.Ordinal) || origin.Contains("//", StringComparison.Ordinal))
@@ -32,11 +35,11 @@ internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyLis
         }
         catch (Exception e) when (e is ArgumentException or NotSupportedException)
         {
-            throw new FlagException($"--cors-allowed-origins: \"{origin}\" is no regular expression: {e.Message.TrimEnd('.')}");
+            throw new FlagException($"--cors-allowed-origins: \"{origin}\" is not a regular expression: {e.Message.TrimEnd('.')}");
         }
     }
 
-    /// <returns>True for a preflight request, which is answered by this and needs no credentials.</returns>
+    /// <returns>True for a CORS preflight request, which this method has answered and which needs no credentials.</returns>
     public bool AddTo(HttpContext context)
     {
         IHeaderDictionary headers = context.Response.Headers;

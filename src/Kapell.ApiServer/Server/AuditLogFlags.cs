@@ -3,19 +3,20 @@ using Kapell.Base;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The flags --audit-log-* that say in which form records are written.</summary>
+/// <summary>The --audit-log-* flags for the format of the audit log.</summary>
 internal static class AuditLogFlags
 {
     private const string Queued = "one writer takes the records from a queue of 10,000 as they come, and no request waits for the disk";
 
-    /// <returns>Reads them once they are parsed.</returns>
+    /// <returns>A function that reads the values after parsing.</returns>
     public static Func<AuditLogForm> Add(FlagSet set)
     {
         FlagValue<string> format = set.Choice("audit-log-format", "json", ["json", "legacy"], "json, or legacy for key=\"value\" pairs.");
-        set.Choice("audit-log-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "Version of the records.");
-        FlagValue<bool> compress = set.Bool("audit-log-compress", false, "Compress full files with gzip.");
-        FlagValue<bool> truncate = set.Bool("audit-log-truncate-enabled", false, "Whether large records lose their objects.");
-        FlagValue<long> bytes = set.Long("audit-log-truncate-max-event-size", 100 << 10, "Bytes from which a record is large.");
+        set.Choice("audit-log-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "API version of the audit events.");
+        FlagValue<bool> compress = set.Bool("audit-log-compress", false, "Compress rotated audit logs with gzip.");
+        FlagValue<bool> truncate = set.Bool("audit-log-truncate-enabled", false, "Drop the bodies from oversized audit events.");
+        FlagValue<long> bytes = set.Long("audit-log-truncate-max-event-size", 100 << 10,
+            "Size in bytes above which an event is truncated.");
         set.NoEffect("audit-log-mode", "blocking", Queued + "; blocking-strict is refused");
         set.NoEffect("audit-log-truncate-max-batch-size", 10 << 20, Queued);
         set.NoEffect("audit-log-batch-buffer-size", 10_000, Queued);

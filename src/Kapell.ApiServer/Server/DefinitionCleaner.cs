@@ -11,18 +11,18 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Server;
 
 /// <summary>
-/// Deletes the objects of a deleted definition, waits for their finalizers, and lets the
-/// definition go (apiextensions: controller/finalizer).
+/// The CRD finalizer: deletes the objects of a terminating CRD, waits for their finalizers, then removes its own finalizer.
 /// </summary>
+/// <remarks>Kubernetes: apiextensions-apiserver/pkg/controller/finalizer</remarks>
 internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinition, ObjectKey, CancellationToken, Task> delete,
     TimeProvider time, ILogger log)
 {
     private static readonly ResourceDefinition Definitions = CustomResourceDefinitionResource.Definition;
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan LastPause = TimeSpan.FromSeconds(10);
-    private readonly ConcurrentDictionary<string, Task> _running = new(StringComparer.Ordinal); // by uid
+    private readonly ConcurrentDictionary<string, Task> _running = new(StringComparer.Ordinal); // by the CRD's UID
 
-    /// <summary>Begins to clean up after a definition. Does nothing when that has begun, so each event of it may call this.</summary>
+    /// <summary>Starts the cleanup of a CRD. Idempotent, so it can be called for each watch event.</summary>
     public void Begin(JsonObject crd, CancellationToken stopping)
     {
         string uid = crd.Object("metadata").Text("uid");
@@ -47,7 +47,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // The next start goes on.
+            // The cleanup resumes at the next start of the server.
         }
         catch (Exception e)
         {
@@ -60,7 +60,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
     }
 
-    /// <returns>True when the definition is gone, or another one has its name.</returns>
+    /// <returns>True if the cleanup is finished, or the CRD was deleted or recreated.</returns>
     private async Task<bool> TryFinishAsync(ObjectKey key, string uid, JsonObject crd, CancellationToken stopping)
     {
         try
@@ -88,7 +88,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            return false; // the next look tells whether it is gone or was only changed
+            return false; // the next attempt sees whether the CRD was deleted or only changed
         }
         catch (StatusException e)
         {
@@ -105,7 +105,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Another client deleted the object first.
+            // The object was deleted concurrently, which is the desired result.
         }
     }
 

@@ -6,10 +6,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The stores of <c>--etcd-servers-overrides</c>. Each has its own revisions, mirror, compactor and leases.</summary>
+/// <summary>
+/// Sets up the etcd clusters of <c>--etcd-servers-overrides</c>. Each has its own revisions, mirror, compactor and leases.
+/// </summary>
 internal static class OtherStores
 {
-    /// <param name="open">Makes the storage for the URLs of one store.</param>
+    /// <param name="open">Creates the storage for the URLs of one store.</param>
     /// <returns>The client of each store; none without the flag.</returns>
     /// <exception cref="FlagException">A resource is unknown, or is given two stores.</exception>
     public static IReadOnlyList<IEtcdClient> Add(
@@ -51,6 +53,6 @@ internal static class OtherStores
 
     private static string StorageKeyOf(StoreOverride item, ResourceSet resources) =>
         resources.Find(item.Resource.Group, item.Resource.Resource)?.StorageKey
-        ?? throw new FlagException($"--etcd-servers-overrides: \"{item.Resource.Group}/{item.Resource.Resource}\" is no built-in resource; "
-            + "write GROUP/PLURAL, such as /events");
+        ?? throw new FlagException($"--etcd-servers-overrides: \"{item.Resource.Group}/{item.Resource.Resource}\" is not a built-in "
+            + "resource; write GROUP/PLURAL, such as /events");
 }

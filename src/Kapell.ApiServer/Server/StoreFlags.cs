@@ -4,19 +4,20 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>The flags for further stores, the stores' health checks and their leases.</summary>
+/// <summary>The flags for etcd overrides, etcd health checks and lease reuse.</summary>
 internal static class StoreFlags
 {
-    /// <returns>Adds the parsed values to options.</returns>
+    /// <returns>A function that adds the parsed values to the options.</returns>
     public static Func<ServerOptions, ServerOptions> Add(FlagSet set)
     {
         FlagValue<IReadOnlyList<string>> overrides = set.List("etcd-servers-overrides", [],
             "GROUP/PLURAL#URL;URL keeps a built-in resource in another store, such as /events#https://events:2379. Objects are not moved.");
         FlagValue<TimeSpan> live = set.Duration("etcd-healthcheck-timeout", TimeSpan.FromSeconds(2),
             "How long a store may take to answer the check of /livez.");
-        FlagValue<TimeSpan> ready = set.Duration("etcd-readycheck-timeout", TimeSpan.FromSeconds(2), "The same for /readyz and /healthz.");
+        FlagValue<TimeSpan> ready = set.Duration("etcd-readycheck-timeout", TimeSpan.FromSeconds(2),
+            "How long a store may take to answer the checks of /readyz and /healthz.");
         FlagValue<long> reuse = set.Long("lease-reuse-duration-seconds", 60,
-            "New events share one lease of the store for so long, and for a twentieth of --event-ttl at most.");
+            "Seconds for which new events share one etcd lease; at most a twentieth of --event-ttl.");
         return options => live.Value <= TimeSpan.Zero || ready.Value <= TimeSpan.Zero
             ? throw new FlagException("--etcd-healthcheck-timeout and --etcd-readycheck-timeout must be longer than 0s")
             : options with
