@@ -92,7 +92,7 @@ public sealed class AccessWebhookTests : IDisposable
             (await server.Post(Maps, """{"metadata":{"name":"a"}}""", Alice)).Is(403).Message, StringComparison.Ordinal);
         server.Backends.Webhook = null; // the webhook now answers with invalid JSON
         (await server.Send("DELETE", Maps, "", Alice)).Is(403);
-        Assert.Contains(server.Log.Lines, static l => l.Contains("the authorizer default cannot be asked", StringComparison.Ordinal));
+        Assert.Contains(server.Log.Lines, static l => l.Contains("the authorizer default could not be called", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -155,8 +155,8 @@ public sealed class AccessWebhookTests : IDisposable
 
         await WriteAsync("- {type: AlwaysAllow, name: all}");
         await server.Until(() => server.Get("/livez"),
-            _ => Task.FromResult(server.Log.Lines.Any(static l => l.Contains("old settings stay in force", StringComparison.Ordinal)
-            && l.Contains("only those of type Webhook can come and go", StringComparison.Ordinal))));
+            _ => Task.FromResult(server.Log.Lines.Any(static l => l.Contains("previous settings stay in effect", StringComparison.Ordinal)
+            && l.Contains("only authorizers of type Webhook can be added or removed", StringComparison.Ordinal))));
         status = "denied";
         await WriteAsync("- {type: RBAC, name: rbac}");
         server.Time.Advance(TimeSpan.FromMinutes(6));

@@ -11,7 +11,7 @@ namespace Kapell.Kube.Tests.Server;
 /// <summary>Tests how long the server keeps using a KMS plugin's key, and its errors when the plugin is unhealthy.</summary>
 public sealed class KmsTests : IDisposable
 {
-    private const string Trouble = "the KMS provider vault has not given its key";
+    private const string Trouble = "the KMS provider vault has not provided the encryption key";
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-kms");
     private readonly FakeTimeProvider _time = new();
     private readonly LogLines _log = new();
@@ -29,7 +29,7 @@ public sealed class KmsTests : IDisposable
     {
         await using TestKms plugin = await TestKms.StartAsync(Socket);
         KmsSeal seal = NewSeal();
-        Assert.Equal(Trouble + ": it was not asked yet", Refusal(() => Close(seal)));
+        Assert.Equal(Trouble + ": its status has not been checked yet", Refusal(() => Close(seal)));
         await seal.PrepareToCloseAsync(CancellationToken.None);
         byte[] first = Close(seal);
         Assert.Equal((null, false), (seal.Fault, seal.IsStale(first)));
@@ -40,7 +40,7 @@ public sealed class KmsTests : IDisposable
         await PassAsync(seal, 1);
         Assert.Equal(Trouble + ": got unexpected healthz status: closed", Refusal(() => Close(seal)));
         await PassAsync(seal, 1);
-        Assert.Equal("the KMS provider vault is not well: got unexpected healthz status: closed", Assert.Single(_log.Lines));
+        Assert.Equal("the KMS provider vault is unhealthy: got unexpected healthz status: closed", Assert.Single(_log.Lines));
 
         plugin.Health = "ok";
         await PassAsync(seal, 0); // the plugin is polled once a second

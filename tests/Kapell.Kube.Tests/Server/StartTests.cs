@@ -14,7 +14,7 @@ namespace Kapell.Kube.Tests.Server;
 /// <summary>Tests the API server command's startup errors and the certificates of its port.</summary>
 public sealed class StartTests : IDisposable
 {
-    private const string NoAuthority = "this server was started without an authority for such certificates";
+    private const string NoAuthority = "this server was started without a CA for such certificates";
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-start");
     private readonly FakeTimeProvider _time = new(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero));
     private readonly LogLines _log = new();

@@ -121,7 +121,7 @@ public sealed class TokenIssuerTests : IDisposable
         // An invalid file is reported and the old settings stay; a valid file takes effect.
         await File.WriteAllTextAsync(ConfigFile, Config("- issuer: {url: http://x}"), TestContext.Current.CancellationToken);
         await server.Until(() => server.Get("/livez", nobody),
-            _ => Task.FromResult(server.Log.Lines.Any(static l => l.Contains("old settings stay in force", StringComparison.Ordinal)
+            _ => Task.FromResult(server.Log.Lines.Any(static l => l.Contains("previous settings stay in effect", StringComparison.Ordinal)
             && l.Contains("jwt[0].issuer.url: Invalid value: \"http://x\": URL scheme must be https", StringComparison.Ordinal))));
         Assert.Equal("two:joe", (await WhoAsync(server, two.Token("""{"sub":"joe"}""")))["username"]!.GetValue<string>());
         await File.WriteAllTextAsync(ConfigFile, Config("""
