@@ -150,7 +150,7 @@ public sealed class EncryptionTests : IDisposable
             .Select(r => rules.For(r.Item1, r.Item2)[0].Prefix.Split(':')[4])));
     }
 
-    private static ISeal Connect(KmsSettings settings) => throw new InvalidOperationException(settings.Name);
+    private static IEncryptionProvider Connect(KmsSettings settings) => throw new InvalidOperationException(settings.Name);
 
     private static string Stored(MemoryEtcd store, string name) => Encoding.Latin1.GetString(
         store.RangeAsync(new EtcdRange(Encoding.UTF8.GetBytes("/registry/secrets/default/" + name)), default).Result.Entries[0].Value.Span);

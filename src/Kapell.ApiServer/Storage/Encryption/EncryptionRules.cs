@@ -13,16 +13,16 @@ internal sealed class EncryptionRules
 {
     private static readonly int[] KeyLengths = [16, 24, 32];
     private static readonly TimeSpan KmsTimeout = TimeSpan.FromSeconds(3);
-    private readonly List<(string[] Resources, ISeal[] Seals)> _rules = [];
+    private readonly List<(string[] Resources, IEncryptionProvider[] Seals)> _rules = [];
 
     /// <summary>All providers of the configuration, one per key.</summary>
-    public IReadOnlyList<ISeal> All => [.. _rules.SelectMany(static r => r.Seals)];
+    public IReadOnlyList<IEncryptionProvider> All => [.. _rules.SelectMany(static r => r.Seals)];
 
     /// <param name="path">The file, for messages.</param>
     /// <param name="content">An EncryptionConfiguration, YAML or JSON.</param>
     /// <param name="connect">Creates the provider for a KMS plugin; called once per plugin name.</param>
     /// <exception cref="FormatException">The configuration is invalid; the message names the field.</exception>
-    public static EncryptionRules Parse(string path, ReadOnlySpan<byte> content, Func<KmsSettings, ISeal> connect)
+    public static EncryptionRules Parse(string path, ReadOnlySpan<byte> content, Func<KmsSettings, IEncryptionProvider> connect)
     {
         JsonObject file = YamlToJson.Convert(content, out _) as JsonObject ?? throw Wrong(path, "", "is empty");
         if (file.Text("kind") != "EncryptionConfiguration"
@@ -32,14 +32,14 @@ internal sealed class EncryptionRules
         }
 
         EncryptionRules rules = new();
-        Dictionary<KmsSettings, ISeal> plugins = [];
+        Dictionary<KmsSettings, IEncryptionProvider> plugins = [];
         JsonArray entries = file.Array("resources") ?? throw Wrong(path, "resources", "at least one is required");
         for (int i = 0; i < entries.Count; i++)
         {
             string at = $"resources[{i}]";
             string[] resources = [.. (entries[i] as JsonObject)?.Array("resources")?.Select(static r => (string?)r ?? "") ?? []];
             JsonObject[] providers = [.. (entries[i] as JsonObject)?.Array("providers")?.OfType<JsonObject>() ?? []];
-            ISeal[] seals = [.. providers.SelectMany((p, n) => Seals(path, $"{at}.providers[{n}]", p, plugins, connect))];
+            IEncryptionProvider[] seals = [.. providers.SelectMany((p, n) => Seals(path, $"{at}.providers[{n}]", p, plugins, connect))];
             rules._rules.Add(resources.Length > 0 && seals.Length > 0 ? (resources, seals)
                 : throw Wrong(path, at, "resources and providers need at least one entry"));
         }
@@ -48,14 +48,14 @@ internal sealed class EncryptionRules
     }
 
     /// <summary>The providers of the first rule that names the resource. Empty: the resource is stored unencrypted.</summary>
-    public IReadOnlyList<ISeal> For(string group, string plural) =>
+    public IReadOnlyList<IEncryptionProvider> For(string group, string plural) =>
         _rules.FirstOrDefault(r => r.Resources.Any(n => Names(n, group, plural))).Seals ?? [];
 
     private static bool Names(string name, string group, string plural) =>
         name == "*.*" || name == "*." + group || name == (group.Length == 0 ? plural : $"{plural}.{group}");
 
-    private static IEnumerable<ISeal> Seals(string path, string at, JsonObject provider,
-        Dictionary<KmsSettings, ISeal> plugins, Func<KmsSettings, ISeal> connect)
+    private static IEnumerable<IEncryptionProvider> Seals(string path, string at, JsonObject provider,
+        Dictionary<KmsSettings, IEncryptionProvider> plugins, Func<KmsSettings, IEncryptionProvider> connect)
     {
         string kind = provider.Count == 1 ? provider.First().Key : throw Wrong(path, at, "must name exactly one provider");
         switch (kind)
@@ -73,7 +73,7 @@ internal sealed class EncryptionRules
                     throw Wrong(path, at + ".kms.name", $"\"{settings.Name}\" already names another plugin; use unique names");
                 }
 
-                return [plugins.TryGetValue(settings, out ISeal? known) ? known : plugins[settings] = connect(settings)];
+                return [plugins.TryGetValue(settings, out IEncryptionProvider? known) ? known : plugins[settings] = connect(settings)];
             default:
                 throw Wrong(path, $"{at}.{kind}", "this server has the providers identity, aesgcm, aescbc and kms");
         }

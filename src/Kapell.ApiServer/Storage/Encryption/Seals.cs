@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 namespace Kapell.ApiServer.Storage.Encryption;
 
 /// <summary>The identity provider: values are stored unencrypted.</summary>
-internal sealed class OpenSeal : ISeal
+internal sealed class OpenSeal : IEncryptionProvider
 {
     public string Prefix => "";
 
@@ -13,7 +13,7 @@ internal sealed class OpenSeal : ISeal
 }
 
 /// <summary>AES-GCM in upstream's layout: nonce, ciphertext, tag. The etcd key is authenticated as associated data.</summary>
-internal sealed class GcmSeal(string name, byte[] secret) : ISeal
+internal sealed class GcmSeal(string name, byte[] secret) : IEncryptionProvider
 {
     private const int NonceBytes = 12;
     private const int TagBytes = 16;
@@ -48,7 +48,7 @@ internal sealed class GcmSeal(string name, byte[] secret) : ISeal
 /// <summary>
 /// AES-CBC in upstream's layout: initialization vector, then the padded ciphertext. Unauthenticated: tampering is not detected.
 /// </summary>
-internal sealed class CbcSeal(string name, byte[] secret) : ISeal
+internal sealed class CbcSeal(string name, byte[] secret) : IEncryptionProvider
 {
     private const int BlockBytes = 16;
 

@@ -9,9 +9,9 @@ namespace Kapell.ApiServer.Storage.Encryption;
 internal sealed class StorageSeals
 {
     private readonly EncryptionRules _rules;
-    private readonly (byte[] Prefix, ISeal Seal)[] _all;
+    private readonly (byte[] Prefix, IEncryptionProvider Seal)[] _all;
     private readonly Dictionary<string, (string Group, string Plural)> _builtin;
-    private readonly ConcurrentDictionary<string, IReadOnlyList<ISeal>> _byStorageKey = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, IReadOnlyList<IEncryptionProvider>> _byStorageKey = new(StringComparer.Ordinal);
 
     public StorageSeals(EncryptionRules rules, IEnumerable<ResourceDefinition> builtin)
     {
@@ -50,7 +50,7 @@ internal sealed class StorageSeals
             return value;
         }
 
-        foreach ((byte[] prefix, ISeal seal) in _all)
+        foreach ((byte[] prefix, IEncryptionProvider seal) in _all)
         {
             if (value.Span.StartsWith(prefix))
             {
@@ -78,7 +78,7 @@ internal sealed class StorageSeals
     {
         foreach (ReadOnlyMemory<byte> value in values.Where(static v => v.Span.StartsWith(Mark)))
         {
-            foreach ((byte[] prefix, ISeal seal) in _all)
+            foreach ((byte[] prefix, IEncryptionProvider seal) in _all)
             {
                 if (value.Span.StartsWith(prefix))
                 {
@@ -88,7 +88,7 @@ internal sealed class StorageSeals
         }
     }
 
-    private IReadOnlyList<ISeal> For(string storageKey) => _byStorageKey.GetOrAdd(storageKey, key =>
+    private IReadOnlyList<IEncryptionProvider> For(string storageKey) => _byStorageKey.GetOrAdd(storageKey, key =>
     {
         // The storage key of a custom resource is GROUP/PLURAL.
         int slash = key.IndexOf('/', StringComparison.Ordinal);

@@ -1,7 +1,7 @@
 namespace Kapell.ApiServer.Storage.Encryption;
 
 /// <summary>An encryption provider with one key, like upstream's value.Transformer. Close encrypts, Open decrypts.</summary>
-internal interface ISeal
+internal interface IEncryptionProvider
 {
     /// <summary>The prefix of this provider's stored values, such as <c>k8s:enc:aesgcm:v1:key1:</c>; empty for identity.</summary>
     string Prefix { get; }
