@@ -63,7 +63,7 @@ internal sealed class EncryptionRules
             case "identity":
                 return [new OpenSeal()];
             case "aesgcm":
-                return Keys(path, at, provider[kind]).Select(static k => new GcmSeal(k.Name, k.Secret));
+                return Keys(path, at, provider[kind]).Select(static k => new AesGcmProvider(k.Name, k.Secret));
             case "aescbc":
                 return Keys(path, at, provider[kind]).Select(static k => new CbcSeal(k.Name, k.Secret));
             case "kms":

@@ -63,7 +63,7 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         }
 
         ReadOnlySpan<byte> data = read.EncryptedData.Span;
-        return read.EncryptedDekSourceType == 0 ? new GcmSeal("", seed).Open(data, key)
+        return read.EncryptedDekSourceType == 0 ? new AesGcmProvider("", seed).Open(data, key)
             : data.Length > InfoBytes ? KeyOf(seed, data[..InfoBytes]).Open(data[InfoBytes..], key)
             : throw new CryptographicException("the stored data was shorter than the required size");
     }
@@ -123,11 +123,11 @@ internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger l
         }
     }
 
-    private static GcmSeal KeyOf(byte[] seed, ReadOnlySpan<byte> info)
+    private static AesGcmProvider KeyOf(byte[] seed, ReadOnlySpan<byte> info)
     {
         byte[] key = new byte[SeedBytes];
         HKDF.Expand(HashAlgorithmName.SHA256, seed, key, info);
-        return new GcmSeal("", key);
+        return new AesGcmProvider("", key);
     }
 
     private static EncryptedObject Read(ReadOnlySpan<byte> value)

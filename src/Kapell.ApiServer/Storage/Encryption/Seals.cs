@@ -13,7 +13,7 @@ internal sealed class OpenSeal : IEncryptionProvider
 }
 
 /// <summary>AES-GCM in upstream's layout: nonce, ciphertext, tag. The etcd key is authenticated as associated data.</summary>
-internal sealed class GcmSeal(string name, byte[] secret) : IEncryptionProvider
+internal sealed class AesGcmProvider(string name, byte[] secret) : IEncryptionProvider
 {
     private const int NonceBytes = 12;
     private const int TagBytes = 16;
