@@ -65,7 +65,7 @@ internal sealed class EncryptionRules
             case "aesgcm":
                 return Keys(path, at, provider[kind]).Select(static k => new AesGcmProvider(k.Name, k.Secret));
             case "aescbc":
-                return Keys(path, at, provider[kind]).Select(static k => new CbcSeal(k.Name, k.Secret));
+                return Keys(path, at, provider[kind]).Select(static k => new AesCbcProvider(k.Name, k.Secret));
             case "kms":
                 KmsSettings settings = Plugin(path, at + ".kms", provider.Object(kind) ?? []);
                 if (plugins.Keys.Any(p => p.Name == settings.Name && p != settings))

@@ -48,7 +48,7 @@ internal sealed class AesGcmProvider(string name, byte[] secret) : IEncryptionPr
 /// <summary>
 /// AES-CBC in upstream's layout: initialization vector, then the padded ciphertext. Unauthenticated: tampering is not detected.
 /// </summary>
-internal sealed class CbcSeal(string name, byte[] secret) : IEncryptionProvider
+internal sealed class AesCbcProvider(string name, byte[] secret) : IEncryptionProvider
 {
     private const int BlockBytes = 16;
 
