@@ -61,7 +61,7 @@ internal sealed class EncryptionRules
         switch (kind)
         {
             case "identity":
-                return [new OpenSeal()];
+                return [new IdentityProvider()];
             case "aesgcm":
                 return Keys(path, at, provider[kind]).Select(static k => new AesGcmProvider(k.Name, k.Secret));
             case "aescbc":

@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 namespace Kapell.ApiServer.Storage.Encryption;
 
 /// <summary>The identity provider: values are stored unencrypted.</summary>
-internal sealed class OpenSeal : IEncryptionProvider
+internal sealed class IdentityProvider : IEncryptionProvider
 {
     public string Prefix => "";
 
