@@ -50,7 +50,7 @@ internal static class ApiServerBuilder
             HttpLog.UnknownApi(log, unknown);
         }
 
-        List<KmsSeal> plugins = [];
+        List<KmsProvider> plugins = [];
         WriterLog writers = new(time);
         StorageMetrics storageMetrics = new(meter, time);
         StorageSeals? seals = Seals(options, plugins, time, log);
@@ -163,13 +163,13 @@ internal static class ApiServerBuilder
         : new RequestTraces(TracingSettings.Parse(file, File.ReadAllBytes(file)), $"{Environment.MachineName}:{options.SecurePort}");
 
     /// <summary>Reads the encryption configuration and adds its KMS providers to <paramref name="plugins"/>; null without one.</summary>
-    private static StorageSeals? Seals(ServerOptions options, List<KmsSeal> plugins, TimeProvider time, ILogger log) =>
+    private static StorageSeals? Seals(ServerOptions options, List<KmsProvider> plugins, TimeProvider time, ILogger log) =>
         options.EncryptionProviderConfig.Length == 0
         ? null
         : new StorageSeals(EncryptionRules.Parse(options.EncryptionProviderConfig, File.ReadAllBytes(options.EncryptionProviderConfig),
             settings =>
         {
-            KmsSeal plugin = new(settings, time, log);
+            KmsProvider plugin = new(settings, time, log);
             plugins.Add(plugin);
             return plugin;
         }), BuiltinResources.All);

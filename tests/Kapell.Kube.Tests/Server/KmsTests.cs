@@ -28,7 +28,7 @@ public sealed class KmsTests : IDisposable
     public async Task A_key_is_used_for_three_minutes_after_the_plugin_was_last_healthy()
     {
         await using TestKms plugin = await TestKms.StartAsync(Socket);
-        KmsSeal seal = NewSeal();
+        KmsProvider seal = NewSeal();
         Assert.Equal(Trouble + ": its status has not been checked yet", Refusal(() => Close(seal)));
         await seal.PrepareToCloseAsync(CancellationToken.None);
         byte[] first = Close(seal);
@@ -56,7 +56,7 @@ public sealed class KmsTests : IDisposable
     public async Task Another_server_asks_the_plugin_once_for_each_seed()
     {
         await using TestKms plugin = await TestKms.StartAsync(Socket);
-        KmsSeal writer = NewSeal(), reader = NewSeal();
+        KmsProvider writer = NewSeal(), reader = NewSeal();
         await writer.PrepareToCloseAsync(CancellationToken.None);
         foreach (byte[] value in (byte[][])[Close(writer), Close(writer)])
         {
@@ -80,17 +80,17 @@ public sealed class KmsTests : IDisposable
             Assert.Single(_log.Lines), StringComparison.Ordinal);
     }
 
-    private static byte[] Close(KmsSeal seal) => seal.Close("secret"u8, "key"u8);
+    private static byte[] Close(KmsProvider seal) => seal.Close("secret"u8, "key"u8);
 
-    private static string Open(KmsSeal seal, byte[] value) => Encoding.UTF8.GetString(seal.Open(value, "key"u8));
+    private static string Open(KmsProvider seal, byte[] value) => Encoding.UTF8.GetString(seal.Open(value, "key"u8));
 
-    private static EncryptedObject Parsed(KmsSeal seal) => EncryptedObject.Parser.ParseFrom(Close(seal));
+    private static EncryptedObject Parsed(KmsProvider seal) => EncryptedObject.Parser.ParseFrom(Close(seal));
 
     private static string Refusal(Func<object> use) => Assert.Throws<CryptographicException>(use).Message;
 
-    private KmsSeal NewSeal() => new(new KmsSettings("vault", "unix://" + Socket, TimeSpan.FromSeconds(3)), _time, _log);
+    private KmsProvider NewSeal() => new(new KmsSettings("vault", "unix://" + Socket, TimeSpan.FromSeconds(3)), _time, _log);
 
-    private ValueTask PassAsync(KmsSeal seal, int seconds)
+    private ValueTask PassAsync(KmsProvider seal, int seconds)
     {
         _time.Advance(TimeSpan.FromSeconds(seconds));
         return seal.PrepareToCloseAsync(CancellationToken.None);

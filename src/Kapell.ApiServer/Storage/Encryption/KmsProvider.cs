@@ -13,7 +13,7 @@ namespace Kapell.ApiServer.Storage.Encryption;
 /// new seed is generated when the plugin's key ID changes.
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/storage/value/encrypt/envelope/kmsv2</remarks>
-internal sealed class KmsSeal(KmsSettings settings, TimeProvider time, ILogger log) : IEncryptionProvider
+internal sealed class KmsProvider(KmsSettings settings, TimeProvider time, ILogger log) : IEncryptionProvider
 {
     private const int SeedBytes = 32;
     private const int InfoBytes = 32;
