@@ -53,7 +53,7 @@ internal static class ApiServerBuilder
         List<KmsProvider> plugins = [];
         WriterLog writers = new(time);
         StorageMetrics storageMetrics = new(meter, time);
-        StorageSeals? seals = Seals(options, plugins, time, log);
+        StorageEncryption? seals = Seals(options, plugins, time, log);
         EtcdStorage Open(IEtcdClient client)
         {
             client = parts.Traces is { } traces ? new TracedStore(client, traces) : client;
@@ -163,10 +163,10 @@ internal static class ApiServerBuilder
         : new RequestTraces(TracingSettings.Parse(file, File.ReadAllBytes(file)), $"{Environment.MachineName}:{options.SecurePort}");
 
     /// <summary>Reads the encryption configuration and adds its KMS providers to <paramref name="plugins"/>; null without one.</summary>
-    private static StorageSeals? Seals(ServerOptions options, List<KmsProvider> plugins, TimeProvider time, ILogger log) =>
+    private static StorageEncryption? Seals(ServerOptions options, List<KmsProvider> plugins, TimeProvider time, ILogger log) =>
         options.EncryptionProviderConfig.Length == 0
         ? null
-        : new StorageSeals(EncryptionRules.Parse(options.EncryptionProviderConfig, File.ReadAllBytes(options.EncryptionProviderConfig),
+        : new StorageEncryption(EncryptionRules.Parse(options.EncryptionProviderConfig, File.ReadAllBytes(options.EncryptionProviderConfig),
             settings =>
         {
             KmsProvider plugin = new(settings, time, log);

@@ -15,7 +15,7 @@ namespace Kapell.ApiServer.Storage;
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/storage/etcd3/store.go</remarks>
 internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager leases, TimeSpan? eventTtl, StorageMetrics metrics,
-    StorageSeals? seals = null,
+    StorageEncryption? seals = null,
     WriterLog? writers = null)
 {
     private readonly string _prefix = "/" + prefix.Trim('/') + "/";

@@ -6,14 +6,14 @@ using Kapell.ApiServer.Registry;
 namespace Kapell.ApiServer.Storage.Encryption;
 
 /// <summary>Encrypts and decrypts stored values according to the encryption configuration.</summary>
-internal sealed class StorageSeals
+internal sealed class StorageEncryption
 {
     private readonly EncryptionRules _rules;
     private readonly (byte[] Prefix, IEncryptionProvider Seal)[] _all;
     private readonly Dictionary<string, (string Group, string Plural)> _builtin;
     private readonly ConcurrentDictionary<string, IReadOnlyList<IEncryptionProvider>> _byStorageKey = new(StringComparer.Ordinal);
 
-    public StorageSeals(EncryptionRules rules, IEnumerable<ResourceDefinition> builtin)
+    public StorageEncryption(EncryptionRules rules, IEnumerable<ResourceDefinition> builtin)
     {
         _rules = rules;
         _all = [.. rules.All.Where(static s => s.Prefix.Length > 0).DistinctBy(static s => s.Prefix)
