@@ -83,7 +83,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
                 await body.CopyToAsync(whole, cancellation);
             }
 
-            return head.Code == 200 ? Bodies.ParseForeign(whole.ToArray())
+            return head.Code == 200 ? RequestBodies.ParseForeign(whole.ToArray())
                 : throw new StatusException(Status.ServiceUnavailable($"bad status from https://{target.Authority}{path}: {head.Code}"));
         }
         catch (Exception e) when (IsUnreachable(e) || e is JsonException)

@@ -30,7 +30,7 @@ internal sealed class AuditRecord
         if (_decision.Level >= AuditLevel.Request && !isStream && _context.Request.ContentLength is not 0
             && _context.Request.Method is not ("GET" or "HEAD"))
         {
-            _request = await Bodies.ReadAsync(_context.Request, cancellation);
+            _request = await RequestBodies.ReadAsync(_context.Request, cancellation);
             _context.Request.Body = new MemoryStream(_request);
         }
 
@@ -111,8 +111,8 @@ internal sealed class AuditRecord
         {
             if (body.Length > 0)
             {
-                JsonObject json = Bodies.ParseForeign(
-                    Bodies.ToJson(body, field == "requestObject" ? Bodies.MediaType(_context.Request) : "application/json"));
+                JsonObject json = RequestBodies.ParseForeign(
+                    RequestBodies.ToJson(body, field == "requestObject" ? RequestBodies.MediaType(_context.Request) : "application/json"));
                 if (_decision.OmitManagedFields)
                 {
                     (json["metadata"] as JsonObject)?.Remove("managedFields");

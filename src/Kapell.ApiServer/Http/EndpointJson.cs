@@ -10,9 +10,9 @@ internal static class EndpointJson
     /// <summary>Reads the body as an object of the given kind. A missing kind or apiVersion is filled in.</summary>
     public static async Task<JsonObject> ReadAsync(HttpContext context, string apiVersion, string kind, CancellationToken cancellation)
     {
-        byte[] body = Bodies.ToJson(await Bodies.ReadAsync(context.Request, cancellation),
-            Bodies.MediaType(context.Request));
-        JsonObject json = Bodies.ParseObject(body);
+        byte[] body = RequestBodies.ToJson(await RequestBodies.ReadAsync(context.Request, cancellation),
+            RequestBodies.MediaType(context.Request));
+        JsonObject json = RequestBodies.ParseObject(body);
         string group = apiVersion.Contains('/', StringComparison.Ordinal) ? apiVersion.Split('/')[0] : "";
         string sentKind = json.Text("kind");
         string sentVersion = json.Text("apiVersion");

@@ -70,7 +70,7 @@ internal sealed class RemoteServer
 
     /// <exception cref="RemoteFailedException">The request failed, or the response is not a JSON object.</exception>
     public Task<JsonObject> GetAsync(Uri url, TimeSpan patience, CancellationToken cancellation) =>
-        SendAsync(HttpMethod.Get, url, null, Bodies.ParseForeign, "", patience, cancellation);
+        SendAsync(HttpMethod.Get, url, null, RequestBodies.ParseForeign, "", patience, cancellation);
 
     /// <summary>Gets a URL as text. A non-empty bearer <paramref name="token"/> replaces the configured credentials.</summary>
     /// <exception cref="RemoteFailedException">The request failed or timed out.</exception>
@@ -92,7 +92,7 @@ internal sealed class RemoteServer
         {
             try
             {
-                return await SendAsync(HttpMethod.Post, _config.Server, body, Bodies.ParseForeign, "", patience, cancellation);
+                return await SendAsync(HttpMethod.Post, _config.Server, body, RequestBodies.ParseForeign, "", patience, cancellation);
             }
             catch (RemoteFailedException e) when ((e.MayPass || firstPause is not null) && tries < TriesMax)
             {

@@ -49,7 +49,7 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
             return !response.IsSuccessStatusCode
                 ? throw new WebhookFailedException(
                     $"the server responded with the status code {(int)response.StatusCode} but did not return more information")
-                : Bodies.ParseForeign(body);
+                : RequestBodies.ParseForeign(body);
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {

@@ -59,6 +59,6 @@ internal static class UpstreamForm
     }
 
     private static TypeSchema? Find(string apiVersion, string kind) =>
-        Bodies.SchemaOf(apiVersion, kind)
-            ?? (Renamed.TryGetValue(apiVersion, out string? now) ? Bodies.SchemaOf(now, kind) : null);
+        RequestBodies.SchemaOf(apiVersion, kind)
+            ?? (Renamed.TryGetValue(apiVersion, out string? now) ? RequestBodies.SchemaOf(now, kind) : null);
 }

@@ -29,7 +29,7 @@ internal sealed class Decoder(SchemaSet schemas)
         }
 
         CheckKind(json, definition.GroupVersionKind);
-        JsonObject obj = custom.Read(Bodies.ParseObject(json), out List<string> strict);
+        JsonObject obj = custom.Read(RequestBodies.ParseObject(json), out List<string> strict);
         strict.AddRange(DuplicateFields.In(json));
         Judge(strict, request, () => ObjectDecoder.StrictFailure(obj, custom.Typed, strict));
         return obj;
@@ -63,7 +63,7 @@ internal sealed class Decoder(SchemaSet schemas)
         CheckKind(json, expected);
         if (schema is null)
         {
-            return Bodies.ParseObject(json);
+            return RequestBodies.ParseObject(json);
         }
 
         ObjectDecoder.Decode(json, schema, out JsonObject obj, out List<string> strict);
@@ -84,7 +84,7 @@ internal sealed class Decoder(SchemaSet schemas)
         }
         else
         {
-            custom.Read(Bodies.ParseObject(json), out strict);
+            custom.Read(RequestBodies.ParseObject(json), out strict);
         }
 
         string[] unknown =

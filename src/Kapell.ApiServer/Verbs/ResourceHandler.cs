@@ -120,8 +120,8 @@ internal sealed class ResourceHandler(
     private async Task PatchAsync(HttpContext context, VerbRequest request)
     {
         ItemWriter writer = Writer(context, request.Definition, out OutputFormat format);
-        PatchType type = Patching.TypeOf(Bodies.MediaType(context.Request));
-        byte[] body = await Bodies.ReadAsync(context.Request, request.Cancel);
+        PatchType type = Patching.TypeOf(RequestBodies.MediaType(context.Request));
+        byte[] body = await RequestBodies.ReadAsync(context.Request, request.Cancel);
         bool force = context.Request.Query.Flag("force");
         if (type != PatchType.Apply && context.Request.Query.ContainsKey("force"))
         {
@@ -192,16 +192,16 @@ internal sealed class ResourceHandler(
 
     private static async Task<byte[]> ReadJsonAsync(HttpContext context, VerbRequest request)
     {
-        byte[] json = Bodies.ToJson(await Bodies.ReadAsync(context.Request, request.Cancel),
-            Bodies.MediaType(context.Request), out List<string> repeated);
+        byte[] json = RequestBodies.ToJson(await RequestBodies.ReadAsync(context.Request, request.Cancel),
+            RequestBodies.MediaType(context.Request), out List<string> repeated);
         request.RepeatedKeys = repeated;
         return json;
     }
 
     private static async Task<byte[]> DeleteBodyAsync(HttpContext context, CancellationToken cancellation)
     {
-        byte[] body = await Bodies.ReadAsync(context.Request, cancellation);
-        return body.Length == 0 ? body : Bodies.ToJson(body, Bodies.MediaType(context.Request));
+        byte[] body = await RequestBodies.ReadAsync(context.Request, cancellation);
+        return body.Length == 0 ? body : RequestBodies.ToJson(body, RequestBodies.MediaType(context.Request));
     }
 
     /// <summary>The Status response of a completed delete. kubectl uses its UID to wait for the deletion.</summary>

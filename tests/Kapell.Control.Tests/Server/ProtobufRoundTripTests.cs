@@ -15,7 +15,7 @@ public sealed class ProtobufRoundTripTests
         ProtobufEncoder encoder = new(BuiltinSchemas.Set);
         Assert.All(Samples.Read(), sample =>
         {
-            JsonNode back = JsonNode.Parse(ProtobufDecoder.ToJson(encoder.Enveloped(JsonBytes.Of(sample)), Bodies.SchemaOf))!;
+            JsonNode back = JsonNode.Parse(ProtobufDecoder.ToJson(encoder.Enveloped(JsonBytes.Of(sample)), RequestBodies.SchemaOf))!;
             Assert.Empty(Values(sample, "").Except(Values(back, "")));
         });
     }

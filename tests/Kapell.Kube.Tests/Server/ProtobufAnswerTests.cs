@@ -70,5 +70,5 @@ public class ProtobufAnswerTests
         Assert.Equal(type, (await server.Get(Maps, ("Accept", accept))).Is(code).Headers.ContentType);
     }
 
-    private static JsonObject Decode(byte[] body) => JsonNode.Parse(ProtobufDecoder.ToJson(body, Bodies.SchemaOf))!.AsObject();
+    private static JsonObject Decode(byte[] body) => JsonNode.Parse(ProtobufDecoder.ToJson(body, RequestBodies.SchemaOf))!.AsObject();
 }

@@ -10,7 +10,7 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Http;
 
 /// <summary>Reads request bodies up to upstream's size limit, and converts them to JSON.</summary>
-internal static class Bodies
+internal static class RequestBodies
 {
     /// <summary>The size limit of a request body: 3 MiB, as upstream's MaxRequestBodyBytes.</summary>
     public const int BytesMax = 3 * 1024 * 1024;
