@@ -197,7 +197,7 @@ internal sealed class GenericRegistry(
             next = admitted.Object!;
             PrepareForUpdate(request, next, old);
             ValidateView(request, next);
-            List<FieldError> errors = NewFaults.Of(Faults(request, next, old),
+            List<FieldError> errors = ValidationRatcheting.Of(Faults(request, next, old),
                 () => Faults(request, next: Defaulted(definition, old), old));
             if (request.Subresource is null or { View: not null })
             {

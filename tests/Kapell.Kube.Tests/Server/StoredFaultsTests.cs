@@ -57,7 +57,7 @@ public sealed class StoredFaultsTests
     {
         static FieldError Bad(int index, string value) =>
             FieldError.Invalid(FieldPath.New("spec", "list").Index(index).Child("name"), value, "is bad");
-        Assert.Empty(NewFaults.Of([Bad(0, "a")], () => [Bad(3, "a")]));
-        Assert.Equal("b", Assert.Single(NewFaults.Of([Bad(0, "a"), Bad(1, "b")], () => [Bad(0, "a")])).BadValueText!.Trim('"'));
+        Assert.Empty(ValidationRatcheting.Of([Bad(0, "a")], () => [Bad(3, "a")]));
+        Assert.Equal("b", Assert.Single(ValidationRatcheting.Of([Bad(0, "a"), Bad(1, "b")], () => [Bad(0, "a")])).BadValueText!.Trim('"'));
     }
 }

@@ -7,7 +7,7 @@ namespace Kapell.ApiServer.Verbs;
 /// Validation ratcheting: an update is refused only for errors that the stored object does not already have. An object that an older server
 /// accepted must still allow removing a finalizer or adding a label. Upstream ratchets field by field.
 /// </summary>
-internal static partial class NewFaults
+internal static partial class ValidationRatcheting
 {
     /// <param name="faults">The validation errors of the updated object.</param>
     /// <param name="before">Validates the stored object; called only if <paramref name="faults"/> is not empty.</param>
