@@ -88,7 +88,7 @@ internal static class ApiServerBuilder
         parts.Paths.AddRange([new WritersEndpoint(writers), new HistoryEndpoint(history, authorizer), new StoreEndpoint(options, time)]);
         parts.Paths.AddRange(OpenApiEndpoint.All(() => catalogue.Current.OpenApi, time));
         parts.Paths.AddRange(options.Pages is { } pages ? pages.Paths.Select(path => new PageEndpoint(path, pages)) : []);
-        DefinitionKeeper definitions = AddDefinitions(parts, context, catalogue, storage, mirror, log);
+        CrdController definitions = AddDefinitions(parts, context, catalogue, storage, mirror, log);
         ResourceDefinition slices = resources.All.First(static r => r.Plural == "endpointslices");
         KubeletTransport others = new(options, network);
         AggregationProxy proxy = new(others, key => mirror.For(services).Get(key.ToString())?.ToKubeObject(), time)
@@ -208,7 +208,7 @@ internal static class ApiServerBuilder
         }
     }
 
-    private static DefinitionKeeper AddDefinitions(
+    private static CrdController AddDefinitions(
         ServerParts parts, ServerContext context, CatalogueSource catalogue, EtcdStorage storage, StoreMirror mirror, ILogger log)
     {
         // The objects of a terminating CRD are deleted without admission, because its webhooks may be deleted too.
@@ -219,7 +219,7 @@ internal static class ApiServerBuilder
             Definition = definition, Namespace = key.Namespace, Name = key.Name, User = UserInfo.AnonymousUser,
             Now = context.Time.GetUtcNow(), Cancel = cancellation,
         }, new Http.DeleteOptions());
-        DefinitionKeeper keeper = new(context.Store, catalogue, DeleteAsync, context.Time, log);
+        CrdController keeper = new(context.Store, catalogue, DeleteAsync, context.Time, log);
         parts.Background.Add(("crd-keeper", async stopping =>
         {
             await mirror.WaitForAsync(1, Timeout.InfiniteTimeSpan, stopping);

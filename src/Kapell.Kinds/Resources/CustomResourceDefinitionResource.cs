@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>apiextensions.k8s.io/v1 CustomResourceDefinition. The API server's <c>DefinitionKeeper</c> maintains its status.</summary>
+/// <summary>apiextensions.k8s.io/v1 CustomResourceDefinition. The API server's <c>CrdController</c> maintains its status.</summary>
 internal static class CustomResourceDefinitionResource
 {
     /// <summary>The finalizer that keeps a terminating CRD until all its custom resources are deleted.</summary>
@@ -27,7 +27,7 @@ internal static class CustomResourceDefinitionResource
         PrepareForUpdate = PrepareForUpdate,
         Validate = static crd => DefinitionValidation.Validate(crd),
         ValidateUpdate = DefinitionValidation.ValidateUpdate,
-        // The first delete only marks the CRD; DefinitionKeeper removes the finalizer when no custom resource is left.
+        // The first delete only marks the CRD; CrdController removes the finalizer when no custom resource is left.
         HoldsDeletion = static crd => !crd.Object("metadata").Has("deletionTimestamp"),
         PrepareForDelete = static crd =>
         {

@@ -12,7 +12,7 @@ namespace Kapell.ApiServer.Server;
 /// The CRD controller: accepts the names of CRDs, serves their resources, and cleans up after their deletion. Every API server runs it on
 /// the same objects, so all serve the same resources. A broken CRD does not affect the others.
 /// </summary>
-internal sealed class DefinitionKeeper(IObjectStore store, CatalogueSource catalogue,
+internal sealed class CrdController(IObjectStore store, CatalogueSource catalogue,
     Func<ResourceDefinition, ObjectKey, CancellationToken, Task> delete, TimeProvider time, ILogger log)
 {
     private static readonly ResourceDefinition Definitions = CustomResourceDefinitionResource.Definition;
