@@ -20,7 +20,7 @@ namespace Kapell.ApiServer.Server;
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/server/config.go DefaultBuildHandlerChain</remarks>
 internal sealed class ApiPipeline(
-    ServerParts parts, IAuthorizer authorizer, CatalogueSource source, AggregationKeeper aggregation, AggregationProxy others,
+    ServerParts parts, IAuthorizer authorizer, CatalogueSource source, ApiServiceController aggregation, AggregationProxy others,
     ResourceHandler handler, HealthEndpoints health,
     InflightLimits limits, RequestMetrics metrics, WriterLog writers, PastHandler past, ServerOptions options, TimeProvider time,
     Func<double> random, ILogger log)

@@ -97,7 +97,7 @@ internal static class ApiServerBuilder
             Endpoints = !options.AggregatorRouting ? null : new ServiceEndpoints(space => ResourceCache
                 .Range(mirror.For(slices).Snapshot(0).Items, space, "").Select(static slice => slice.ToKubeObject())),
         };
-        AggregationKeeper aggregation = new(context.Store, catalogue, proxy, new AvailabilityMetrics(meter), time);
+        ApiServiceController aggregation = new(context.Store, catalogue, proxy, new AvailabilityMetrics(meter), time);
         parts.Background.Add(("apiservice-keeper", async stopping =>
         {
             await mirror.WaitForAsync(1, Timeout.InfiniteTimeSpan, stopping);

@@ -13,7 +13,7 @@ namespace Kapell.ApiServer.Aggregation;
 /// look there for a cluster's APIs.
 /// </summary>
 /// <remarks>Kubernetes: kube-aggregator status/available_controller.go</remarks>
-internal sealed class AggregationKeeper(
+internal sealed class ApiServiceController(
     IObjectStore store, CatalogueSource catalogue, AggregationProxy proxy, AvailabilityMetrics metrics, TimeProvider time)
 {
     /// <summary>Group versions with only review resources, which are not stored and so have no resource definition.</summary>
