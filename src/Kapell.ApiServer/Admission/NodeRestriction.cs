@@ -16,13 +16,13 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
     private const string LeaseNamespace = "kube-node-lease";
     private static readonly string[] ClaimStatusFields = ["capacity", "conditions", "allocatedResources", "allocatedResourceStatuses"];
 
-    public bool Handles(AdmissionRequest request) => NodeRule.NodeOf(request.User.Name, request.User.Groups) is not null;
+    public bool Handles(AdmissionRequest request) => NodeAuthorizer.NodeOf(request.User.Name, request.User.Groups) is not null;
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
 
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        string node = NodeRule.NodeOf(request.User.Name, request.User.Groups)!;
+        string node = NodeAuthorizer.NodeOf(request.User.Name, request.User.Groups)!;
         if (node.Length == 0)
         {
             throw AdmissionErrors.Forbidden(request, $"could not determine node from user {GoQuote.Of(request.User.Name)}");

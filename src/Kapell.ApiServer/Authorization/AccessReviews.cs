@@ -155,7 +155,7 @@ internal sealed class RulesReviewEndpoint(RbacIndex index, bool rbac, bool webho
         {
             ["resourceRules"] = Array(rules.Where(r => r.Resources.Count > 0)),
             ["nonResourceRules"] = Array(rules.Where(r => r.NonResourceUrls.Count > 0)),
-            ["incomplete"] = webhook || NodeRule.NodeOf(user.Name, user.Groups) is not null,
+            ["incomplete"] = webhook || NodeAuthorizer.NodeOf(user.Name, user.Groups) is not null,
         };
         if (webhook)
         {

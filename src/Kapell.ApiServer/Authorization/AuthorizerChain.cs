@@ -17,7 +17,7 @@ internal sealed class AuthorizerChain : IAuthorizer
     private readonly WatchedFile<AuthorizerUnion>? _file;
     private readonly AuthorizerUnion? _fixed;
 
-    public AuthorizerChain(ServerContext context, RbacIndex index, NodeRule nodes)
+    public AuthorizerChain(ServerContext context, RbacIndex index, NodeAuthorizer nodes)
     {
         (_context, _log) = (context, context.Logs.CreateLogger("Kapell.ApiServer"));
         _own = new Dictionary<string, IAuthorizer>(StringComparer.Ordinal)

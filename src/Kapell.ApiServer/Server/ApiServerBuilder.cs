@@ -243,7 +243,7 @@ internal static class ApiServerBuilder
         mirrors.Feed("", ["persistentvolumes"], ofNodes.Set, ofNodes.Remove);
         mirrors.Feed("storage.k8s.io", ["volumeattachments"], ofNodes.Set, ofNodes.Remove);
         mirrors.Feed("resource.k8s.io", ["resourceslices"], ofNodes.Set, ofNodes.Remove);
-        AuthorizerChain access = new(context, index, new NodeRule(graph, ofNodes));
+        AuthorizerChain access = new(context, index, new NodeAuthorizer(graph, ofNodes));
         parts.Background.Add(("authorizers", access.RunAsync));
         context = context with { Options = context.Options with { AuthorizationModes = access.Types } };
         StoreLookup objects = new(context.Resources, context.Store, mirrors.All);

@@ -6,7 +6,7 @@ namespace Kapell.ApiServer.Authorization;
 
 /// <summary>The Node authorizer: a kubelet may read the objects that its pods need, and write its own objects.</summary>
 /// <remarks>Kubernetes: plugin/pkg/auth/authorizer/node/node_authorizer.go</remarks>
-internal sealed class NodeRule(NodeGraph graph, NodeObjects objects) : IMemoryAuthorizer
+internal sealed class NodeAuthorizer(NodeGraph graph, NodeObjects objects) : IMemoryAuthorizer
 {
     private const string UserPrefix = "system:node:";
     private const string LeaseNamespace = "kube-node-lease";
