@@ -63,10 +63,10 @@ internal sealed class AuthorizerChain : IAuthorizer
 
         Types = Types.Count > 0 ? Types : types;
         return new AuthorizerUnion(
-            [.. all.Select(a => a.Webhook is { } webhook ? new WebhookRule(webhook, _context.Time, _log) : _own[a.Type])]);
+            [.. all.Select(a => a.Webhook is { } webhook ? new WebhookAuthorizer(webhook, _context.Time, _log) : _own[a.Type])]);
     }
 
-    private WebhookRule FromFlags(WebhookOptions options) =>
+    private WebhookAuthorizer FromFlags(WebhookOptions options) =>
         new(new WebhookRuleSettings(
             RemoteServer.FromKubeconfig("--authorization-webhook-config-file", options.ConfigFile, _context.Network, _context.Time),
             options, Patience), _context.Time, _log);

@@ -22,7 +22,7 @@ internal sealed record WebhookRuleSettings(RemoteServer Server, WebhookOptions O
 
 /// <summary>The webhook authorizer: sends SubjectAccessReviews to a remote server and caches the results.</summary>
 /// <remarks>Kubernetes: apiserver/plugin/pkg/authorizer/webhook</remarks>
-internal sealed class WebhookRule(WebhookRuleSettings settings, TimeProvider time, ILogger log) : IAuthorizer
+internal sealed class WebhookAuthorizer(WebhookRuleSettings settings, TimeProvider time, ILogger log) : IAuthorizer
 {
     private const long CostMax = 10_000_000;
 
