@@ -33,7 +33,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private long? _relistedAt;
 
     /// <summary>Tracks how long the runtime has left a relist unanswered, for the PLEG health check.</summary>
-    public OpenQuestion Relist { get; } = new(services.Time);
+    public PendingRequestTimer Relist { get; } = new(services.Time);
 
     public IEnumerable<Pod> Pods => _workers.Values.Select(w => w.Worker.Pod);
 

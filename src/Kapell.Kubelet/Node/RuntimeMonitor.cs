@@ -13,14 +13,14 @@ namespace Kapell.Kubelet.Node;
 /// leaves a poll unanswered for too long is reported as down.
 /// </summary>
 /// <remarks>Kubernetes: pkg/kubelet/runtime.go, kubelet.go updateRuntimeUp</remarks>
-internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, OpenQuestion relist, TimeProvider time, ILogger log)
+internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, PendingRequestTimer relist, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan UnwellLookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(30) - LookEvery; // upstream's 30 s start at the last answer
     private static readonly TimeSpan RelistsWithin = TimeSpan.FromMinutes(3);
     private readonly TaskCompletionSource _looked = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly OpenQuestion _question = new(time);
+    private readonly PendingRequestTimer _question = new(time);
     private volatile IReadOnlyList<string>? _wrong; // the problems in the runtime's last status response
     private volatile VersionResponse? _version;
 

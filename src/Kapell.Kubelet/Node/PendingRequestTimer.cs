@@ -4,7 +4,7 @@ namespace Kapell.Kubelet.Node;
 /// Measures how long a repeated request has gone unanswered. Time without a pending request is not counted, so a suspended machine does not
 /// look like an unresponsive runtime after it resumes.
 /// </summary>
-internal sealed class OpenQuestion(TimeProvider time)
+internal sealed class PendingRequestTimer(TimeProvider time)
 {
     private readonly Lock _gate = new(); // guards _since
     private long? _since;
