@@ -16,7 +16,7 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
     private static readonly TimeSpan Every = TimeSpan.FromMinutes(1);
 
     private readonly GarbageSettings _settings = services.Options.Garbage;
-    private readonly ImageLedger _ledger = new(services.Options.Garbage, services.Options.InfraImage);
+    private readonly ImageUsageTracker _ledger = new(services.Options.Garbage, services.Options.InfraImage);
     private readonly SemaphoreSlim _turn = new(1); // guards _ledger
 
     public async Task RunAsync(CancellationToken cancellation)

@@ -144,7 +144,7 @@ public sealed class EvictionTests
             Pulled("recent"), Pulled("never"), Pulled("running"), Pulled("a/pause"), new() { Id = "imported", RepoTags = { "imported:1" } },
             new(Pulled("pinned")) { Pinned = true },
         ];
-        ImageLedger ledger = new(new GarbageSettings { ImageAgeMax = TimeSpan.FromHours(1) }, "");
+        ImageUsageTracker ledger = new(new GarbageSettings { ImageAgeMax = TimeSpan.FromHours(1) }, "");
         string Chosen(int minute, long bytes, params string[] inUse) => string.Join(' ',
             ledger.Choose(images, new HashSet<string>([.. inUse, "running:1"]), bytes, PodFixtures.Now.AddMinutes(minute))
                 .Select(static i => i.Id));

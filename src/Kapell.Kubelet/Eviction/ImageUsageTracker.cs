@@ -5,7 +5,7 @@ namespace Kapell.Kubelet.Eviction;
 
 /// <summary>Tracks when each image was first seen and last used, and chooses images for garbage collection.</summary>
 /// <remarks>Kubernetes: pkg/kubelet/images/image_gc_manager.go</remarks>
-internal sealed class ImageLedger(GarbageSettings settings, string sandboxImage)
+internal sealed class ImageUsageTracker(GarbageSettings settings, string sandboxImage)
 {
     private Dictionary<string, (DateTimeOffset Seen, DateTimeOffset? Used)> _records = [];
 
