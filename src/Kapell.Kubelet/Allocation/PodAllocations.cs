@@ -47,7 +47,7 @@ internal sealed class PodAllocations(KubeletOptions options, NodeInventory node,
 
             if (shares.Count > 0)
             {
-                WholeFile.Write(FileOf(pod.Uid), JsonBytes.Of(new JsonArray([.. shares.Select(static s => s.ToJson())])));
+                AtomicFile.Write(FileOf(pod.Uid), JsonBytes.Of(new JsonArray([.. shares.Select(static s => s.ToJson())])));
             }
         }
         catch (RpcException e) when (!cancellation.IsCancellationRequested)

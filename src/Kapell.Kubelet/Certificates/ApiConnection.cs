@@ -117,7 +117,7 @@ internal sealed class ApiConnection : IDisposable
     {
         if (_lacksKubeconfig)
         {
-            WholeFile.Write(_access.Kubeconfig, Encoding.UTF8.GetBytes(KubeconfigText()));
+            AtomicFile.Write(_access.Kubeconfig, Encoding.UTF8.GetBytes(KubeconfigText()));
             _lacksKubeconfig = false;
         }
 

@@ -39,7 +39,7 @@ internal sealed class CertificateStore(string folder, string prefix)
     {
         X509Certificate2 certificate = TlsCertificate.FromPem(certificatePem, keyPem);
         string file = Path.Combine(folder, $"{prefix}-{now.UtcDateTime.ToString("yyyy-MM-dd-HH-mm-ss", CultureInfo.InvariantCulture)}.pem");
-        WholeFile.Write(file, Encoding.ASCII.GetBytes($"{certificatePem.TrimEnd()}\n{keyPem}\n"));
+        AtomicFile.Write(file, Encoding.ASCII.GetBytes($"{certificatePem.TrimEnd()}\n{keyPem}\n"));
         string link = Path.Combine(folder, prefix + "-updated.pem");
         File.Delete(link);
         File.CreateSymbolicLink(link, file);

@@ -73,7 +73,7 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
                 cancellation);
             lock (_lock)
             {
-                WholeFile.Write(NamesFile, Encoding.UTF8.GetBytes(string.Join('\n', Names().Append(resource).Distinct())));
+                AtomicFile.Write(NamesFile, Encoding.UTF8.GetBytes(string.Join('\n', Names().Append(resource).Distinct())));
                 _plugins.GetValueOrDefault(resource)?.Channel.Dispose();
                 _plugins[resource] = plugin;
             }

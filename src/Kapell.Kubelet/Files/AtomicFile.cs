@@ -5,7 +5,7 @@ namespace Kapell.Kubelet.Files;
 /// <summary>
 /// Writes owner-only files atomically (temporary file, fsync, rename), so that not even a power loss leaves one half written.
 /// </summary>
-internal static class WholeFile
+internal static class AtomicFile
 {
     public static void Write(string path, ReadOnlySpan<byte> content)
     {
