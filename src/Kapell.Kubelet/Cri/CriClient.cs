@@ -11,7 +11,7 @@ internal sealed class CriClient : IDisposable
 
     /// <param name="address">The runtime's address as shown in error messages.</param>
     public CriClient(CallInvoker runtime, string address, TimeProvider time)
-        : this(runtime, runtime, address, TimeLimits.Usual, time)
+        : this(runtime, runtime, address, CriTimeouts.Usual, time)
     {
     }
 
@@ -22,8 +22,8 @@ internal sealed class CriClient : IDisposable
     {
         void Observe(string method, TimeSpan took, bool failed) => Observer?.Invoke(method, took, failed);
         Address = address;
-        Runtime = new RuntimeService.RuntimeServiceClient(new TimeLimits(runtime, timeout, Observe, time));
-        Images = new ImageService.ImageServiceClient(new TimeLimits(images, timeout, Observe, time));
+        Runtime = new RuntimeService.RuntimeServiceClient(new CriTimeouts(runtime, timeout, Observe, time));
+        Images = new ImageService.ImageServiceClient(new CriTimeouts(images, timeout, Observe, time));
     }
 
     public string Address { get; }
@@ -42,7 +42,7 @@ internal sealed class CriClient : IDisposable
     {
         GrpcChannel channel = UnixChannel.Open(endpoint);
         return new CriClient(channel, imageEndpoint.Length > 0 ? UnixChannel.Open(imageEndpoint) : channel, UnixChannel.PathOf(endpoint),
-            timeout ?? TimeLimits.Usual, time);
+            timeout ?? CriTimeouts.Usual, time);
     }
 
     /// <summary>Formats a CRI error for events and statuses, the way Go's gRPC client prints it.</summary>

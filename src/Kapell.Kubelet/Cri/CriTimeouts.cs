@@ -6,7 +6,7 @@ namespace Kapell.Kubelet.Cri;
 
 /// <summary>Applies a timeout to CRI calls, so that an unresponsive runtime cannot block the kubelet forever.</summary>
 /// <remarks>Kubernetes: pkg/kubelet/cri/remote/remote_runtime.go, remote_image.go</remarks>
-internal sealed class TimeLimits(CallInvoker inner, TimeSpan usual, Action<string, TimeSpan, bool> observe, TimeProvider time)
+internal sealed class CriTimeouts(CallInvoker inner, TimeSpan usual, Action<string, TimeSpan, bool> observe, TimeProvider time)
     : UnaryInvoker
 {
     /// <summary>Upstream's default of <c>--runtime-request-timeout</c>.</summary>
