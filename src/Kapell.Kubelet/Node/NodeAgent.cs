@@ -40,7 +40,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     public IEnumerable<Pod> Admitted => Running.Select(w => w.Pod);
 
     /// <summary>The workers of admitted pods whose containers may still be running.</summary>
-    public IEnumerable<PodWorker> Running => _workers.Values.Select(w => w.Worker).Where(w => w.HoldsRoom);
+    public IEnumerable<PodWorker> Running => _workers.Values.Select(w => w.Worker).Where(w => w.HoldsResources);
 
     public Pod? Find(string ns, string name) =>
         Pods.Where(p => p.Namespace == ns && p.Name == name).OrderBy(p => p.IsDeleting).FirstOrDefault();
