@@ -23,14 +23,14 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
     private readonly Informer _jobs;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly EventRecorder _events;
-    private readonly WrittenJobs _written;
+    private readonly WrittenJobVersions _written;
     private readonly TimeProvider _time;
 
     private CronJobController(ControllerContext context)
     {
         _client = context.ClientFor("cronjob-controller");
         _time = context.Time;
-        _written = new WrittenJobs(_time);
+        _written = new WrittenJobVersions(_time);
         _crons = context.Informers.For(Resources.CronJobs);
         _jobs = context.Informers.For(Resources.Jobs);
         _jobs.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);

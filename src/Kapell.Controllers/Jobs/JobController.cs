@@ -29,7 +29,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
     private readonly JobStatusWriter _writer;
     private readonly JobPods _jobPods;
     private readonly FreedPods _freed = new();
-    private readonly WrittenJobs _written;
+    private readonly WrittenJobVersions _written;
     private readonly TimeProvider _time;
 
     private JobController(ControllerContext context)
@@ -43,7 +43,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
         _events = context.RecorderFor("job-controller", client);
         _podControl = new PodControl(client, _events);
         _jobPods = new JobPods(context.RandomFor());
-        _written = new WrittenJobs(_time);
+        _written = new WrittenJobVersions(_time);
         _writer = new JobStatusWriter(client, _freed, _written, _time);
         _claims = new Claims(client, Resources.Jobs, Resources.Pods, _pods);
         _pods.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);

@@ -48,7 +48,7 @@ public sealed class JobPlanTests
         KubeObject Version(string name, int version) =>
             Doc.Of($$$"""{"metadata":{"name":"{{{name}}}","namespace":"default","resourceVersion":"{{{version}}}"}}""");
         FakeTimeProvider time = new();
-        WrittenJobs written = new(time);
+        WrittenJobVersions written = new(time);
         Assert.False(written.IsBehind(Version("a", 5)));
         written.Add(Version("a", 9)); // for example, after counting three more pods
         Assert.True(written.IsBehind(Version("a", 8)));

@@ -8,7 +8,7 @@ namespace Kapell.Controllers.Jobs;
 /// The resource version of this process's last write to each Job or CronJob. A stale cached Job shows too few finished pods and would cause
 /// extra pods. Entries expire after a minute, because versions can go back when the store is restored from a backup. Thread-safe.
 /// </summary>
-internal sealed class WrittenJobs(TimeProvider time)
+internal sealed class WrittenJobVersions(TimeProvider time)
 {
     private static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(1);
     private readonly ConcurrentDictionary<ObjectKey, (long Version, long At)> _written = new();
