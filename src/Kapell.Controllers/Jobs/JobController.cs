@@ -28,7 +28,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
     private readonly Claims _claims;
     private readonly JobStatusWriter _writer;
     private readonly JobPods _jobPods;
-    private readonly FreedPods _freed = new();
+    private readonly FinalizerRemovals _freed = new();
     private readonly WrittenJobVersions _written;
     private readonly TimeProvider _time;
 

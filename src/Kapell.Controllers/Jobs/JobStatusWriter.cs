@@ -9,7 +9,7 @@ namespace Kapell.Controllers.Jobs;
 internal sealed record JobProgress(KubeObject Job, JobCount Count, IReadOnlyList<KubeObject> Active, JobEnd? End, bool PodsRun);
 
 /// <summary>Writes a Job's status and removes tracking finalizers, in an order that counts every pod exactly once.</summary>
-internal sealed class JobStatusWriter(KubeClient client, FreedPods freed, WrittenJobVersions written, TimeProvider time)
+internal sealed class JobStatusWriter(KubeClient client, FinalizerRemovals freed, WrittenJobVersions written, TimeProvider time)
 {
     private const int UncountedMax = 500;
 

@@ -32,7 +32,7 @@ public sealed class JobPlanTests
     public void A_pod_that_lost_its_finalizer_is_not_counted_again_though_the_cache_still_shows_it()
     {
         KubeObject job = Job("\"completions\":3", "\"succeeded\":1"), pod = Doc.Pod("a", "Succeeded", meta: Tracked);
-        FreedPods freed = new();
+        FinalizerRemovals freed = new();
         Assert.Equal(2, JobCount.Of(job, [pod], freed.Snapshot()).Succeeded);
         freed.Add(pod.Uid);
         freed.Seen(pod, isGone: false); // the cache is still stale

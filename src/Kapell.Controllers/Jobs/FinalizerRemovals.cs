@@ -8,7 +8,7 @@ namespace Kapell.Controllers.Jobs;
 /// pods would be counted repeatedly. Thread-safe.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/job/tracking_utils.go</remarks>
-internal sealed class FreedPods
+internal sealed class FinalizerRemovals
 {
     private readonly ConcurrentDictionary<string, bool> _uids = new(StringComparer.Ordinal);
 
