@@ -37,7 +37,7 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
 
         void Seen(KubeObject pod)
         {
-            if (ClaimUsers.IsDone(pod))
+            if (ClaimConsumers.IsDone(pod))
             {
                 Release(pod);
             }
@@ -69,7 +69,7 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
     {
         if (key.IsPod)
         {
-            if (_pods.Get(key.Key) is { IsDeleting: false } pod && !ClaimUsers.IsDone(pod))
+            if (_pods.Get(key.Key) is { IsDeleting: false } pod && !ClaimConsumers.IsDone(pod))
             {
                 await MakeAsync(pod, cancellation);
             }
@@ -132,25 +132,25 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
             pods[key] = _pods.Get(key) ?? await AskAsync(key, cancellation);
         }
 
-        IReadOnlyList<JsonElement> users = ClaimUsers.Left(claim, pods.GetValueOrDefault);
+        IReadOnlyList<JsonElement> users = ClaimConsumers.Left(claim, pods.GetValueOrDefault);
         bool isFree = users.Count == 0, isReturned = false;
         try
         {
             if (users.Count < claim.Status.Items("reservedFor").Count() || (isFree && claim.IsDeleting && claim.Status.Has("allocation")))
             {
-                claim = await _client.UpdateStatusAsync(Claims, claim.Key, ClaimUsers.With(claim, users), cancellation);
+                claim = await _client.UpdateStatusAsync(Claims, claim.Key, ClaimConsumers.With(claim, users), cancellation);
                 isReturned = isFree;
             }
 
             // Remove the finalizer only after deallocation or on deletion: the scheduler adds it just before it writes the allocation.
-            if ((isReturned || (isFree && claim.IsDeleting)) && ClaimUsers.WithoutFinalizer(claim) is { } free)
+            if ((isReturned || (isFree && claim.IsDeleting)) && ClaimConsumers.WithoutFinalizer(claim) is { } free)
             {
                 claim = await _client.UpdateAsync(Claims, claim.Key, free, cancellation);
             }
 
             // Delete a generated claim once its pod will never run again.
             if (isFree && !claim.IsDeleting && Owners.ControllerOf(claim) is { Kind: "Pod" } owner
-                && _pods.Get(new ObjectKey(claim.Namespace, owner.Name)) is { } pod && pod.Uid == owner.Uid && ClaimUsers.IsDone(pod))
+                && _pods.Get(new ObjectKey(claim.Namespace, owner.Name)) is { } pod && pod.Uid == owner.Uid && ClaimConsumers.IsDone(pod))
             {
                 await _client.DeleteAsync(Claims, claim.Key, new DeleteOptions { PreconditionUid = claim.Uid }, cancellation);
             }

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.ResourceClaims;
 
 /// <summary>Computes which reservations of a ResourceClaim are still valid, and the updates that release the rest. Pure.</summary>
-internal static class ClaimUsers
+internal static class ClaimConsumers
 {
     /// <summary>True if the pod will never run again: it is terminal, or was deleted before it was scheduled.</summary>
     public static bool IsDone(KubeObject pod) =>
