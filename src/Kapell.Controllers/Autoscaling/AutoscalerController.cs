@@ -159,7 +159,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         {
             try
             {
-                MetricQuestion question = new(
+                MetricQuery question = new(
                     autoscaler.Namespace, selectorText, pods, current, scale.Status.Long("replicas"),
                     Tolerance.Of(autoscaler.Spec.Get("behavior"), _options.Tolerance), _time.GetUtcNow(), _options);
                 MetricAnswer answer = await _metrics.AskAsync(metric, question, cancellation);

@@ -10,7 +10,7 @@ namespace Kapell.Controllers.Autoscaling;
 /// <summary>The inputs for evaluating one metric of an autoscaler.</summary>
 /// <param name="Current">The scale target's spec.replicas.</param>
 /// <param name="Running">The scale target's status.replicas.</param>
-internal sealed record MetricQuestion(string Namespace, string Selector, IReadOnlyList<KubeObject> Pods, long Current, long Running,
+internal sealed record MetricQuery(string Namespace, string Selector, IReadOnlyList<KubeObject> Pods, long Current, long Running,
     Tolerance Tolerance, DateTimeOffset Now, AutoscalingOptions Options);
 
 /// <summary>The replica count that one metric proposes.</summary>
@@ -21,7 +21,7 @@ internal sealed record MetricAnswer(long Replicas, string Name, JsonObject Statu
 internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
 {
     /// <exception cref="MetricException">The metric is currently unavailable.</exception>
-    public Task<MetricAnswer> AskAsync(JsonElement metric, MetricQuestion question, CancellationToken cancellation) =>
+    public Task<MetricAnswer> AskAsync(JsonElement metric, MetricQuery question, CancellationToken cancellation) =>
         metric.Text("type") switch
     {
         "Resource" => ResourceAsync("resource", metric.Get("resource"), question, cancellation),
@@ -38,7 +38,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         LabelSelector.TryFromJson(metric.Get("selector"), out LabelSelector selector, out _) && metric.Has("selector")
             ? selector.ToString() ?? "" : "";
 
-    private async Task<MetricAnswer> ResourceAsync(string field, JsonElement source, MetricQuestion question,
+    private async Task<MetricAnswer> ResourceAsync(string field, JsonElement source, MetricQuery question,
         CancellationToken cancellation)
     {
         string name = source.Text("name"), container = source.Text("container");
@@ -90,7 +90,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         return requests;
     }
 
-    private async Task<MetricAnswer> PodsAsync(JsonElement source, MetricQuestion question, CancellationToken cancellation)
+    private async Task<MetricAnswer> PodsAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
     {
         JsonElement metric = source.Get("metric");
         Dictionary<string, PodMetric> metrics = await reader.PodsAsync(question.Namespace, question.Selector, metric.Text("name"),
@@ -105,7 +105,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         });
     }
 
-    private async Task<MetricAnswer> ObjectAsync(JsonElement source, MetricQuestion question, CancellationToken cancellation)
+    private async Task<MetricAnswer> ObjectAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
     {
         JsonElement metric = source.Get("metric"), about = source.Get("describedObject");
         ScaleTarget found = await targets.FindAsync(about, cancellation);
@@ -120,7 +120,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         });
     }
 
-    private async Task<MetricAnswer> ExternalAsync(JsonElement source, MetricQuestion question, CancellationToken cancellation)
+    private async Task<MetricAnswer> ExternalAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
     {
         JsonElement metric = source.Get("metric");
         long value = await reader.ExternalAsync(question.Namespace, metric.Text("name"), SelectorOf(metric), cancellation);
@@ -131,7 +131,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         });
     }
 
-    private static (long Replicas, JsonObject Current) Total(JsonElement target, long value, MetricQuestion question)
+    private static (long Replicas, JsonObject Current) Total(JsonElement target, long value, MetricQuery question)
     {
         if (target.Has("averageValue"))
         {
