@@ -162,7 +162,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
                 MetricQuery question = new(
                     autoscaler.Namespace, selectorText, pods, current, scale.Status.Long("replicas"),
                     Tolerance.Of(autoscaler.Spec.Get("behavior"), _options.Tolerance), _time.GetUtcNow(), _options);
-                MetricAnswer answer = await _metrics.AskAsync(metric, question, cancellation);
+                MetricResult answer = await _metrics.AskAsync(metric, question, cancellation);
                 values.Add((JsonNode)answer.Status);
                 (most, best) = answer.Replicas > most ? (answer.Replicas, answer.Name) : (most, best);
             }

@@ -15,13 +15,13 @@ internal sealed record MetricQuery(string Namespace, string Selector, IReadOnlyL
 
 /// <summary>The replica count that one metric proposes.</summary>
 /// <param name="Status">The metric's entry for <c>status.currentMetrics</c>.</param>
-internal sealed record MetricAnswer(long Replicas, string Name, JsonObject Status);
+internal sealed record MetricResult(long Replicas, string Name, JsonObject Status);
 
 /// <summary>Computes a replica count from each type of HorizontalPodAutoscaler metric.</summary>
 internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
 {
     /// <exception cref="MetricException">The metric is currently unavailable.</exception>
-    public Task<MetricAnswer> AskAsync(JsonElement metric, MetricQuery question, CancellationToken cancellation) =>
+    public Task<MetricResult> AskAsync(JsonElement metric, MetricQuery question, CancellationToken cancellation) =>
         metric.Text("type") switch
     {
         "Resource" => ResourceAsync("resource", metric.Get("resource"), question, cancellation),
@@ -38,7 +38,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         LabelSelector.TryFromJson(metric.Get("selector"), out LabelSelector selector, out _) && metric.Has("selector")
             ? selector.ToString() ?? "" : "";
 
-    private async Task<MetricAnswer> ResourceAsync(string field, JsonElement source, MetricQuery question,
+    private async Task<MetricResult> ResourceAsync(string field, JsonElement source, MetricQuery question,
         CancellationToken cancellation)
     {
         string name = source.Text("name"), container = source.Text("container");
@@ -64,7 +64,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
 
         string what = isNumber ? $"{name} resource"
             : $"{name} {(container.Length > 0 ? "container " : "")}resource utilization (percentage of request)";
-        return new MetricAnswer(proposal.Replicas, what,
+        return new MetricResult(proposal.Replicas, what,
             new JsonObject { ["type"] = char.ToUpperInvariant(field[0]) + field[1..], [field] = status });
     }
 
@@ -90,7 +90,7 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         return requests;
     }
 
-    private async Task<MetricAnswer> PodsAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
+    private async Task<MetricResult> PodsAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
     {
         JsonElement metric = source.Get("metric");
         Dictionary<string, PodMetric> metrics = await reader.PodsAsync(question.Namespace, question.Selector, metric.Text("name"),
@@ -98,14 +98,14 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         Proposal proposal = ReplicaProposal.For(
             question.Current, question.Pods, metrics, MetricReader.Milli(source.Get("target").Text("averageValue")), null, isCpu: false,
             question.Tolerance, question.Now, question.Options);
-        return new MetricAnswer(proposal.Replicas, "pods metric " + metric.Text("name"), new JsonObject
+        return new MetricResult(proposal.Replicas, "pods metric " + metric.Text("name"), new JsonObject
         {
             ["type"] = "Pods", ["pods"] = new JsonObject { ["metric"] = metric.Node(),
                 ["current"] = new JsonObject { ["averageValue"] = Quantity(proposal.MilliValue) } },
         });
     }
 
-    private async Task<MetricAnswer> ObjectAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
+    private async Task<MetricResult> ObjectAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
     {
         JsonElement metric = source.Get("metric"), about = source.Get("describedObject");
         ScaleTarget found = await targets.FindAsync(about, cancellation);
@@ -113,19 +113,19 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
         long value = await reader.ObjectAsync(question.Namespace, resource, found.Name, metric.Text("name"), SelectorOf(metric),
             cancellation);
         (long replicas, JsonObject current) = Total(source.Get("target"), value, question);
-        return new MetricAnswer(replicas, $"{about.Text("kind")} metric {metric.Text("name")}", new JsonObject
+        return new MetricResult(replicas, $"{about.Text("kind")} metric {metric.Text("name")}", new JsonObject
         {
             ["type"] = "Object", ["object"] = new JsonObject { ["describedObject"] = about.Node(), ["metric"] = metric.Node(),
                 ["current"] = current },
         });
     }
 
-    private async Task<MetricAnswer> ExternalAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
+    private async Task<MetricResult> ExternalAsync(JsonElement source, MetricQuery question, CancellationToken cancellation)
     {
         JsonElement metric = source.Get("metric");
         long value = await reader.ExternalAsync(question.Namespace, metric.Text("name"), SelectorOf(metric), cancellation);
         (long replicas, JsonObject current) = Total(source.Get("target"), value, question);
-        return new MetricAnswer(replicas, "external metric " + metric.Text("name"), new JsonObject
+        return new MetricResult(replicas, "external metric " + metric.Text("name"), new JsonObject
         {
             ["type"] = "External", ["external"] = new JsonObject { ["metric"] = metric.Node(), ["current"] = current },
         });
