@@ -16,7 +16,7 @@ internal sealed class AutoscalerFlags
         "externalgrpc protocol, such as kapell simulated-nodes --provider-address.");
     private readonly Func<AutoscalerOptions> _options;
     private readonly Func<DrainRules> _rules;
-    private readonly Func<GroupWatch> _watch;
+    private readonly Func<NodeGroupBackoff> _watch;
     private readonly FlagValue<string> _config, _address;
     private readonly FlagValue<TimeSpan> _lease, _renew, _retry;
 
@@ -96,7 +96,7 @@ internal sealed class AutoscalerFlags
             : throw new FlagException($"--address \"{_address.Value}\": must be IP:PORT, :PORT or empty");
     }
 
-    private (FlagValue<TimeSpan>, FlagValue<bool>, Func<GroupWatch>) AddScaleUp()
+    private (FlagValue<TimeSpan>, FlagValue<bool>, Func<NodeGroupBackoff>) AddScaleUp()
     {
         _flags.Group("Scale-up");
         Expander = _flags.Choice("expander", "least-waste", ScaleUp.Expander.Strategies,
@@ -111,7 +111,7 @@ internal sealed class AutoscalerFlags
             "Maximum back-off of a node group.");
         FlagValue<TimeSpan> forget = _flags.Duration("node-group-backoff-reset-timeout", TimeSpan.FromHours(3),
             "Time without a failure after which a node group's back-off is reset.");
-        return (provision, minimum, () => new GroupWatch(first.Value, last.Value, forget.Value));
+        return (provision, minimum, () => new NodeGroupBackoff(first.Value, last.Value, forget.Value));
     }
 
     private (Func<ScaleDownSettings>, Func<AutoscalerOptions, AutoscalerOptions>,
@@ -170,5 +170,5 @@ internal sealed class AutoscalerFlags
 /// <param name="Provider">Null if --help was given.</param>
 /// <param name="Address">Where metrics and the health check are served; null to disable them.</param>
 internal sealed record AutoscalerSettings(
-    AutoscalerOptions Options, DrainRules Rules, GroupWatch Watch, ProviderSettings? Provider, IPEndPoint? Address,
+    AutoscalerOptions Options, DrainRules Rules, NodeGroupBackoff Watch, ProviderSettings? Provider, IPEndPoint? Address,
     LeaderElectionOptions Election);

@@ -16,7 +16,7 @@ namespace Kapell.Autoscaler;
 /// <summary>The autoscaler's main loop. Each round scales up for unschedulable pods, or otherwise removes unneeded nodes.</summary>
 internal sealed class ScalingLoop(
     AutoscalerOptions options, INodeProvider provider, ClusterView view, PlacementTrial trial, ScaleUpPlanner up, ScaleDownPlanner down,
-    GroupWatch watch, KubeClient client,
+    NodeGroupBackoff watch, KubeClient client,
     EventRecorder events, TimeProvider time, ILogger log)
 {
     private readonly UnneededNodes _unneeded = new();

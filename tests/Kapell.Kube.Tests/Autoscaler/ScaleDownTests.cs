@@ -126,7 +126,7 @@ public sealed class ScaleDownTests
     [Fact]
     public void A_group_whose_nodes_do_not_register_is_backed_off_longer_each_time()
     {
-        GroupWatch watch = new(TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(8), TimeSpan.FromHours(3));
+        NodeGroupBackoff watch = new(TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(8), TimeSpan.FromHours(3));
         Assert.Equal(0, watch.Look("g", 2, TimeSpan.FromMinutes(15), Now));
         Assert.Equal(0, watch.Look("g", 1, TimeSpan.FromMinutes(15), Now.AddMinutes(14)));
         Assert.Equal(0, watch.Look("g", 1, TimeSpan.FromMinutes(15), Now.AddMinutes(20)));

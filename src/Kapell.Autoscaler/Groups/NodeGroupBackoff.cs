@@ -4,7 +4,7 @@ namespace Kapell.Autoscaler.Groups;
 /// <param name="first">The initial back-off.</param>
 /// <param name="last">The maximum back-off.</param>
 /// <param name="forget">The time without a failure after which the back-off is reset.</param>
-internal sealed class GroupWatch(TimeSpan first, TimeSpan last, TimeSpan forget)
+internal sealed class NodeGroupBackoff(TimeSpan first, TimeSpan last, TimeSpan forget)
 {
     private readonly Dictionary<string, (int Missing, DateTimeOffset Since)> _awaited = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (DateTimeOffset At, TimeSpan Pause)> _failed = new(StringComparer.Ordinal);
