@@ -29,7 +29,7 @@ internal sealed record DrainRules(bool KeepsLocalStorage = true, bool KeepsSyste
     private static readonly string[] Replicated = ["ReplicationController", "ReplicaSet", "StatefulSet", "Job"];
 
     /// <param name="budgets">The remaining disruption budgets. A pod that is to be evicted is charged to them.</param>
-    public (DrainVerdict Verdict, string Why) Judge(KubeObject pod, BudgetsLeft budgets, DateTimeOffset now)
+    public (DrainVerdict Verdict, string Why) Judge(KubeObject pod, RemainingBudgets budgets, DateTimeOffset now)
     {
         string owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static r => r.Bool("controller")).Text("kind");
         string safe = pod.Annotations.GetValueOrDefault(Prefix + "safe-to-evict", "");

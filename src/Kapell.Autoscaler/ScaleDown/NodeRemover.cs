@@ -32,7 +32,7 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             await time.DelayAsync(settings.DelayAfterTaint, stopping);
 
             // Check again: pods may have been scheduled to the node since the plan was made.
-            (string? blocked, IReadOnlyList<KubeObject> moving) = planner.Examine(PodsOn(node.Name), new BudgetsLeft(budgets.List()),
+            (string? blocked, IReadOnlyList<KubeObject> moving) = planner.Examine(PodsOn(node.Name), new RemainingBudgets(budgets.List()),
                 time.GetUtcNow());
             if (blocked is null && moving.Count > 0 && unneeded.Moving.Count == 0)
             {

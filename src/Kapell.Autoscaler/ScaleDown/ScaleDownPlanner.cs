@@ -23,7 +23,7 @@ internal sealed class ScaleDownPlanner(PlacementTrial trial, DrainRules rules, i
     {
         Dictionary<string, string> reasons = new(StringComparer.Ordinal);
         kept = reasons;
-        BudgetsLeft left = new(budgets);
+        RemainingBudgets left = new(budgets);
         List<UnneededNode> found = [];
         using PlacementTrial.Trial all = trial.Begin();
         HashSet<string> receiving = [.. waiting.Select(p => trial.Place(p)).OfType<string>()];
@@ -51,7 +51,7 @@ internal sealed class ScaleDownPlanner(PlacementTrial trial, DrainRules rules, i
     }
 
     /// <summary>Returns why the pods block the removal of their node (null if they do not), and which of them must be evicted.</summary>
-    public (string? Blocked, IReadOnlyList<KubeObject> Moving) Examine(IEnumerable<KubeObject> pods, BudgetsLeft budgets,
+    public (string? Blocked, IReadOnlyList<KubeObject> Moving) Examine(IEnumerable<KubeObject> pods, RemainingBudgets budgets,
         DateTimeOffset now)
     {
         List<KubeObject> moving = [];
@@ -87,11 +87,11 @@ internal sealed class ScaleDownPlanner(PlacementTrial trial, DrainRules rules, i
 
     /// <summary>Simulates draining a node. On success the moved pods keep their new nodes for the rest of this plan.</summary>
     /// <returns>The moved pods; null if the node cannot be drained, in which case the simulation is unchanged.</returns>
-    private IReadOnlyList<KubeObject>? Free(KubeObject node, ref BudgetsLeft budgets, HashSet<string> receiving, DateTimeOffset now,
+    private IReadOnlyList<KubeObject>? Free(KubeObject node, ref RemainingBudgets budgets, HashSet<string> receiving, DateTimeOffset now,
         Dictionary<string, string> reasons)
     {
         PodInfo[] there = [.. trial.Node(node.Name)!.Pods];
-        BudgetsLeft tried = budgets.Copy();
+        RemainingBudgets tried = budgets.Copy();
         (string? blocked, IReadOnlyList<KubeObject> moving) = Examine(there.Select(static p => p.Object), tried, now);
         if (blocked is not null)
         {

@@ -32,7 +32,7 @@ public sealed class ScaleDownTests
     public void Each_pod_stays_moves_or_blocks_the_drain(string verdict, string metadata, string spec)
     {
         KubeObject pod = YamlObject.Of($"{{metadata: {{name: p, uid: p, {metadata}}}, spec: {{{spec}}}}}");
-        BudgetsLeft budgets = new(
+        RemainingBudgets budgets = new(
             [YamlObject.Of("{metadata: {name: b}, spec: {selector: {matchLabels: {app: guarded}}}, status: {disruptionsAllowed: 0}}")]);
         Assert.Equal(verdict, new DrainRules().Judge(pod, budgets, Now).Verdict.ToString());
     }
@@ -41,11 +41,11 @@ public sealed class ScaleDownTests
     public void Finished_pods_do_not_block_a_drain()
     {
         KubeObject failed = YamlObject.Of("{metadata: {name: p, uid: p}, status: {phase: Failed}}");
-        Assert.Equal(DrainVerdict.Moves, new DrainRules().Judge(failed, new BudgetsLeft([]), Now).Verdict);
+        Assert.Equal(DrainVerdict.Moves, new DrainRules().Judge(failed, new RemainingBudgets([]), Now).Verdict);
         KubeObject stuck = YamlObject.Of(
             "{metadata: {name: p, uid: p, deletionTimestamp: '2026-01-01T00:00:00Z'}, spec: {terminationGracePeriodSeconds: 10}}");
-        Assert.Equal(DrainVerdict.Blocks, new DrainRules().Judge(stuck, new BudgetsLeft([]), Now.AddSeconds(40)).Verdict);
-        Assert.Equal(DrainVerdict.Stays, new DrainRules().Judge(stuck, new BudgetsLeft([]), Now.AddSeconds(41)).Verdict);
+        Assert.Equal(DrainVerdict.Blocks, new DrainRules().Judge(stuck, new RemainingBudgets([]), Now.AddSeconds(40)).Verdict);
+        Assert.Equal(DrainVerdict.Stays, new DrainRules().Judge(stuck, new RemainingBudgets([]), Now.AddSeconds(41)).Verdict);
     }
 
     [Fact]
@@ -55,7 +55,7 @@ public sealed class ScaleDownTests
             "{metadata: {name: p, uid: p, namespace: kube-system, ownerReferences: [{kind: Own, controller: true}]}, spec: {volumes: "
                 + "[{name: v, hostPath: {path: /x}}]}}");
         Assert.Equal(DrainVerdict.Moves,
-            new DrainRules(KeepsLocalStorage: false, KeepsSystemPods: false, KeepsCustomPods: false).Judge(pod, new BudgetsLeft([]),
+            new DrainRules(KeepsLocalStorage: false, KeepsSystemPods: false, KeepsCustomPods: false).Judge(pod, new RemainingBudgets([]),
                 Now).Verdict);
     }
 

@@ -3,14 +3,14 @@ using Kapell.Machinery;
 namespace Kapell.Autoscaler.ScaleDown;
 
 /// <summary>The disruptions that each PodDisruptionBudget still allows, after subtracting planned evictions.</summary>
-internal sealed class BudgetsLeft
+internal sealed class RemainingBudgets
 {
     private readonly List<Budget> _budgets;
 
-    public BudgetsLeft(IEnumerable<KubeObject> budgets) =>
+    public RemainingBudgets(IEnumerable<KubeObject> budgets) =>
         _budgets = [.. budgets.Select(static b => new Budget(b.Namespace, PodsOf(b), b.Status.Long("disruptionsAllowed")))];
 
-    private BudgetsLeft(List<Budget> budgets) => _budgets = budgets;
+    private RemainingBudgets(List<Budget> budgets) => _budgets = budgets;
 
     public bool Knows(KubeObject pod) => _budgets.Exists(b => b.Means(pod));
 
@@ -27,7 +27,7 @@ internal sealed class BudgetsLeft
         return true;
     }
 
-    public BudgetsLeft Copy() => new([.. _budgets.Select(static b => new Budget(b.Namespace, b.Pods, b.Left))]);
+    public RemainingBudgets Copy() => new([.. _budgets.Select(static b => new Budget(b.Namespace, b.Pods, b.Left))]);
 
     private static LabelSelector PodsOf(KubeObject budget) =>
         LabelSelector.TryFromJson(budget.Spec.Get("selector"), out LabelSelector pods, out _) ? pods : LabelSelector.Nothing;
