@@ -11,12 +11,12 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
 {
     // Rebuilt for each pod, by topology domain. _near: pods that match its required terms.
     // _shunned: existing pods whose anti-affinity rejects it. _liked: summed score weights.
-    private readonly Dictionary<PodAffinityTerm, PlaceSums> _near = [];
-    private readonly Dictionary<string, PlaceSums> _shunned = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, PlaceSums> _liked = new(StringComparer.Ordinal);
+    private readonly Dictionary<PodAffinityTerm, DomainCounts> _near = [];
+    private readonly Dictionary<string, DomainCounts> _shunned = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, DomainCounts> _liked = new(StringComparer.Ordinal);
     private bool _isFirst;
 
-    private delegate void Sum(PlaceSums into, string label, long weight);
+    private delegate void Sum(DomainCounts into, string label, long weight);
 
     /// <inheritdoc/>
     public string Name => "InterPodAffinity";
@@ -62,7 +62,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
 
         // The first pod of a group with affinity to itself has no match yet, and may be scheduled to any domain.
         _isFirst = pod.Affinity.Required.All(
-            t => (!_near.TryGetValue(t, out PlaceSums? sums) || sums.IsEmpty)
+            t => (!_near.TryGetValue(t, out DomainCounts? sums) || sums.IsEmpty)
                 && t.Matches(pod.Object.Namespace, pod.Object.Labels, namespaceLabels));
     }
 
@@ -92,7 +92,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
             return FilterResult.Unschedulable("node(s) didn't match pod anti-affinity rules");
         }
 
-        foreach ((string label, PlaceSums sums) in _shunned)
+        foreach ((string label, DomainCounts sums) in _shunned)
         {
             if (node.Place(label) is { } place && sums.Of(place) > 0)
             {
@@ -110,7 +110,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
     public long Score(PodInfo pod, NodeInfo node)
     {
         long sum = 0;
-        foreach ((string label, PlaceSums sums) in _liked)
+        foreach ((string label, DomainCounts sums) in _liked)
         {
             sum += node.Place(label) is { } place ? sums.Of(place) : 0;
         }
@@ -133,7 +133,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
         }
     }
 
-    private bool IsNear(PodAffinityTerm term, string place) => _near.TryGetValue(term, out PlaceSums? sums) && sums.Of(place) > 0;
+    private bool IsNear(PodAffinityTerm term, string place) => _near.TryGetValue(term, out DomainCounts? sums) && sums.Of(place) > 0;
 
     private void Count(PodInfo pod, Others others, Sum sum)
     {
@@ -189,7 +189,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
 
     private bool Means(PodAffinityTerm term, Others others) => term.Matches(others.Namespace, others.Labels, namespaceLabels);
 
-    private static void AddOne(PlaceSums sums, string? place, long weight)
+    private static void AddOne(DomainCounts sums, string? place, long weight)
     {
         if (place is not null)
         {
@@ -197,12 +197,12 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
         }
     }
 
-    private static PlaceSums Of<T>(Dictionary<T, PlaceSums> all, T key)
+    private static DomainCounts Of<T>(Dictionary<T, DomainCounts> all, T key)
         where T : notnull
     {
-        if (!all.TryGetValue(key, out PlaceSums? sums))
+        if (!all.TryGetValue(key, out DomainCounts? sums))
         {
-            all.Add(key, sums = new PlaceSums());
+            all.Add(key, sums = new DomainCounts());
         }
 
         return sums;

@@ -4,7 +4,7 @@ namespace Kapell.Scheduler.Plugins.InterPodAffinity;
 /// Weighted pod counts per topology domain. The first few count tables are referenced without copying; further ones are merged, to keep
 /// lookups fast.
 /// </summary>
-internal sealed class PlaceSums
+internal sealed class DomainCounts
 {
     private const int SeparateMax = 4;
     private readonly List<(IReadOnlyDictionary<string, long> Counts, long Weight)> _sums = [];
