@@ -8,13 +8,13 @@ namespace Kapell.Scheduler.Plugins.PodTopologySpread;
 
 /// <summary>Builds the selector for default spread constraints from a pod's Services and its controller.</summary>
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/helper/spread.go</remarks>
-internal sealed class PodRelatives
+internal sealed class DefaultSpreadSelector
 {
     private const string ByNamespace = "namespace";
     private readonly Informer _services;
     private readonly Dictionary<string, Informer> _owners;
 
-    public PodRelatives(InformerFactory informers)
+    public DefaultSpreadSelector(InformerFactory informers)
     {
         _services = informers.For(Resources.Services);
         _services.AddIndex(ByNamespace, static s => [s.Namespace]);
