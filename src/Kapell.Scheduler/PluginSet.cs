@@ -88,7 +88,7 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
             "VolumeRestrictions" => new VolumeRestrictionsPlugin(claims),
             "VolumeZone" => new VolumeZonePlugin(claims, volumes),
             "VolumeBinding" => new VolumeBindingPlugin(claims, volumes, from.Await(Resources.StorageClasses),
-                new VolumeWait(from.Client, claims, set.VolumeBindTimeout, from.Time)),
+                new VolumeBindingWait(from.Client, claims, set.VolumeBindTimeout, from.Time)),
             "NodeVolumeLimits" => new NodeVolumeLimitsPlugin(
                 new VolumeSources(from.Await(CsiNodes), from.Await(Attachments), claims, volumes, from.Await(Resources.StorageClasses))),
             _ => throw new ArgumentException("no such plugin: " + name, nameof(name)),

@@ -8,7 +8,7 @@ namespace Kapell.Scheduler.Plugins.VolumeBinding;
 
 /// <summary>Restricts a pod to nodes where its volumes are accessible or can be provisioned.</summary>
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/volumebinding</remarks>
-internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Informer classes, VolumeWait wait)
+internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Informer classes, VolumeBindingWait wait)
     : IFilterPlugin, IReservePlugin
 {
     private const string NoProvisioner = "kubernetes.io/no-provisioner";

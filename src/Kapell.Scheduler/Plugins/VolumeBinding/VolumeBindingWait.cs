@@ -7,7 +7,7 @@ using Kapell.Machinery;
 namespace Kapell.Scheduler.Plugins.VolumeBinding;
 
 /// <summary>Sets the selected-node annotation on a pod's unbound claims, and waits until they are bound.</summary>
-internal sealed class VolumeWait(KubeClient client, Informer claims, TimeSpan patience, TimeProvider time)
+internal sealed class VolumeBindingWait(KubeClient client, Informer claims, TimeSpan patience, TimeProvider time)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
