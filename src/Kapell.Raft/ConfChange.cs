@@ -2,55 +2,63 @@ using System.Buffers.Binary;
 
 namespace Kapell.Raft;
 
+/// <summary>The operation of one step of a membership change.</summary>
 public enum ConfChangeKind : byte
 {
     /// <summary>Adds a voter, or promotes a learner.</summary>
     AddVoter = 0,
 
+    /// <summary>Removes a voter or a learner.</summary>
     Remove = 1,
 
     /// <summary>Adds a learner, or demotes a voter.</summary>
     AddLearner = 2,
 }
 
-/// <summary>How a change of more than one voter passes through the joint configuration.</summary>
+/// <summary>Whether a membership change uses a joint configuration, and how that configuration is left.</summary>
 public enum ConfChangeTransition : byte
 {
-    /// <summary>Simple if one voter changes at most, else joint and left by itself.</summary>
+    /// <summary>A change of one step is applied directly; a change of several behaves as <see cref="JointImplicit"/>.</summary>
     Auto = 0,
 
+    /// <summary>Enters a joint configuration, which the leader leaves automatically.</summary>
     JointImplicit = 1,
 
-    /// <summary>Joint until an empty change is proposed.</summary>
+    /// <summary>Enters a joint configuration, which lasts until the host proposes <see cref="ConfChange.LeaveJoint"/>.</summary>
     JointExplicit = 2,
 }
 
+/// <summary>One step of a membership change: an operation on one member.</summary>
 public readonly record struct ConfChangeStep(ConfChangeKind Kind, MemberId Member);
 
 /// <summary>
-/// A change of the membership, as it stands in the log. No steps: leave the joint configuration. The context is the host's
-/// (names and addresses of the member).
+/// A membership change, as stored in a log entry. A change without steps leaves the joint configuration. The context is opaque to Raft: the
+/// host stores the member's name and addresses in it.
 /// </summary>
 public sealed record ConfChange(IReadOnlyList<ConfChangeStep> Steps, ConfChangeTransition Transition, ReadOnlyMemory<byte> Context)
 {
     private const int StepsMax = 64;
     private const int StepBytes = 9;
 
+    /// <summary>The empty change, which leaves the joint configuration.</summary>
     public static ConfChange LeaveJoint { get; } = new([], ConfChangeTransition.Auto, default);
 
+    /// <summary>True if this change has no steps and so leaves the joint configuration.</summary>
     public bool IsLeaveJoint => Steps.Count == 0;
 
+    /// <summary>True if this change enters a joint configuration: it has several steps, or its transition asks for one.</summary>
     public bool EntersJoint => Transition != ConfChangeTransition.Auto || Steps.Count > 1;
 
+    /// <summary>Creates a change of a single step, which needs no joint configuration.</summary>
     public static ConfChange Of(ConfChangeKind kind, MemberId member, ReadOnlyMemory<byte> context = default) =>
         new([new ConfChangeStep(kind, member)], ConfChangeTransition.Auto, context);
 
-    /// <summary>Transition, count, then kind and member of each step; the rest is the context. Little-endian.</summary>
+    /// <summary>Encodes the change, little-endian: transition, number of steps, kind and member of each step, then the context.</summary>
     public byte[] Encode()
     {
         if (IsLeaveJoint && Context.IsEmpty && Transition == ConfChangeTransition.Auto)
         {
-            // Nothing: it weighs nothing against the limit of uncommitted bytes, so a leader can always leave.
+            // An empty entry is exempt from the limit on uncommitted bytes, so a leader can always leave the joint configuration.
             return [];
         }
 
@@ -68,7 +76,7 @@ public sealed record ConfChange(IReadOnlyList<ConfChangeStep> Steps, ConfChangeT
         return data;
     }
 
-    /// <summary>False when the bytes are not a change of membership.</summary>
+    /// <summary>Decodes the output of <see cref="Encode"/>; false if the bytes are malformed.</summary>
     public static bool TryDecode(ReadOnlyMemory<byte> data, out ConfChange change)
     {
         change = LeaveJoint;

@@ -2,10 +2,11 @@ using System.Collections.Immutable;
 
 namespace Kapell.Raft;
 
-/// <summary>Computes the configuration after a change, or says why the change is impossible (etcd-io/raft: confchange).</summary>
+/// <summary>Computes the configuration after a membership change, or the reason why the change is invalid.</summary>
+/// <remarks>etcd-io/raft: confchange</remarks>
 internal static class ConfChanger
 {
-    /// <summary>Null and a new configuration, or the reason of the refusal and <paramref name="next"/> as it was.</summary>
+    /// <summary>Returns null and the new configuration in <paramref name="next"/>, or an error and the unchanged configuration.</summary>
     public static string? TryApply(ConfState current, ConfChange change, out ConfState next)
     {
         next = current;
@@ -66,7 +67,7 @@ internal static class ConfChanger
             return "removed all voters";
         }
 
-        // Majorities of two sets that differ in one member always meet (thesis §4.1).
+        // Majorities of two voter sets that differ in one member always overlap (thesis §4.1).
         int changed = after.Voters.Except(current.Voters).Count() + current.Voters.Except(after.Voters).Count();
         if (changed > 1)
         {
@@ -98,7 +99,7 @@ internal static class ConfChanger
                     voters.Add(member);
                     break;
                 case ConfChangeKind.AddLearner when state.VotersOutgoing.Contains(member):
-                    // Still a voter of the outgoing half: voters and learners stay disjoint.
+                    // The member is still an outgoing voter. Voters and learners must stay disjoint, so its demotion is deferred.
                     learnersNext.Add(member);
                     break;
                 case ConfChangeKind.AddLearner:

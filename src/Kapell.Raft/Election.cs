@@ -5,16 +5,16 @@ internal enum CampaignKind
     PreElection,
     Election,
 
-    /// <summary>On request of the leader: without pre-vote, and its lease does not protect it.</summary>
+    /// <summary>Leadership transfer: skips the pre-vote, and voters ignore the current leader's lease.</summary>
     Transfer,
 }
 
-/// <summary>Elections: when to campaign, how to vote, when one is won (Raft §5.2, §5.4.1; thesis §9.6).</summary>
+/// <summary>Leader election: campaigning, voting and counting votes (Raft §5.2, §5.4.1; thesis §9.6).</summary>
 internal sealed class Election(RaftCore core, Action onWon)
 {
     public void Campaign(CampaignKind kind)
     {
-        // A voter that has not applied a change yet could count a majority of the old configuration.
+        // A voter with an unapplied membership change must not campaign: it would count votes in the old configuration.
         if (core.Role == Role.Leader || !core.IsPromotable || HasUnappliedConfChange(core.Log.Committed))
         {
             return;
@@ -29,7 +29,7 @@ internal sealed class Election(RaftCore core, Action onWon)
         bool canVote = core.Vote == request.From || (core.Vote.IsNone && core.Leader.IsNone) || future;
         // A learner may vote: it may have been promoted without knowing it yet (etcd issue 7625).
         bool granted = canVote && request.Last.IsUpToDateWith(LogToProtect());
-        // A grant speaks of the term that was asked for, a refusal of ours (which the candidate may not know).
+        // A granted vote carries the requested term; a rejection carries our term, which the candidate may not know.
         Term term = granted ? request.Term : core.Term;
         VoteResponse response = new(core.Id, request.From, term, request.PreVote, granted);
         if (request.PreVote)
@@ -53,8 +53,8 @@ internal sealed class Election(RaftCore core, Action onWon)
         {
             if (!response.PreVote && !response.Granted && core.Config.PreVote)
             {
-                // Somebody else has this vote. Either he leads in a moment, and our question whether to campaign is refused then, or votes
-                // are split and nobody does: not worth a whole election timeout (Raft §5.2 leaves the choice of the next time open).
+                // Another candidate got this vote. If that one wins, our next pre-vote is rejected; if the vote is split, waiting a whole
+                // election timeout only prolongs the outage. So retry early (Raft §5.2 leaves the timing open).
                 core.CampaignSoon(core.Config.ElectionTicks / 2);
             }
 
@@ -62,7 +62,7 @@ internal sealed class Election(RaftCore core, Action onWon)
         }
     }
 
-    /// <summary>Our own vote is on disk.</summary>
+    /// <summary>Counts the candidate's vote for itself, now that the vote is on disk.</summary>
     public void OwnVotePersisted(Term term)
     {
         if (core.Role == Role.Candidate && core.Term == term)
@@ -95,8 +95,8 @@ internal sealed class Election(RaftCore core, Action onWon)
             }
             else
             {
-                // Only when our log and vote are durable: a vote given on entries that we then lose in a crash could come
-                // back late and elect us in the same term without them.
+                // Request votes only when our log and vote are durable: a vote granted for entries that we then lose in a crash could
+                // arrive late and elect us in the same term without them.
                 core.SendAfterPersist(request);
             }
         }
@@ -120,7 +120,7 @@ internal sealed class Election(RaftCore core, Action onWon)
                 onWon();
                 break;
             case VoteOutcome.Lost:
-                // The term stays: a pre-vote is refused with a higher term only by a message that carries it.
+                // Keep the term: a rejection with a higher term has already raised it in RaftNode.TermGate.
                 core.BecomeFollower(core.Term, MemberId.None);
                 break;
         }

@@ -1,6 +1,6 @@
 namespace Kapell.Raft;
 
-/// <summary>Handles the messages of a member's leader, and the wishes of its own host (Raft §5.3).</summary>
+/// <summary>The follower: handles the leader's messages and forwards the host's requests to the leader (Raft §5.3).</summary>
 internal sealed class FollowerRole(RaftCore core)
 {
     public void HandleAppend(AppendRequest request)
@@ -8,7 +8,7 @@ internal sealed class FollowerRole(RaftCore core)
         HeardFrom(request.From);
         if (request.Previous.Index < core.Log.Committed)
         {
-            // Old news; say how far we are.
+            // The request starts below our commit index: answer with that index, so the leader skips ahead.
             Accept(request.From, core.Log.Committed);
             return;
         }
@@ -44,16 +44,16 @@ internal sealed class FollowerRole(RaftCore core)
         HeardFrom(message.From);
         if (core.SnapshotInProgress)
         {
-            // The host is still replacing its state by an earlier one. The leader hears how far that is and comes back to it.
+            // The host is still installing an earlier snapshot. The leader learns that one's index and retries if needed.
             return;
         }
 
         SnapshotMetadata snapshot = message.Snapshot;
-        // A checkpoint older than our membership does not name us; the entries that follow it will.
+        // The snapshot is accepted even if its membership does not include us: it may predate the entry that added us.
         bool useless = snapshot.Index <= core.Log.Committed;
         if (!useless && core.Log.Matches(snapshot.Position))
         {
-            // We have all of it in the log already.
+            // Our log already contains the snapshot's entries: only advance the commit index.
             core.Log.CommitTo(snapshot.Index);
             useless = true;
         }

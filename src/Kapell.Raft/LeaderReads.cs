@@ -1,26 +1,26 @@
 namespace Kapell.Raft;
 
-/// <summary>Linearizable reads without a log entry (thesis §6.4): the leader proves by a round of heartbeats that it still leads.</summary>
+/// <summary>ReadIndex (thesis §6.4): for a linearizable read, the leader confirms its leadership with a round of heartbeats.</summary>
 internal sealed class LeaderReads(RaftCore core)
 {
     private readonly ReadQueue _queue = new();
 
-    // Reads that came before we committed anything in our term: until then our commit index may lie behind the cluster's.
+    // Reads that arrived before we committed an entry of our term: until then our commit index may lag behind the cluster's.
     private readonly List<(MemberId From, ulong Context)> _early = [];
 
     private const int RoundsWaitingMax = 64;
     private int _roundsWaiting;
 
-    // Positions of the queue: the newest that a heartbeat has carried, and that of the newest round which was begun for reads alone.
+    // Positions in the read queue: the newest that any heartbeat has carried, and that of the newest round started only for reads.
     private ulong _carried;
     private ulong _readRound;
 
     /// <summary>
-    /// Rounds of heartbeats that were begun. Never starts again, so that a round of an earlier term is not taken for a later one.
+    /// The number of periodic heartbeat rounds started. Never reset, so a round of an earlier term is not mistaken for a later one.
     /// </summary>
     public ulong Rounds { get; private set; }
 
-    /// <summary>The newest of them that a majority has answered.</summary>
+    /// <summary>The newest periodic heartbeat round that a majority has acknowledged.</summary>
     public ulong ConfirmedRound { get; private set; }
 
     private bool HasCommittedInTerm => core.Log.TermAt(core.Log.Committed) == core.Term;
@@ -34,7 +34,7 @@ internal sealed class LeaderReads(RaftCore core)
         _readRound = 0;
     }
 
-    /// <summary>False when too many wait already.</summary>
+    /// <summary>Registers a read request; false if too many reads are already pending.</summary>
     public bool Request(MemberId from, ulong context)
     {
         if (_queue.Count - _roundsWaiting + _early.Count >= core.Config.PendingReadsMax)
@@ -50,7 +50,7 @@ internal sealed class LeaderReads(RaftCore core)
 
         if (core.Members.State.IsSingleVoter)
         {
-            // Nobody else can have been elected.
+            // With a single voter no other leader can exist, so no heartbeats are needed.
             Answer(new PendingRead(from, context, core.Log.Committed));
             return true;
         }
@@ -61,7 +61,7 @@ internal sealed class LeaderReads(RaftCore core)
         return true;
     }
 
-    /// <summary>The commit index moved.</summary>
+    /// <summary>Resumes the deferred reads once an entry of this term is committed.</summary>
     public void Committed()
     {
         if (_early.Count == 0 || !HasCommittedInTerm)
@@ -90,7 +90,8 @@ internal sealed class LeaderReads(RaftCore core)
     }
 
     /// <summary>
-    /// The clock's heartbeats. They take a place in the queue of reads, so that their answers say, too, that we led when they were sent.
+    /// Starts a periodic heartbeat round. The round is queued like a read, so its responses also confirm that we were leader when it was
+    /// sent.
     /// </summary>
     public void BeginRound()
     {
@@ -105,8 +106,8 @@ internal sealed class LeaderReads(RaftCore core)
     }
 
     /// <summary>
-    /// One round for reads is under way at a time, and later reads share the next one. A round for each read would send a message to every
-    /// member each time. The clock's rounds carry all waiting reads, so lost answers hold nobody up for longer than that.
+    /// Starts a heartbeat round for pending reads, unless one is in flight: later reads share the next round, which saves a message per
+    /// read and member. Periodic rounds carry all pending reads, so a lost response delays a read by one heartbeat interval at most.
     /// </summary>
     private void BeginReadRound()
     {
@@ -128,7 +129,7 @@ internal sealed class LeaderReads(RaftCore core)
                 continue;
             }
 
-            // Never beyond what the member is known to have, or it would commit what differs.
+            // Cap the commit index at the member's match index, or it could commit entries that differ from ours.
             LogIndex commit = LogIndex.Min(progress.Match, core.Log.Committed);
             core.Send(new Heartbeat(core.Id, id, core.Term, commit, position));
             progress.SentCommit(commit);

@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Raft;
 
-/// <summary>A leader's work: takes proposals, replicates, commits, hands over (Raft §5.3, §5.4.2; thesis §3.10).</summary>
+/// <summary>The leader: accepts proposals, replicates, commits and transfers leadership (Raft §5.3, §5.4.2; thesis §3.10).</summary>
 internal sealed class LeaderRole(RaftCore core)
 {
     private readonly LeaderReads _reads = new(core);
@@ -14,12 +14,12 @@ internal sealed class LeaderRole(RaftCore core)
 
     public void Start()
     {
-        // Anything before this may hold a change of the membership: propose none until it is applied.
+        // Any existing entry may be a membership change, so refuse new changes until the whole log is applied.
         _pendingConf = core.Log.Last.Index;
         _uncommittedBytes = 0;
         _successor = MemberId.None;
         _reads.Clear();
-        // An entry of our own term, or nothing of earlier terms could be committed (Raft §5.4.2, §8).
+        // Append a no-op entry: entries of earlier terms commit only through an entry of our term (Raft §5.4.2, §8).
         bool appended = Append([new ProposedEntry(EntryKind.Normal, default)]);
         Check.That(appended);
         BroadcastAppend();
@@ -37,7 +37,7 @@ internal sealed class LeaderRole(RaftCore core)
                 CheckQuorum();
             }
 
-            // A successor that did not take over within an election timeout is not going to (thesis §3.10).
+            // Abort a leadership transfer that has not finished within an election timeout (thesis §3.10).
             _successor = MemberId.None;
         }
 
@@ -48,10 +48,10 @@ internal sealed class LeaderRole(RaftCore core)
         }
     }
 
-    /// <summary>There is something to tell the followers.</summary>
+    /// <summary>True if new entries or a new commit index wait to be sent to the followers.</summary>
     public bool HasAppendsDue { get; private set; }
 
-    /// <summary>Tells each follower what it lacks: entries, or that more is committed than it knows.</summary>
+    /// <summary>Sends each follower the entries or the commit index that it lacks.</summary>
     public void SendDueAppends()
     {
         if (!HasAppendsDue)
@@ -116,7 +116,7 @@ internal sealed class LeaderRole(RaftCore core)
 
         if (response.Index > core.Log.Last.Index)
         {
-            // No such entry was ever sent.
+            // Ignore an acknowledgement of an entry that was never sent.
             return;
         }
 
@@ -146,7 +146,7 @@ internal sealed class LeaderRole(RaftCore core)
 
         while (TrySendAppend(response.From, progress, evenEmpty: false))
         {
-            // An answer may have freed several places.
+            // One response can free several slots of the in-flight window: fill them all.
         }
 
         HandOverIfReady(response.From, progress);
@@ -166,7 +166,7 @@ internal sealed class LeaderRole(RaftCore core)
 
     public void Unreachable(Progress progress)
     {
-        // Messages on their way are probably lost: do not pile up more.
+        // In-flight messages are probably lost: stop pipelining and probe.
         if (progress.State == ProgressState.Replicate)
         {
             progress.BecomeProbe();
@@ -181,7 +181,7 @@ internal sealed class LeaderRole(RaftCore core)
             return;
         }
 
-        // One election timeout for the whole of it.
+        // The transfer gets one full election timeout.
         core.ElectionElapsed = 0;
         _successor = successor;
         if (!HandOverIfReady(successor, progress))
@@ -190,7 +190,9 @@ internal sealed class LeaderRole(RaftCore core)
         }
     }
 
-    /// <summary>Our own disk has more of the log: it counts like any follower's.</summary>
+    /// <summary>
+    /// Advances the leader's own match index after a write to its disk, which counts towards the quorum like a follower's.
+    /// </summary>
     public void OwnLogPersisted()
     {
         if (core.Members.Find(core.Id) is { } self && self.TryUpdate(core.Log.Durable) && TryCommit())
@@ -216,7 +218,7 @@ internal sealed class LeaderRole(RaftCore core)
     {
         if (core.Members.Find(core.Id) is null or { IsLearner: true })
         {
-            // Removed or demoted (thesis §4.2.2).
+            // A leader that was removed or demoted steps down (thesis §4.2.2).
             core.BecomeFollower(core.Term, MemberId.None);
             return;
         }
@@ -256,7 +258,7 @@ internal sealed class LeaderRole(RaftCore core)
             bytes += proposed[i].Data.Length;
         }
 
-        // One proposal of any size goes when nothing waits, and empty ones always.
+        // A proposal of any size is accepted when nothing is uncommitted; an empty one is always accepted.
         if (_uncommittedBytes > 0 && bytes > 0 && _uncommittedBytes + bytes > core.Config.UncommittedBytesMax)
         {
             return false;
@@ -278,7 +280,7 @@ internal sealed class LeaderRole(RaftCore core)
     {
         LogIndex before = core.Log.Committed;
         LogIndex index = core.Members.Committed();
-        // Only entries of our own term are committed by counting (Raft §5.4.2).
+        // Only entries of our own term are committed by counting replicas (Raft §5.4.2).
         if (index <= before || core.Log.TermAt(index) != core.Term)
         {
             return false;
@@ -287,7 +289,7 @@ internal sealed class LeaderRole(RaftCore core)
         core.Log.CommitTo(index);
         for (LogIndex i = before.Next(); i <= index; i = i.Next())
         {
-            // Entries of earlier terms were not counted, so this may reach zero early.
+            // Entries of earlier terms were never added to the counter, so clamp it at zero.
             _uncommittedBytes = Math.Max(0, _uncommittedBytes - core.Log[i].Data.Length);
         }
 
@@ -300,7 +302,7 @@ internal sealed class LeaderRole(RaftCore core)
         LogIndex next = response.Hint.Index;
         if (response.Hint.Term > Term.Zero)
         {
-            // Skip all our entries of terms above the follower's at that place: they cannot agree.
+            // Skip our entries with a term above the follower's hint: they cannot match its log.
             next = core.Log.FindConflictByTerm(response.Hint.Index, response.Hint.Term).Index;
         }
 
@@ -316,7 +318,7 @@ internal sealed class LeaderRole(RaftCore core)
     }
 
     /// <summary>
-    /// With the next <see cref="Ready"/>, not at once: all proposals and commits until then go to a follower in one message.
+    /// Defers the appends to the next <see cref="Ready"/>, so all proposals and commits until then reach a follower in one message.
     /// </summary>
     private void BroadcastAppend() => HasAppendsDue = true;
 
@@ -333,7 +335,7 @@ internal sealed class LeaderRole(RaftCore core)
             return TrySendSnapshot(to, progress);
         }
 
-        // With all places taken only empty messages go: if all that is on its way was lost, one of them is answered.
+        // With a full in-flight window send only empty appends: if all in-flight messages were lost, their response restarts replication.
         bool full = progress.State == ProgressState.Replicate && progress.InflightFull;
         IReadOnlyList<Entry> entries = full ? [] : core.Log.Slice(
             progress.Next, core.Log.Last.Index, core.Config.EntriesPerMessageMax, core.Config.BytesPerMessageMax);
@@ -361,7 +363,7 @@ internal sealed class LeaderRole(RaftCore core)
     private bool TrySendSnapshot(MemberId to, Progress progress)
     {
         SnapshotMetadata? snapshot = Checkpoint;
-        // A silent member would only make us hold a checkpoint for it; and without a checkpoint we wait for one.
+        // Send no snapshot to an inactive member: the transfer would only pin the checkpoint file.
         if (!progress.RecentActive)
         {
             return false;
@@ -384,7 +386,7 @@ internal sealed class LeaderRole(RaftCore core)
     public bool CheckpointWanted { get; set; }
 
     /// <summary>
-    /// The index that every other member is known to have, or will have with the checkpoint on its way; null without other members.
+    /// The lowest match index of the other members, counting a snapshot in flight as received; null without other members.
     /// </summary>
     public LogIndex? MatchedByAll
     {

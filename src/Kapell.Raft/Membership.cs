@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Raft;
 
-/// <summary>The configuration in force, the progress of each member, and the counting of majorities in it.</summary>
+/// <summary>The active configuration, the replication progress of each member, and quorum calculations.</summary>
 internal sealed class Membership(MemberId self, int inflightMax, long inflightBytesMax)
 {
     private readonly SortedDictionary<MemberId, Progress> _progress = [];
@@ -10,12 +10,12 @@ internal sealed class Membership(MemberId self, int inflightMax, long inflightBy
 
     public ConfState State { get; private set; } = ConfState.Empty;
 
-    /// <summary>Everybody with their progress, ordered by id.</summary>
+    /// <summary>All members with their progress, ordered by ID.</summary>
     public IReadOnlyDictionary<MemberId, Progress> All => _progress;
 
     public Progress? Find(MemberId id) => _progress.GetValueOrDefault(id);
 
-    /// <summary>New members start unknown, at the end of our log; members that stay keep what is known of them.</summary>
+    /// <summary>Activates a configuration. New members are probed from the end of our log; remaining members keep their progress.</summary>
     public void SwitchTo(ConfState state, LogIndex last)
     {
         State = state;
@@ -33,7 +33,7 @@ internal sealed class Membership(MemberId self, int inflightMax, long inflightBy
                 continue;
             }
 
-            // Counted as active at first, or check-quorum would depose a leader before the new member had a chance to speak.
+            // A new member starts as active, or check-quorum could depose the leader before that member has had time to respond.
             _progress[id] = new Progress(last, isLearner, inflightMax, inflightBytesMax) { RecentActive = true };
         }
     }
@@ -48,14 +48,14 @@ internal sealed class Membership(MemberId self, int inflightMax, long inflightBy
 
     public void ResetVotes() => _votes.Clear();
 
-    /// <summary>The first answer of a member counts.</summary>
+    /// <summary>Records a member's vote; only its first response counts.</summary>
     public void RecordVote(MemberId id, bool granted) => _votes.TryAdd(id, granted);
 
     public VoteOutcome TallyVotes() => Both(
         Tally(State.Voters),
         State.IsJoint ? Tally(State.VotersOutgoing) : VoteOutcome.Won);
 
-    /// <summary>The highest index that a majority (of both halves, if joint) has durably.</summary>
+    /// <summary>The highest index that a majority has persisted (in a joint configuration, both majorities).</summary>
     public LogIndex Committed() => new(Quorum(static p => p.Match.Value));
 
     /// <summary>The highest value that a majority has reached.</summary>
@@ -67,7 +67,7 @@ internal sealed class Membership(MemberId self, int inflightMax, long inflightBy
         return State.IsJoint ? Math.Min(incoming, Majority(State.VotersOutgoing, value)) : incoming;
     }
 
-    /// <summary>Whether a majority was heard from lately.</summary>
+    /// <summary>True if a majority has been active since the last quorum check.</summary>
     public bool QuorumActive()
     {
         VoteOutcome Heard(IReadOnlyList<MemberId> voters) =>
@@ -114,7 +114,7 @@ internal sealed class Membership(MemberId self, int inflightMax, long inflightBy
         }
 
         Array.Sort(values);
-        // The smallest of the upper majority: that many members have at least this.
+        // In ascending order, a majority of the members has reached at least this value.
         return values[values.Length - ((values.Length / 2) + 1)];
     }
 }

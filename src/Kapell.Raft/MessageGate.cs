@@ -1,12 +1,12 @@
 namespace Kapell.Raft;
 
-/// <summary>Looks at a message before it may change anything.</summary>
+/// <summary>Validates an incoming message before it can change any state.</summary>
 internal static class MessageGate
 {
-    // More elections than a cluster can hold while a member is away. A message with a later term is wrong.
+    // More elections than a cluster can hold while a member is offline: a message with a larger jump in term is malformed.
     private const ulong TermLeapMax = 1UL << 32;
 
-    /// <summary>Entries that no log ever has; counting goes on safely from here.</summary>
+    /// <summary>An index that no real log reaches; arithmetic on indexes up to it cannot overflow.</summary>
     private const ulong IndexMax = 1UL << 62;
 
     public static StepResult Judge(RaftCore core, Message message)
@@ -37,21 +37,22 @@ internal static class MessageGate
     {
         switch (message)
         {
-            // A leader of an older term: let it know that time has moved on, or a member that campaigned while it was cut off could
-            // neither win nor come back, since its votes are ignored (etcd-io/raft: raft.go Step).
+            // Send our term to a leader of an older term. Otherwise a member that raised its term in a partition could neither rejoin nor
+            // win, because its vote requests are ignored.
+            // etcd-io/raft: raft.go Step
             case AppendRequest or Heartbeat when core.Config.CheckQuorum || core.Config.PreVote:
                 core.SendAfterPersist(
                     new AppendResponse(core.Id, message.From, core.Term, false, LogIndex.Zero, default));
                 break;
 
-            // A candidate of an older term with a better log must learn of ours, or both sides wait for ever.
+            // A pre-candidate with an older term but a newer log must learn our term, or no election can succeed.
             case VoteRequest { PreVote: true }:
                 core.Send(new VoteResponse(core.Id, message.From, core.Term, true, false));
                 break;
         }
     }
 
-    /// <summary>Its numbers are such that a cluster can have come to them.</summary>
+    /// <summary>True if the message's term and indexes are within the range that a real cluster can reach.</summary>
     private static bool IsPossible(RaftCore core, Message message)
     {
         ulong index = message switch
@@ -67,7 +68,7 @@ internal static class MessageGate
         return index <= IndexMax && (message.Term <= core.Term || message.Term.Value - core.Term.Value <= TermLeapMax);
     }
 
-    /// <summary>The entries follow their predecessor without gaps, in terms that do not fall.</summary>
+    /// <summary>True if the entries follow the previous position without gaps and their terms never decrease.</summary>
     private static bool Follow(AppendRequest request)
     {
         LogPosition previous = request.Previous;

@@ -3,13 +3,13 @@ using Kapell.Base;
 namespace Kapell.Raft;
 
 /// <summary>
-/// Entries in a row that are kept for followers that lag: their data lies one after the other in large pieces, which are used again, and
-/// what is read is a copy. Thousands of small arrays that live for seconds would grow old in the collected heap, where they are dear to
-/// move and to find; these few are neither moved nor looked into.
+/// Consecutive log entries kept for lagging followers, packed into large reusable buffers ("pieces"); reading copies an entry. Thousands of
+/// small arrays that live for seconds would be promoted to older GC generations, where marking and moving them is expensive. The large
+/// buffers are neither moved nor scanned.
 /// </summary>
 internal sealed class PackedEntries(LogIndex first)
 {
-    /// <summary>Larger data has a piece of its own.</summary>
+    /// <summary>The size of one buffer. A larger entry gets a buffer of its own.</summary>
     public const int PieceBytes = 256 << 10;
 
     private const int SparesMax = 2;
@@ -17,19 +17,19 @@ internal sealed class PackedEntries(LogIndex first)
 
     private readonly List<byte[]> _pieces = [];
     private readonly Stack<byte[]> _spares = [];
-    private long _firstPiece; // The number of the first of the pieces, counted from the beginning.
-    private int _used; // Bytes of the last piece.
+    private long _firstPiece; // The sequence number of _pieces[0] among all buffers ever added.
+    private int _used; // Bytes used in the last buffer.
 
-    // A ring: the entry at First + i has its place at (_head + i) modulo the length, which is a power of two.
+    // A ring buffer: the entry First + i is at (_head + i) modulo the length, which is a power of two.
     private Place[] _places = [];
     private int _head;
 
-    /// <summary>The index of the first entry; without one, of the next.</summary>
+    /// <summary>The index of the first entry; if there is none, of the next entry to be added.</summary>
     public LogIndex First { get; private set; } = first;
 
     public int Count { get; private set; }
 
-    /// <summary>It must be the next one.</summary>
+    /// <summary>Appends an entry, whose index must directly follow the last one.</summary>
     public void Add(Entry entry)
     {
         Check.That(entry.Index == First + (ulong)Count);
@@ -53,10 +53,10 @@ internal sealed class PackedEntries(LogIndex first)
 
     public Term TermOf(LogIndex index) => PlaceOf(index).Term;
 
-    /// <summary>Bytes of the data.</summary>
+    /// <summary>The size of an entry's data in bytes.</summary>
     public int LengthOf(LogIndex index) => PlaceOf(index).Length;
 
-    /// <summary>A copy.</summary>
+    /// <summary>Returns a copy of the entry at the index.</summary>
     public Entry this[LogIndex index]
     {
         get
@@ -67,7 +67,7 @@ internal sealed class PackedEntries(LogIndex first)
         }
     }
 
-    /// <summary>Forgets the first ones.</summary>
+    /// <summary>Removes the oldest <paramref name="count"/> entries.</summary>
     public void RemoveFirst(int count)
     {
         Check.That(count >= 0 && count <= Count);
@@ -75,7 +75,7 @@ internal sealed class PackedEntries(LogIndex first)
         Count -= count;
         if (Count == 0)
         {
-            // The last piece may be begun again too.
+            // With no entries left, the last buffer can be reused too.
             Release(_pieces.Count);
             (_head, _used, _places) = (0, 0, _places.Length > PlacesMin ? [] : _places);
             return;
@@ -85,7 +85,7 @@ internal sealed class PackedEntries(LogIndex first)
         Release((int)(_places[_head].Piece - _firstPiece));
     }
 
-    /// <summary>Forgets all; the next one will have that index.</summary>
+    /// <summary>Removes all entries; the next entry added must have the index <paramref name="next"/>.</summary>
     public void Restart(LogIndex next)
     {
         RemoveFirst(Count);

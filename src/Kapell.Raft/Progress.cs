@@ -2,20 +2,21 @@ using Kapell.Base;
 
 namespace Kapell.Raft;
 
-/// <summary>How the leader feeds a member (etcd-io/raft: tracker/state.go).</summary>
+/// <summary>The leader's replication mode for one member.</summary>
+/// <remarks>etcd-io/raft: tracker/state.go</remarks>
 public enum ProgressState : byte
 {
-    /// <summary>One message at a time, until it is known where the logs agree.</summary>
+    /// <summary>The leader sends one append at a time until it finds where the logs match.</summary>
     Probe,
 
-    /// <summary>Optimistic: many messages on their way.</summary>
+    /// <summary>The leader pipelines appends without waiting for responses.</summary>
     Replicate,
 
-    /// <summary>Waits for a checkpoint to arrive there.</summary>
+    /// <summary>Appends are paused while a snapshot is being sent.</summary>
     Snapshot,
 }
 
-/// <summary>The leader's knowledge of one member. Invariant: Match &lt; Next.</summary>
+/// <summary>The leader's view of one member's replication progress. Invariant: Match &lt; Next.</summary>
 internal sealed class Progress
 {
     private readonly Queue<(LogIndex Last, long Bytes)> _inflight = new();
@@ -32,7 +33,7 @@ internal sealed class Progress
         (_inflightMax, _inflightBytesMax) = (inflightMax, inflightBytesMax);
     }
 
-    /// <summary>The member's log equals ours up to here, durably there.</summary>
+    /// <summary>The highest index up to which the member's durable log is known to match the leader's.</summary>
     public LogIndex Match { get; private set; }
 
     /// <summary>The next index to send.</summary>
@@ -42,7 +43,7 @@ internal sealed class Progress
 
     public LogIndex PendingSnapshot { get; private set; }
 
-    /// <summary>Heard from since the last look of check-quorum.</summary>
+    /// <summary>True if the member has responded since the last quorum check.</summary>
     public bool RecentActive { get; set; }
 
     public bool IsLearner { get; set; }
@@ -51,7 +52,7 @@ internal sealed class Progress
 
     public bool IsPaused => State == ProgressState.Snapshot || _paused;
 
-    /// <summary>Begins a new term.</summary>
+    /// <summary>Resets the progress after a change of term or role.</summary>
     public void Reset(LogIndex match, LogIndex next)
     {
         Enter(ProgressState.Probe);
@@ -63,7 +64,7 @@ internal sealed class Progress
 
     public void BecomeProbe()
     {
-        // A checkpoint on its way counts as received: the probe starts behind it and is rejected if that is wrong.
+        // Assume that the pending snapshot arrived: the probe starts after it, and is rejected if that is wrong.
         LogIndex from = State == ProgressState.Snapshot ? LogIndex.Max(Match, PendingSnapshot) : Match;
         Enter(ProgressState.Probe);
         Next = from.Next();
@@ -94,7 +95,7 @@ internal sealed class Progress
     public void SnapshotSent()
     {
         BecomeProbe();
-        // Wait for its answer, or for a heartbeat's, before probing.
+        // Pause until the member responds to the snapshot or to a heartbeat.
         _paused = true;
     }
 
@@ -113,10 +114,10 @@ internal sealed class Progress
 
     public void SentCommit(LogIndex commit) => _sentCommit = commit;
 
-    /// <summary>Whether a message with this commit index would tell the member something new.</summary>
+    /// <summary>True if a message with this commit index would advance the member's commit index.</summary>
     public bool CanBumpCommit(LogIndex commit) => commit > _sentCommit && _sentCommit < Next.Previous();
 
-    /// <summary>The member has everything up to <paramref name="index"/>; false when that is old news.</summary>
+    /// <summary>Records that the member's log matches up to <paramref name="index"/>; false if the acknowledgement is stale.</summary>
     public bool TryUpdate(LogIndex index)
     {
         if (index <= Match)
@@ -130,7 +131,7 @@ internal sealed class Progress
         return true;
     }
 
-    /// <summary>The member has no entry like ours at <paramref name="rejected"/>; false when that is old news.</summary>
+    /// <summary>Moves <see cref="Next"/> back after the member rejected an append; false if the rejection is stale.</summary>
     public bool TryDecrease(LogIndex rejected, LogIndex hint)
     {
         if (State == ProgressState.Replicate)
@@ -145,7 +146,7 @@ internal sealed class Progress
             return true;
         }
 
-        // One probe is out at a time, so only its rejection counts.
+        // Only one probe is in flight at a time, so any other rejection is stale.
         if (Next.Previous() != rejected)
         {
             return false;
@@ -167,7 +168,7 @@ internal sealed class Progress
         }
     }
 
-    /// <summary>A sign of life: one more message may go.</summary>
+    /// <summary>Allows one more append after a heartbeat response.</summary>
     public void Resume() => _paused = false;
 
     private void Enter(ProgressState state)

@@ -2,50 +2,64 @@ using Kapell.Base;
 
 namespace Kapell.Raft;
 
-/// <summary>The settings of one member. Time is counted in ticks of the host.</summary>
+/// <summary>The settings of one Raft member. Time is counted in calls of <see cref="RaftNode.Tick"/>.</summary>
 public sealed record RaftConfig
 {
+    /// <summary>The ID of this member; must not be zero.</summary>
     public required MemberId Id { get; init; }
 
-    /// <summary>Draws the election timeouts, so that members do not campaign together (Raft §5.2).</summary>
+    /// <summary>Randomizes the election timeouts, so that members do not campaign at the same time (Raft §5.2).</summary>
     public required Prng Prng { get; init; }
 
-    /// <summary>A follower that hears nothing for this long, up to twice as long, campaigns. Ten heartbeats is usual.</summary>
+    /// <summary>
+    /// The minimum election timeout: a follower campaigns after one to two times this many ticks without a leader. Must exceed
+    /// <see cref="HeartbeatTicks"/>; ten times is usual.
+    /// </summary>
     public int ElectionTicks { get; init; } = 10;
 
+    /// <summary>The number of ticks between the leader's heartbeats.</summary>
     public int HeartbeatTicks { get; init; } = 1;
 
-    /// <summary>Ask whether an election could be won before starting one: a member that was cut off does not depose the leader.</summary>
+    /// <summary>
+    /// Enables pre-vote: a member raises its term only if it could win, so it cannot depose the leader after a partition.
+    /// </summary>
     public bool PreVote { get; init; } = true;
 
-    /// <summary>A leader that hears from no majority for an election timeout steps down; followers protect a leader they hear.</summary>
+    /// <summary>
+    /// Makes a leader step down after an election timeout without responses from a majority, and followers ignore vote requests while they
+    /// hear from a leader.
+    /// </summary>
     public bool CheckQuorum { get; init; } = true;
 
+    /// <summary>The maximum number of entries in one append message.</summary>
     public int EntriesPerMessageMax { get; init; } = 4096;
 
-    /// <summary>Entries are added to a message while its payload is below this; one entry always goes.</summary>
+    /// <summary>The maximum payload of one append message in bytes; a single larger entry is still sent.</summary>
     public long BytesPerMessageMax { get; init; } = 512 * 1024;
 
-    /// <summary>Messages on their way to one follower before the leader waits for an answer.</summary>
+    /// <summary>The maximum number of unacknowledged append messages to one follower.</summary>
     public int InflightMax { get; init; } = 512;
 
     /// <summary>
-    /// Bytes of entries on their way to one follower before the leader waits for an answer; one message of any size always goes.
+    /// The maximum payload of unacknowledged append messages to one follower, in bytes; a single larger message is still sent.
     /// </summary>
     public long InflightBytesMax { get; init; } = 64L << 20;
 
-    /// <summary>Proposals are refused while this many bytes wait for their commit, so a leader without followers stays small.</summary>
+    /// <summary>The limit on uncommitted bytes above which proposals are refused. Bounds the memory of a leader without a quorum.</summary>
     public long UncommittedBytesMax { get; init; } = 1L << 30;
 
-    /// <summary>Payload of committed entries in one <see cref="Ready"/>, so that applying does not starve the rest.</summary>
+    /// <summary>The maximum payload of committed entries in one <see cref="Ready"/>, so that applying does not starve other work.</summary>
     public long CommittedBytesPerReadyMax { get; init; } = 16L << 20;
 
     /// <summary>
-    /// So many of the newest applied entries, which followers that keep up are sent, stay as they are; older ones are packed.
+    /// How many of the newest applied entries stay unpacked, so they can be sent without a copy. Older entries are packed into large
+    /// buffers to relieve the garbage collector.
     /// </summary>
     public int LooseEntriesMin { get; init; } = 256;
 
-    /// <summary>Reads that may wait for their confirmation; more are dropped (the host asks once for many).</summary>
+    /// <summary>
+    /// The maximum number of ReadIndex requests that await confirmation; more are dropped. One request can serve many reads.
+    /// </summary>
     public int PendingReadsMax { get; init; } = 65536;
 
     internal void Validate()

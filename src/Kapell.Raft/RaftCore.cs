@@ -45,12 +45,12 @@ internal sealed class RaftCore
 
     public Role Role { get; private set; }
 
-    /// <summary>Ticks since the last sign of a leader, or since the last look of check-quorum when we lead.</summary>
+    /// <summary>Ticks since the last message from the leader; on a leader, since the last quorum check.</summary>
     public int ElectionElapsed { get; set; }
 
     public int HeartbeatElapsed { get; set; }
 
-    /// <summary>Drawn for each term, in [ElectionTicks, 2 * ElectionTicks).</summary>
+    /// <summary>The randomized election timeout in ticks, in [ElectionTicks, 2 * ElectionTicks).</summary>
     public int ElectionTimeout { get; private set; }
 
     public List<Message> Messages { get; } = [];
@@ -59,16 +59,16 @@ internal sealed class RaftCore
 
     public List<ReadState> ReadStates { get; } = [];
 
-    /// <summary>Our own vote in this term counts when the hard state of the next <see cref="Ready"/> is on disk.</summary>
+    /// <summary>The term of the candidate's vote for itself, which counts only when the next <see cref="Ready"/> is persisted.</summary>
     public Term? OwnVotePending { get; set; }
 
-    /// <summary>A checkpoint from the leader that the host has not got yet.</summary>
+    /// <summary>A snapshot from the leader that has not been handed to the host in a <see cref="Ready"/> yet.</summary>
     public SnapshotMetadata? SnapshotPending { get; set; }
 
-    /// <summary>The host is putting a checkpoint of the leader in place.</summary>
+    /// <summary>True while the host installs a snapshot from the leader.</summary>
     public bool SnapshotInProgress { get; set; }
 
-    /// <summary>Writes given to the host, in order.</summary>
+    /// <summary>Writes handed to the host and not yet reported as persisted, oldest first.</summary>
     public Queue<InflightWrite> Writes { get; } = new();
 
     public HardState HardState => new(Term, Vote, Log.Committed);
@@ -77,25 +77,25 @@ internal sealed class RaftCore
 
     public bool IsSelfMember => Members.Find(Id) is not null;
 
-    /// <summary>A voter whose state is whole may campaign.</summary>
+    /// <summary>True if this member may campaign: it is a voter and is not installing a snapshot.</summary>
     public bool IsPromotable =>
         Members.Find(Id) is { IsLearner: false } && SnapshotPending is null && !SnapshotInProgress;
 
-    /// <summary>For what promises nothing durable.</summary>
+    /// <summary>Queues a message that may be sent before the pending state is persisted.</summary>
     public void Send(Message message)
     {
         Check.That(message.To != Id);
         Messages.Add(message);
     }
 
-    /// <summary>For votes, requests for votes and acknowledged entries: the disk must know first (thesis §3.8).</summary>
+    /// <summary>Queues a vote, vote request or append response, which is sent only after the state is on disk (thesis §3.8).</summary>
     public void SendAfterPersist(Message message)
     {
         Check.That(message.To != Id);
         if (message is AppendResponse { Accepted: true } next && MessagesAfterPersist.Count > 0
             && MessagesAfterPersist[^1] is AppendResponse { Accepted: true } last && last.To == next.To && last.Term == next.Term)
         {
-            // A log that agrees up to an index agrees up to every earlier one: the leader needs only the highest.
+            // Coalesce acknowledgements: a match up to an index implies all earlier ones, so the leader needs only the highest.
             MessagesAfterPersist[^1] = next.Index >= last.Index ? next : last;
             return;
         }
@@ -110,7 +110,7 @@ internal sealed class RaftCore
         Role = Role.Follower;
     }
 
-    /// <summary>Asks around without touching term or vote (thesis §9.6).</summary>
+    /// <summary>Starts a pre-vote, which changes neither term nor vote (thesis §9.6).</summary>
     public void BecomePreCandidate()
     {
         Check.That(Role != Role.Leader);
@@ -133,7 +133,7 @@ internal sealed class RaftCore
         Reset(Term);
         Leader = Id;
         Role = Role.Leader;
-        Progress self = Members.Find(Id)!; // A candidate is a voter.
+        Progress self = Members.Find(Id)!; // A candidate is a voter, so it has a Progress.
         self.BecomeReplicate();
         self.RecentActive = true;
     }
@@ -145,23 +145,21 @@ internal sealed class RaftCore
         ElectionElapsed = 0;
     }
 
-    /// <summary>
-    /// No leader until one speaks; the next campaign is one to a few ticks away, drawn so that followers do not start together.
-    /// </summary>
+    /// <summary>Forgets the leader and campaigns within a few ticks, randomized so that followers do not start together.</summary>
     public void LeaderLost()
     {
         Leader = MemberId.None;
         CampaignSoon(Config.ElectionTicks / 3);
     }
 
-    /// <summary>One to so many ticks from now, unless it would be sooner anyway.</summary>
+    /// <summary>Moves the election timeout to between 1 and <paramref name="ticksMax"/> ticks from now, unless it is due sooner.</summary>
     public void CampaignSoon(int ticksMax)
     {
         int soon = 1 + Config.Prng.NextInt(0, Math.Max(1, ticksMax));
         ElectionElapsed = Math.Max(ElectionElapsed, ElectionTimeout - soon);
     }
 
-    /// <summary>Puts entries into the log and corrects what the writes under way will have achieved.</summary>
+    /// <summary>Appends entries to the log. If they replace others, lowers the index that in-flight writes will make durable.</summary>
     public void AppendToLog(IReadOnlyList<Entry> entries)
     {
         if (entries.Count == 0)
@@ -172,7 +170,7 @@ internal sealed class RaftCore
         LogIndex kept = entries[0].Index.Previous();
         if (entries[0].Index <= Log.Last.Index)
         {
-            // A write under way carries entries that are void now: it vouches only for those before them.
+            // An in-flight write may hold entries that are replaced now: it makes only the entries before them durable.
             foreach (InflightWrite write in Writes)
             {
                 write.Last = LogIndex.Min(write.Last, kept);
@@ -201,12 +199,12 @@ internal sealed class RaftCore
     }
 }
 
-/// <summary>The state after the host has reported one <see cref="Ready"/> as written.</summary>
+/// <summary>The effects that take place when the host reports one <see cref="Ready"/> as persisted.</summary>
 internal sealed class InflightWrite(ulong number)
 {
     public ulong Number { get; } = number;
 
-    /// <summary>The log is durable up to here.</summary>
+    /// <summary>The last log index that this write makes durable.</summary>
     public LogIndex Last { get; set; }
 
     public Term? OwnVote { get; init; }

@@ -9,13 +9,13 @@ namespace Kapell.Raft;
 /// </summary>
 internal sealed class RaftLog
 {
-    // So many applied entries are never packed: one at least, so that the last entry is among the others.
+    // The minimum number of applied entries that stay unpacked; at least one, so the last entry is always in _entries.
     private readonly int _looseMin;
 
-    // The first ones, all of them applied, from First on, where First = Snapshot.Index + 1.
+    // The oldest entries, all applied, starting at First = Snapshot.Index + 1.
     private readonly PackedEntries _packed;
 
-    // The others: the one at place i has index First + the number of the packed + i.
+    // The unpacked entries after those: _entries[i] has the index First + _packed.Count + i.
     private readonly List<Entry> _entries = [];
 
     public RaftLog(LogPosition snapshot, IReadOnlyList<Entry> entries, int looseMin)
@@ -37,10 +37,10 @@ internal sealed class RaftLog
     /// <summary>The position before the first entry here: the point of the last compaction.</summary>
     public LogPosition Snapshot { get; private set; }
 
-    /// <summary>Entries held here that are applied.</summary>
+    /// <summary>The number of applied entries still held in memory.</summary>
     public int AppliedCount => Applied > Snapshot.Index ? (int)(Applied - Snapshot.Index) : 0;
 
-    /// <summary>Bytes of their data.</summary>
+    /// <summary>The payload of the applied entries still held in memory, in bytes.</summary>
     public long AppliedBytes { get; private set; }
 
     public LogIndex First => Snapshot.Index.Next();
@@ -49,16 +49,16 @@ internal sealed class RaftLog
 
     public LogIndex Committed { get; private set; }
 
-    /// <summary>Given to the host to apply.</summary>
+    /// <summary>The last index handed to the host to apply.</summary>
     public LogIndex Applying { get; private set; }
 
-    /// <summary>Reported as applied.</summary>
+    /// <summary>The last index that the host has reported as applied.</summary>
     public LogIndex Applied { get; private set; }
 
-    /// <summary>Given to the host to write.</summary>
+    /// <summary>The last index handed to the host to persist.</summary>
     public LogIndex HandedOut { get; private set; }
 
-    /// <summary>Reported as written and flushed.</summary>
+    /// <summary>The last index that the host has reported as written and flushed.</summary>
     public LogIndex Durable { get; private set; }
 
     public bool HasUnwritten => HandedOut < Last.Index;
@@ -66,7 +66,7 @@ internal sealed class RaftLog
     /// <summary>The last entry that the host may apply: committed, and durable here (a restart must find it).</summary>
     public LogIndex Appliable => LogIndex.Min(Committed, Durable);
 
-    /// <summary>Null when the index lies outside of what is held here.</summary>
+    /// <summary>The term of the entry at the index; null if the index is compacted or beyond the end of the log.</summary>
     public Term? TermAt(LogIndex index)
     {
         if (index == Snapshot.Index)
@@ -85,7 +85,7 @@ internal sealed class RaftLog
 
     public bool Matches(LogPosition position) => TermAt(position.Index) == position.Term;
 
-    /// <summary>Entries in [from, to], as many as the limits allow but one at least.</summary>
+    /// <summary>The entries in [from, to], as many as the limits allow, but at least one.</summary>
     public IReadOnlyList<Entry> Slice(LogIndex from, LogIndex to, int countMax, long bytesMax)
     {
         if (from > to)
@@ -123,7 +123,7 @@ internal sealed class RaftLog
         return slice;
     }
 
-    /// <summary>Appends entries; later ones with the same index are replaced (Raft §5.3).</summary>
+    /// <summary>Appends entries, first truncating the log at the index of the first one (Raft §5.3).</summary>
     public void Append(IReadOnlyList<Entry> entries)
     {
         if (entries.Count == 0)
@@ -143,7 +143,7 @@ internal sealed class RaftLog
         }
     }
 
-    /// <summary>The first of the entries that is not in the log already, or null when all are.</summary>
+    /// <summary>The offset of the first of these entries that is not in the log; null if all are.</summary>
     public int? FindConflict(IReadOnlyList<Entry> entries)
     {
         for (int i = 0; i < entries.Count; i++)
@@ -158,8 +158,9 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// The highest position at or before <paramref name="index"/> with a term not above <paramref name="term"/>: no later one can agree
-    /// with a log that has <paramref name="term"/> at <paramref name="index"/>. Term zero when it is out of what is held here.
+    /// The highest position at or before <paramref name="index"/> with a term not above <paramref name="term"/>: no later one can match a
+    /// log that has <paramref name="term"/> at <paramref name="index"/>. The result has term zero if the search leaves the entries held in
+    /// memory.
     /// </summary>
     public LogPosition FindConflictByTerm(LogIndex index, Term term)
     {
@@ -216,10 +217,10 @@ internal sealed class RaftLog
         Check.That(index <= Applying);
         Check.That(index >= Applied);
 
-        // Older applied entries that are still here will stay for a while.
+        // Applied entries that are not compacted yet will probably stay for a while, so pack them.
         PackApplied();
 
-        // A checkpoint that came meanwhile has taken the place of those before it.
+        // Skip entries that a snapshot has replaced in the meantime.
         for (LogIndex i = LogIndex.Max(Applied, Snapshot.Index).Next(); i <= index; i = i.Next())
         {
             AppliedBytes += LengthOf(i);
@@ -229,7 +230,7 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// The last index that may go when at most this many applied entries, or bytes of them, are to stay; zero when all must stay.
+    /// The index to compact to so that at most this many applied entries and bytes remain; zero if the log is within both limits.
     /// </summary>
     public LogIndex LastBeyond(int entries, long bytes)
     {
@@ -246,7 +247,7 @@ internal sealed class RaftLog
         return LogIndex.Zero;
     }
 
-    /// <summary>Forgets entries up to and including the index: they were applied here, and lie in the host's log on disk.</summary>
+    /// <summary>Drops entries up to and including the index from memory. They must be applied, and so are on the host's disk.</summary>
     public void Compact(LogIndex index)
     {
         Check.That(index <= Applied);
@@ -290,7 +291,7 @@ internal sealed class RaftLog
         _entries.RemoveRange(0, count);
     }
 
-    /// <summary>The log is replaced by a checkpoint of the leader.</summary>
+    /// <summary>Replaces the log with a snapshot from the leader.</summary>
     public void RestoreTo(LogPosition snapshot)
     {
         Check.That(snapshot.Index > Committed);
@@ -299,7 +300,7 @@ internal sealed class RaftLog
         AppliedBytes = 0;
         Snapshot = snapshot;
         Committed = HandedOut = snapshot.Index;
-        // Not yet on our disk; Applied and Applying follow when it is.
+        // The snapshot is not on disk yet: SnapshotPersisted advances Durable, Applied and Applying.
         Durable = LogIndex.Min(Durable, Applied);
     }
 

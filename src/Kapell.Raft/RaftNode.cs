@@ -3,10 +3,11 @@ using Kapell.Base;
 namespace Kapell.Raft;
 
 /// <summary>
-/// One member's consensus as a value machine: <see cref="Tick"/>, <see cref="Step"/> and the wishes of the host go in,
-/// <see cref="TakeReady"/> gives the work that follows, <see cref="Persisted"/> and <see cref="Applied"/> report it done.
-/// No clock, thread, file or socket inside; the same inputs give the same outputs. One caller at a time.
+/// One member of a Raft cluster, as a deterministic state machine without clock, thread, file or socket. The host feeds it
+/// <see cref="Tick"/>, <see cref="Step"/> and proposals, gets the resulting work from <see cref="TakeReady"/>, and reports it done with
+/// <see cref="Persisted"/> and <see cref="Applied"/>. Not thread-safe.
 /// </summary>
+/// <remarks>docs/raft.md describes how to drive a node.</remarks>
 public sealed class RaftNode
 {
     private readonly RaftCore _core;
@@ -17,6 +18,7 @@ public sealed class RaftNode
     private SoftState _lastSoftState;
     private ulong _readyNumber;
 
+    /// <summary>Creates a follower from the state that the host recovered from disk; an empty state for a new member.</summary>
     public RaftNode(RaftConfig config, RaftStart start)
     {
         _core = new RaftCore(config, start);
@@ -28,27 +30,33 @@ public sealed class RaftNode
         _lastSoftState = _core.SoftState;
     }
 
+    /// <summary>The ID of this member.</summary>
     public MemberId Id => _core.Id;
 
+    /// <summary>The current leader, or <see cref="MemberId.None"/> if none is known.</summary>
     public MemberId Leader => _core.Leader;
 
+    /// <summary>The current role of this member.</summary>
     public Role Role => _core.Role;
 
+    /// <summary>The current term of this member.</summary>
     public Term Term => _core.Term;
 
-    /// <summary>The configuration as far as the host has applied it.</summary>
+    /// <summary>The membership after the last change that the host has applied.</summary>
     public ConfState ConfState => _core.Members.State;
 
+    /// <summary>The highest index known to be committed.</summary>
     public LogIndex Committed => _core.Log.Committed;
 
+    /// <summary>The index of the last log entry, which may not be durable yet.</summary>
     public LogIndex LastIndex => _core.Log.Last.Index;
 
-    /// <summary>The first index still held here; earlier ones are only in checkpoints.</summary>
+    /// <summary>The first index still held in memory; a follower that needs earlier entries gets a snapshot.</summary>
     public LogIndex FirstIndex => _core.Log.First;
 
     /// <summary>
-    /// First start of a new cluster. The founding members, the same list at each of them, become the first entries of the log, already
-    /// committed (as in etcd-io/raft). So members that join later learn of them from the log.
+    /// Initializes a new cluster; every founding member must pass the same list. The changes become the first log entries, already
+    /// committed (as in etcd-io/raft), so members that join later learn the founders from the log.
     /// </summary>
     public void Bootstrap(IReadOnlyList<ConfChange> members)
     {
@@ -62,12 +70,12 @@ public sealed class RaftNode
         _core.Log.CommitTo(LastIndex);
         foreach (ConfChange member in members)
         {
-            // In force at once, or nobody could campaign. Applied again from the log, where it changes nothing any more.
+            // Apply the change now, or no member could campaign. Applying it again from the log is idempotent.
             ApplyConfChange(member);
         }
     }
 
-    /// <summary>One unit of the host's time has passed.</summary>
+    /// <summary>Advances the logical clock by one tick, which drives heartbeats and election timeouts.</summary>
     public void Tick()
     {
         if (_core.Role == Role.Leader)
@@ -84,34 +92,35 @@ public sealed class RaftNode
         }
     }
 
-    /// <summary>Campaign now: a single member need not wait for its timeout.</summary>
+    /// <summary>Starts an election without waiting for the timeout, for example in a cluster of one member.</summary>
     public void Campaign() => _election.Campaign(CampaignKind.Election);
 
+    /// <summary>Proposes a log entry; a follower forwards it to the leader. The data must not be modified afterwards.</summary>
     public ProposeResult Propose(ReadOnlyMemory<byte> data) => Propose(new ProposedEntry(EntryKind.Normal, data));
 
-    /// <summary>One change at a time: refused while an earlier one is not applied (thesis §4.1).</summary>
+    /// <summary>Proposes a membership change. The leader refuses it while an earlier change is not applied (thesis §4.1).</summary>
     public ProposeResult ProposeConfChange(ConfChange change) =>
         Propose(new ProposedEntry(EntryKind.ConfChange, change.Encode()));
 
     /// <summary>
-    /// Asks for an index to read at; the answer comes as <see cref="ReadState"/> with the context, or never (a message or the leader was
-    /// lost: the host asks again). False when it is known already that no answer can come.
+    /// Requests the index for a linearizable read. The result arrives as a <see cref="ReadState"/> with this context, or never if a message
+    /// or the leader is lost, so the host must retry. False if no leader is known, or this leader has too many pending reads.
     /// </summary>
     public bool ReadIndex(ulong context) =>
         _core.Role == Role.Leader ? _leader.Read(_core.Id, context) : _follower.ForwardRead(context);
 
     /// <summary>
-    /// Rounds of heartbeats that the clock of this member began as a leader, in all its terms. A member that led alone counts none.
+    /// The number of periodic heartbeat rounds that this member has started as leader, over all terms. A single voter counts none.
     /// </summary>
     public ulong HeartbeatRounds => _leader.Reads.Rounds;
 
     /// <summary>
-    /// The newest of these rounds that a majority answered. A leader that was elected without this member's knowledge was elected after
-    /// that round began, because one of those that answered voted later.
+    /// The newest of the <see cref="HeartbeatRounds"/> that a majority has acknowledged. Any newer leader was elected after that round
+    /// began, because one of its voters had acknowledged the round before it voted.
     /// </summary>
     public ulong ConfirmedRound => _leader.Reads.ConfirmedRound;
 
-    /// <summary>Asks that the other member become leader; shows in the soft state. False when no leader is known.</summary>
+    /// <summary>Requests a leadership transfer; the outcome shows in <see cref="Ready.SoftState"/>. False if no leader is known.</summary>
     public bool TransferLeadership(MemberId successor)
     {
         if (_core.Role != Role.Leader)
@@ -123,7 +132,7 @@ public sealed class RaftNode
         return true;
     }
 
-    /// <summary>The host applies a committed change. Call it for each such entry, in order, before <see cref="Applied"/>.</summary>
+    /// <summary>Activates a committed membership change. Call it for each such entry, in order, before <see cref="Applied"/>.</summary>
     public ConfState ApplyConfChange(ConfChange change)
     {
         string? refusal = ConfChanger.TryApply(_core.Members.State, change, out ConfState next);
@@ -141,7 +150,7 @@ public sealed class RaftNode
         return next;
     }
 
-    /// <summary>A message came from another member.</summary>
+    /// <summary>Processes a message from another member.</summary>
     public StepResult Step(Message message)
     {
         StepResult fate = MessageGate.Judge(_core, message);
@@ -181,7 +190,7 @@ public sealed class RaftNode
         return StepResult.Taken;
     }
 
-    /// <summary>The transport could not deliver to this member.</summary>
+    /// <summary>Reports that a message to the member could not be delivered; the leader stops pipelining appends to it.</summary>
     public void ReportUnreachable(MemberId member)
     {
         if (_core.Role == Role.Leader && _core.Members.Find(member) is { } progress)
@@ -191,9 +200,9 @@ public sealed class RaftNode
     }
 
     /// <summary>
-    /// The transport's connection to the member broke, which mostly means that its process ended. If it led, do not wait out the whole
-    /// election timeout: forget it, so that others get our pre-vote, and campaign within a few ticks. A leader that lives after all wins
-    /// nothing lost: its next message is followed again.
+    /// Reports that the connection to a member broke, which usually means that its process ended. If that member is the leader, this
+    /// follower forgets it, so it can grant pre-votes, and campaigns within a few ticks instead of a whole election timeout. If the leader
+    /// is still alive, the pre-vote fails and its next message makes this member follow it again.
     /// </summary>
     public void ReportDisconnected(MemberId member)
     {
@@ -203,7 +212,7 @@ public sealed class RaftNode
         }
     }
 
-    /// <summary>The sending of a checkpoint ended. Must be called, or the member gets nothing any more.</summary>
+    /// <summary>Reports the outcome of sending a snapshot. Replication to the member stays paused until this is called.</summary>
     public void ReportSnapshot(MemberId member, bool sent)
     {
         if (_core.Role != Role.Leader || _core.Members.Find(member) is not { State: ProgressState.Snapshot } progress)
@@ -221,7 +230,9 @@ public sealed class RaftNode
         }
     }
 
-    /// <summary>A checkpoint is on our disk: what followers that are behind <see cref="FirstIndex"/> will be sent.</summary>
+    /// <summary>
+    /// Reports a checkpoint on the host's disk, which is sent to followers that need entries before <see cref="FirstIndex"/>.
+    /// </summary>
     public void CheckpointTaken(SnapshotMetadata snapshot)
     {
         Check.That(snapshot.Index <= _core.Log.Applied);
@@ -233,22 +244,24 @@ public sealed class RaftNode
         _leader.CheckpointWanted = false;
     }
 
-    /// <summary>A follower needs more than is held here, and no checkpoint is as new as that: the host is to take one.</summary>
+    /// <summary>True if the host should take a checkpoint: a follower needs compacted entries that no checkpoint covers yet.</summary>
     public bool CheckpointWanted => _core.Role == Role.Leader && _leader.CheckpointWanted;
 
-    /// <summary>Applied entries that are still held in memory, and the bytes of their data.</summary>
+    /// <summary>The number of applied entries still held in memory.</summary>
     public int AppliedEntriesHeld => _core.Log.AppliedCount;
 
+    /// <summary>The payload of the applied entries still held in memory, in bytes.</summary>
     public long AppliedBytesHeld => _core.Log.AppliedBytes;
 
     /// <summary>
-    /// Frees the memory of applied entries that nobody is likely to need. The newest few stay, by number and bytes. So do those that a
-    /// follower lacks, as long as they are no more than <paramref name="bytesForLagging"/>. A follower that needs older ones gets a
-    /// checkpoint.
+    /// Compacts the in-memory log, keeping the newest applied entries up to <paramref name="entriesKept"/> and
+    /// <paramref name="bytesKept"/>. A leader also keeps entries that a follower lacks, up to <paramref name="bytesForLagging"/>; a
+    /// follower that needs older ones gets a checkpoint.
     /// </summary>
-    /// <param name="applied">Nothing above it.</param>
-    /// <param name="checkpoint">The last entry of the checkpoint that is being taken. A follower that lacks more needs the entries after it
-    /// too.</param>
+    /// <param name="applied">The highest index that may be compacted.</param>
+    /// <param name="checkpoint">
+    /// The last index of the checkpoint being taken, if any. A lagging follower will need the entries after it, so they are kept.
+    /// </param>
     public void Trim(int entriesKept, long bytesKept, long bytesForLagging, LogIndex applied, LogIndex? checkpoint)
     {
         LogIndex to = LogIndex.Min(applied, _core.Log.LastBeyond(entriesKept, bytesKept));
@@ -264,6 +277,7 @@ public sealed class RaftNode
     /// <summary>Frees the memory of entries up to the index, which must be applied.</summary>
     public void Compact(LogIndex index) => _core.Log.Compact(index);
 
+    /// <summary>True if <see cref="TakeReady"/> has work for the host.</summary>
     public bool HasReady =>
         _leader.HasAppendsDue
         || _core.Log.HasUnwritten
@@ -275,7 +289,9 @@ public sealed class RaftNode
         || _core.HardState != _lastHardState
         || _core.SoftState != _lastSoftState;
 
-    /// <summary>The work that has come up since the last time. Take it only when it can be done; several may be under way.</summary>
+    /// <summary>
+    /// Returns the work accumulated since the last call, which the host must then do. Several results may be in progress at a time.
+    /// </summary>
     public Ready TakeReady()
     {
         _leader.SendDueAppends();
@@ -305,7 +321,9 @@ public sealed class RaftNode
         return ready;
     }
 
-    /// <summary>This <see cref="Ready"/> and all before it are written (and flushed where they had to be).</summary>
+    /// <summary>
+    /// Reports that the <see cref="Ready"/> with this number and all earlier ones are written, and flushed where required.
+    /// </summary>
     public void Persisted(ulong readyNumber)
     {
         Check.That(readyNumber <= _readyNumber);
@@ -317,7 +335,7 @@ public sealed class RaftNode
             {
                 _core.Log.SnapshotPersisted(snapshot.Index);
 
-                // It lies on our disk, and the log before it is gone: should we lead, it is what a member that is behind gets.
+                // The snapshot is on our disk and replaces the log before it: if we become leader, lagging members get this snapshot.
                 _leader.Checkpoint = snapshot;
                 _core.SnapshotInProgress = false;
             }
@@ -337,7 +355,7 @@ public sealed class RaftNode
         }
     }
 
-    /// <summary>The host's state has everything up to the index.</summary>
+    /// <summary>Reports that the host's state machine has applied all entries up to the index.</summary>
     public void Applied(LogIndex index)
     {
         if (index <= _core.Log.Applied)
@@ -352,6 +370,7 @@ public sealed class RaftNode
         }
     }
 
+    /// <summary>Returns a copy of the node's current state, for metrics and diagnostics.</summary>
     public RaftStatus Status() => new()
     {
         Id = _core.Id,
@@ -373,7 +392,7 @@ public sealed class RaftNode
     private ProposeResult Propose(ProposedEntry entry) =>
         _core.Role == Role.Leader ? _leader.Propose([entry]) : _follower.Forward(entry);
 
-    /// <summary>Follows newer terms and turns away older ones (Raft §5.1); false when the message is done with.</summary>
+    /// <summary>Adopts a newer term and rejects an older one (Raft §5.1); false if the message needs no further handling.</summary>
     private bool TermGate(Message message)
     {
         if (message.Term == Term.Zero || message.Term == _core.Term)
@@ -392,12 +411,12 @@ public sealed class RaftNode
             bool leased = _core.Config.CheckQuorum && !_core.Leader.IsNone && _core.ElectionElapsed < _core.Config.ElectionTicks;
             if (leased && !request.ByTransfer)
             {
-                // We hear a leader: no vote, and no newer term (Raft §6, end).
+                // Leader lease: while we hear from a leader, neither grant a vote nor adopt the term (Raft §6).
                 return false;
             }
         }
 
-        // A pre-vote, asked or granted, speaks of a term that nobody is in yet.
+        // A pre-vote request or grant carries a future term, which must not be adopted.
         if (message is not (VoteRequest { PreVote: true } or VoteResponse { PreVote: true, Granted: true }))
         {
             bool fromLeader = message is AppendRequest or Heartbeat or InstallSnapshot;
@@ -411,14 +430,14 @@ public sealed class RaftNode
     {
         if (_core.Role != Role.Leader)
         {
-            // Late, or sent to a former leader: its sender has a deadline.
+            // Drop a message meant for a leader: it is late or misdirected, and its sender will time out.
             return;
         }
 
         switch (message)
         {
             case ForwardedProposal m:
-                // A refused message is lost, as if the network had lost it.
+                // A refused proposal is dropped, as if the network had lost it.
                 _leader.Propose(m.Entries);
                 break;
             case ReadIndexRequest m:

@@ -5,8 +5,8 @@ namespace Kapell.Raft;
 internal readonly record struct PendingRead(MemberId From, ulong Context, LogIndex Index);
 
 /// <summary>
-/// Reads that wait until a majority has confirmed that we still lead (thesis §6.4). Positions count all reads of this term; a heartbeat
-/// carries the newest one and its answer confirms all up to it, so one round serves any number of reads.
+/// Reads that wait until a majority has confirmed our leadership (thesis §6.4). Reads are numbered within a term (their position). A
+/// heartbeat carries the newest position and its response confirms all up to it, so one round serves any number of reads.
 /// </summary>
 internal sealed class ReadQueue
 {
@@ -19,14 +19,14 @@ internal sealed class ReadQueue
     /// <summary>The newest position that a majority has confirmed.</summary>
     public ulong Confirmed => _confirmed;
 
-    /// <summary>The position for heartbeats; zero when nothing waits.</summary>
+    /// <summary>The position of the newest pending read, for heartbeats to carry; zero if none is pending.</summary>
     public ulong Position => _unconfirmed.Count == 0 ? 0 : _confirmed + (ulong)_unconfirmed.Count;
 
     public void Add(PendingRead read) => _unconfirmed.Enqueue(read);
 
     public void Acknowledge(MemberId from, ulong position)
     {
-        // A question that was never sent cannot be confirmed.
+        // Ignore an acknowledgement of a position that was never sent.
         bool known = position <= _confirmed + (ulong)_unconfirmed.Count;
         if (known && position > _acknowledged.GetValueOrDefault(from))
         {

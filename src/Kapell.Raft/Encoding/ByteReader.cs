@@ -4,7 +4,8 @@ using System.Collections.Immutable;
 namespace Kapell.Raft.Encoding;
 
 /// <summary>
-/// Reads what <see cref="ByteWriter"/> wrote. After the first field that does not fit, all are zero and <see cref="Good"/> is false.
+/// Reads the fields that <see cref="ByteWriter"/> wrote. After the first truncated field, all reads return zero and <see cref="Good"/> is
+/// false.
 /// </summary>
 internal ref struct ByteReader(ReadOnlyMemory<byte> input)
 {
@@ -12,7 +13,7 @@ internal ref struct ByteReader(ReadOnlyMemory<byte> input)
 
     public bool Good { get; private set; } = true;
 
-    /// <summary>Everything was read and nothing is left over.</summary>
+    /// <summary>True if all fields were valid and no input is left over.</summary>
     public readonly bool AtGoodEnd => Good && _rest.IsEmpty;
 
     public byte Byte()
@@ -40,7 +41,7 @@ internal ref struct ByteReader(ReadOnlyMemory<byte> input)
         return bytes.IsEmpty ? 0 : BinaryPrimitives.ReadUInt64LittleEndian(bytes.Span);
     }
 
-    /// <summary>A part of the input, not a copy.</summary>
+    /// <summary>Reads length-prefixed bytes as a slice of the input, not a copy.</summary>
     public ReadOnlyMemory<byte> Bytes()
     {
         uint length = UInt32();
@@ -66,7 +67,7 @@ internal ref struct ByteReader(ReadOnlyMemory<byte> input)
         return (EntryKind)value;
     }
 
-    /// <summary>A count of things of at least this size: never more than the input can hold.</summary>
+    /// <summary>Reads the length of a list, and rejects one whose items could not fit into the remaining input.</summary>
     public int Count(int bytesEach)
     {
         uint count = UInt32();

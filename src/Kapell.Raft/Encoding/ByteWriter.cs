@@ -2,12 +2,12 @@ using System.Buffers.Binary;
 
 namespace Kapell.Raft.Encoding;
 
-/// <summary>Little-endian fields, one after another, into memory of exactly their size.</summary>
+/// <summary>Writes little-endian fields in sequence into a buffer of exactly their total size.</summary>
 internal ref struct ByteWriter(Span<byte> output)
 {
     private Span<byte> _rest = output;
 
-    /// <summary>Everything was filled.</summary>
+    /// <summary>True if the buffer is full.</summary>
     public readonly bool AtEnd => _rest.IsEmpty;
 
     public static int SizeOf(IReadOnlyList<MemberId> ids) => sizeof(uint) + (ids.Count * sizeof(ulong));

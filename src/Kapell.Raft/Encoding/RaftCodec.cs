@@ -4,8 +4,8 @@ using Kapell.Base;
 namespace Kapell.Raft.Encoding;
 
 /// <summary>
-/// The bytes of entries, states and messages, for logs and wires. Reading takes nothing on trust: a count is never larger than the bytes
-/// that follow, and anything left over is a failure. Data that was read points into the input.
+/// Binary encoding of entries, states and messages, for the write-ahead log and the network. Decoding checks every count against the
+/// remaining input and rejects trailing bytes. Decoded data refers to the input and is not copied.
 /// </summary>
 public static class RaftCodec
 {
@@ -14,7 +14,7 @@ public static class RaftCodec
     private const int PositionBytes = 16;
     private const int StateBytes = 24;
 
-    // Kind, sender, receiver, term.
+    // The header of a message: kind (1), sender (8), receiver (8), term (8).
     private const int HeadBytes = 25;
 
     private enum Kind : byte
@@ -33,6 +33,7 @@ public static class RaftCodec
         TransferRequest = 12,
     }
 
+    /// <summary>Encodes a log entry.</summary>
     public static byte[] Encode(Entry entry)
     {
         byte[] bytes = new byte[SizeOf(entry)];
@@ -41,6 +42,7 @@ public static class RaftCodec
         return bytes;
     }
 
+    /// <summary>Encodes term, vote and commit index.</summary>
     public static byte[] Encode(HardState state)
     {
         byte[] bytes = new byte[StateBytes];
@@ -51,6 +53,7 @@ public static class RaftCodec
         return bytes;
     }
 
+    /// <summary>Encodes the metadata of a snapshot.</summary>
     public static byte[] Encode(SnapshotMetadata snapshot)
     {
         byte[] bytes = new byte[SizeOf(snapshot)];
@@ -59,6 +62,7 @@ public static class RaftCodec
         return bytes;
     }
 
+    /// <summary>Encodes a message into a new array.</summary>
     public static byte[] Encode(Message message)
     {
         byte[] bytes = new byte[SizeOf(message)];
@@ -74,7 +78,7 @@ public static class RaftCodec
         Check.That(writer.AtEnd);
     }
 
-    /// <summary>Bytes of the encoded message.</summary>
+    /// <summary>The size of the encoded message in bytes.</summary>
     public static int SizeOf(Message message) => HeadBytes + message switch
     {
         VoteRequest => PositionBytes + 2,
@@ -92,6 +96,7 @@ public static class RaftCodec
         _ => throw new UnreachableException(message.GetType().Name),
     };
 
+    /// <summary>Decodes a log entry; false if the bytes are malformed.</summary>
     public static bool TryDecode(ReadOnlyMemory<byte> bytes, out Entry? entry)
     {
         ByteReader reader = new(bytes);
@@ -99,6 +104,7 @@ public static class RaftCodec
         return reader.AtGoodEnd;
     }
 
+    /// <summary>Decodes a hard state; false if the bytes are malformed.</summary>
     public static bool TryDecode(ReadOnlyMemory<byte> bytes, out HardState state)
     {
         ByteReader reader = new(bytes);
@@ -108,6 +114,7 @@ public static class RaftCodec
         return reader.AtGoodEnd;
     }
 
+    /// <summary>Decodes the metadata of a snapshot; false if the bytes are malformed.</summary>
     public static bool TryDecode(ReadOnlyMemory<byte> bytes, out SnapshotMetadata? snapshot)
     {
         ByteReader reader = new(bytes);
@@ -115,6 +122,7 @@ public static class RaftCodec
         return reader.AtGoodEnd;
     }
 
+    /// <summary>Decodes a message; false if the bytes are malformed or its kind is unknown.</summary>
     public static bool TryDecode(ReadOnlyMemory<byte> bytes, out Message? message)
     {
         ByteReader reader = new(bytes);
@@ -258,7 +266,7 @@ public static class RaftCodec
         _ => throw new UnreachableException(message.GetType().Name),
     };
 
-    /// <summary>Null for a kind that is not known. Arguments are evaluated left to right, which is the order of the fields.</summary>
+    /// <summary>Reads a message; null for an unknown kind. Arguments are evaluated left to right, in the order of the fields.</summary>
     private static Message? ReadMessage(ref ByteReader r)
     {
         Kind kind = (Kind)r.Byte();
