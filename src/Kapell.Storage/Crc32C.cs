@@ -3,12 +3,13 @@ using System.Numerics;
 
 namespace Kapell.Storage;
 
-/// <summary>CRC-32C (Castagnoli), by the processor's instruction where it has one.</summary>
+/// <summary>CRC-32C (Castagnoli), hardware-accelerated where the processor supports it.</summary>
 public static class Crc32C
 {
+    /// <summary>Computes the checksum of the bytes.</summary>
     public static uint Compute(ReadOnlySpan<byte> bytes) => Append(0, bytes);
 
-    /// <summary>The checksum of what <paramref name="crc"/> covers followed by the bytes.</summary>
+    /// <summary>Extends the checksum <paramref name="crc"/> with more bytes.</summary>
     public static uint Append(uint crc, ReadOnlySpan<byte> bytes)
     {
         crc = ~crc;
@@ -26,6 +27,7 @@ public static class Crc32C
         return ~crc;
     }
 
+    /// <summary>Extends the checksum <paramref name="crc"/> with the eight little-endian bytes of a number.</summary>
     public static uint Append(uint crc, ulong value)
     {
         Span<byte> bytes = stackalloc byte[sizeof(ulong)];

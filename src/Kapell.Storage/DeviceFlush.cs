@@ -4,14 +4,11 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Storage;
 
 /// <summary>
-/// Makes the device behind a file system flush what it was given, without writing anything: it flushes a directory in which nothing has
-/// changed.
-/// <para>
-/// On ext4 without a journal, fdatasync on the file also writes its inode, because the time of the last write changes with every tick of
-/// the kernel (4 ms). That is a second write to wait for, and nobody needs it (Linux 6.17, fs/ext4/fsync.c ext4_fsync_nojournal). With a
-/// journal, and on other file systems, fdatasync writes the data alone, so this is not used there.
-/// </para>
+/// Flushes the write cache of a block device without writing anything, by calling fdatasync on an unchanged directory. On ext4 without a
+/// journal, fdatasync on the file itself also writes its inode, because the modification time changes with every kernel tick (4 ms): a
+/// needless second write. With a journal, and on other file systems, fdatasync writes only the data, so this class is not used there.
 /// </summary>
+/// <remarks>Linux 6.17: fs/ext4/fsync.c ext4_fsync_nojournal</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class DeviceFlush : IDisposable
 {
@@ -21,11 +18,11 @@ internal sealed class DeviceFlush : IDisposable
 
     private DeviceFlush(SafeFileHandle directory) => _directory = directory;
 
-    /// <summary>Null where the file is to be flushed itself.</summary>
+    /// <summary>Returns a flusher for the file's device; null unless the file is known to be on ext4 without a journal.</summary>
     public static DeviceFlush? Of(SafeFileHandle file) =>
         Native.DeviceOf(file) is { } device ? Find(device, file) : null;
 
-    /// <summary>False when it failed, with the error as the last of the system.</summary>
+    /// <summary>Flushes the device's cache; false on failure, with errno as the last P/Invoke error.</summary>
     public bool Run() => Native.FdataSync(_directory) == 0;
 
     public void Dispose() => _directory.Dispose();
@@ -34,7 +31,7 @@ internal sealed class DeviceFlush : IDisposable
     {
         try
         {
-            // The kernel's name for the device, and its folder for a file system of this kind on it.
+            // sysfs maps the device number to a name, under which ext4 shows the state of its journal.
             string? link = new FileInfo($"/sys/dev/block/{device.Major}:{device.Minor}").LinkTarget;
             string journal = $"/sys/fs/ext4/{Path.GetFileName(link)}/journal_task";
             if (link is null || !File.Exists(journal) || File.ReadAllText(journal).Trim() != WithoutJournal)
@@ -42,7 +39,8 @@ internal sealed class DeviceFlush : IDisposable
                 return null;
             }
 
-            // The further from the file, the less likely is it that their inodes lie in the same block, which would be written again.
+            // Use the topmost directory on the device: its inode is the least likely to share a block with the file's, which would be
+            // written again.
             DeviceFlush? found = null;
             string? directory = Path.GetDirectoryName(new FileInfo($"/proc/self/fd/{file.DangerousGetHandle()}").LinkTarget);
             for (; directory is not null; directory = Path.GetDirectoryName(directory))
@@ -62,11 +60,11 @@ internal sealed class DeviceFlush : IDisposable
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Nothing is known of the file system: then what always works.
+            // The file system is unknown: fall back to fdatasync on the file.
             return null;
         }
     }
 }
 
-/// <summary>The number of the device that a file lies on.</summary>
+/// <summary>The major and minor number of the device that holds a file.</summary>
 internal readonly record struct DeviceNumber(uint Major, uint Minor);

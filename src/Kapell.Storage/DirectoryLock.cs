@@ -8,18 +8,20 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Storage;
 
 /// <summary>
-/// Keeps a second process out of a data directory: a lock on a file in it, which names its holder. The system lets go of it when the
-/// holder dies, however it dies, so no stale lock has ever to be removed by hand.
+/// Keeps a second process out of a data directory with a lock on a file, which records the holder's PID. The operating system releases the
+/// lock when the holder dies, so a stale lock never needs removing by hand.
 /// </summary>
 public sealed class DirectoryLock : IDisposable
 {
     private const string FileName = "lock";
-    private const string HolderName = "lock.holder"; // Where nobody else can read a locked file.
+    // Holds the PID on Windows and macOS, where other processes cannot read the locked file.
+    private const string HolderName = "lock.holder";
     private readonly SafeFileHandle _handle;
 
     private DirectoryLock(SafeFileHandle handle) => _handle = handle;
 
-    /// <exception cref="DirectoryLockedException">Another process holds it; the message names that process.</exception>
+    /// <summary>Locks the directory until the result is disposed.</summary>
+    /// <exception cref="DirectoryLockedException">Another process holds the lock; the message names that process.</exception>
     public static DirectoryLock Acquire(string directory)
     {
         byte[] id = Encoding.ASCII.GetBytes(Environment.ProcessId.ToString(CultureInfo.InvariantCulture) + "\n");
@@ -52,10 +54,10 @@ public sealed class DirectoryLock : IDisposable
     }
 
     /// <summary>
-    /// Keeps out a program that locks this existing file for itself while it works on it; null when one does. The lock is shared, because
-    /// the runtime locks files in the same way when it opens them for reading.
+    /// Takes a shared lock on an existing file, which keeps out a program that locks it exclusively; null if such a program holds it. The
+    /// lock is shared because the .NET runtime also takes a shared lock when it opens the file for reading.
     /// </summary>
-    /// <exception cref="IOException">It cannot be opened.</exception>
+    /// <exception cref="IOException">The file cannot be opened.</exception>
     public static DirectoryLock? TryHold(string file)
     {
         if (!Platform.IsLinux)
@@ -73,10 +75,11 @@ public sealed class DirectoryLock : IDisposable
         return null;
     }
 
+    /// <summary>Releases the lock.</summary>
     public void Dispose() => _handle.Dispose();
 
     /// <summary>
-    /// Null when another process has the file. The runtime locks what it opens: on a Unix with the same flock, on Windows by itself.
+    /// Opens a file with the runtime's own lock (flock on Unix, a sharing mode on Windows); null if another process holds it.
     /// </summary>
     private static SafeFileHandle? OpenAlone(string path, FileMode mode, FileAccess access, FileShare share)
     {

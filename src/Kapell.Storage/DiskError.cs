@@ -2,20 +2,20 @@ using System.Runtime.InteropServices;
 
 namespace Kapell.Storage;
 
-/// <summary>What the numbers of failed calls mean. A Unix has its own (errno), and Windows hides its own in an HRESULT.</summary>
+/// <summary>Classifies the error codes of failed file operations: errno on Unix, HRESULT on Windows.</summary>
 internal static class DiskError
 {
     private const int NoSpace = 28;
     private const int QuotaExceeded = 122;
     private const int QuotaExceededOnMac = 69;
-    private const int InUse = 11; // EAGAIN of flock
+    private const int InUse = 11; // EAGAIN from flock
     private const int InUseOnMac = 35;
     private const int WindowsBase = unchecked((int)0x8007_0000);
     private const int WindowsSharingViolation = WindowsBase | 32;
     private const int WindowsHandleDiskFull = WindowsBase | 39;
     private const int WindowsDiskFull = WindowsBase | 112;
 
-    /// <param name="number">Of Linux.</param>
+    /// <param name="number">A Linux errno.</param>
     public static bool IsFull(int number) => number is NoSpace or QuotaExceeded;
 
     public static bool IsFull(IOException e) =>
@@ -25,7 +25,7 @@ internal static class DiskError
         // On Unix the HResult is the errno, except for the few that have a Windows name.
         || (!OperatingSystem.IsWindows() && Marshal.GetLastSystemError() == NoSpace);
 
-    /// <summary>Whether a file could not be opened because another process has it, and shares it less than it was asked for.</summary>
+    /// <summary>True if opening a file failed because another process has locked it (a sharing violation).</summary>
     public static bool IsInUse(IOException e) =>
         e.HResult == (OperatingSystem.IsWindows() ? WindowsSharingViolation : OperatingSystem.IsMacOS() ? InUseOnMac : InUse);
 }

@@ -5,13 +5,14 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Storage;
 
-/// <summary>The real disk.</summary>
+/// <summary>The <see cref="IDisk"/> on the real file system.</summary>
 public sealed class FileDisk : IDisk
 {
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     /// <summary>
-    /// With those above it; each that is new is flushed into the one that it lies in, or a loss of power could take it with all its files.
+    /// Creates the directory and its parents. The parent of each new directory is flushed, or a power loss could drop the directory with
+    /// all its files.
     /// </summary>
     public void CreateDirectory(string path)
     {
@@ -21,7 +22,7 @@ public sealed class FileDisk : IDisk
             missing.Push(at);
         }
 
-        // On Windows a new folder has the access rules of the one that it lies in.
+        // On Windows a new directory inherits the ACL of its parent.
         Do(path, "create", () => OperatingSystem.IsWindows() ? Directory.CreateDirectory(path)
             : Directory.CreateDirectory(path, OwnerOnly | UnixFileMode.UserExecute));
         foreach (string made in missing)
@@ -30,9 +31,11 @@ public sealed class FileDisk : IDisk
         }
     }
 
+    /// <inheritdoc/>
     public IReadOnlyList<string> List(string directory) => Do(directory, "list", () =>
         Directory.EnumerateFiles(directory).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal).ToList());
 
+    /// <inheritdoc/>
     public IDiskFile Open(string path, DiskOpen mode)
     {
         SafeFileHandle handle = Do(path, "open", () => mode switch
@@ -55,10 +58,13 @@ public sealed class FileDisk : IDisk
         return new RealFile(handle, path);
     }
 
+    /// <inheritdoc/>
     public void Rename(string from, string to) => Do(from, "rename", () => File.Move(from, to, overwrite: true));
 
+    /// <inheritdoc/>
     public void Delete(string path) => Do(path, "delete", () => File.Delete(path));
 
+    /// <inheritdoc/>
     public void SyncDirectory(string path)
     {
         if (!Platform.IsLinux)
@@ -74,12 +80,15 @@ public sealed class FileDisk : IDisk
         }
     }
 
+    /// <inheritdoc/>
     public void Allocate(string path, long bytes) => Do(path, "allocate", () =>
     {
         using SafeFileHandle handle = File.OpenHandle(path, FileMode.Create, FileAccess.Write, FileShare.None, FileOptions.None, bytes);
-        RandomAccess.SetLength(handle, bytes); // so that tools show what it takes
+        // Preallocation alone leaves the length at zero, and tools such as ls would not show the size.
+        RandomAccess.SetLength(handle, bytes);
     });
 
+    /// <inheritdoc/>
     public long FreeBytes(string directory) =>
         Do(directory, "look at", () => new DriveInfo(Path.GetFullPath(directory)).AvailableFreeSpace);
 
@@ -95,7 +104,9 @@ public sealed class FileDisk : IDisk
             return true;
         });
 
-    /// <summary>Translates what the runtime throws, once. A missing file or directory stays what it is.</summary>
+    /// <summary>
+    /// Runs a file operation and translates its exceptions to ours; those for a missing file or directory pass unchanged.
+    /// </summary>
     private static T Do<T>(string path, string operation, Func<T> action)
     {
         try
@@ -159,7 +170,7 @@ public sealed class FileDisk : IDisk
 
         public void WriteBack(long offset, long length)
         {
-            // Elsewhere, and on file systems that have no such thing, a flush does it.
+            // Fall back to a full flush where sync_file_range is unavailable or fails.
             if (!Platform.IsLinux || Native.SyncFileRange(handle, offset, length) != 0)
             {
                 Flush();

@@ -1,23 +1,23 @@
 namespace Kapell.Storage;
 
-/// <summary>Works on large files in steps, with a rest between them, so that others can use the disk.</summary>
+/// <summary>Deletes large files in throttled steps, so that other disk I/O is not stalled.</summary>
 public static class GentleDisk
 {
-    /// <summary>A good rest between two steps of a deletion, of which a file system does the most part later.</summary>
+    /// <summary>A suitable pause between two steps of a deletion; the file system does most of each step's work asynchronously.</summary>
     public static readonly TimeSpan RestOfDeletion = TimeSpan.FromMilliseconds(20);
 
     private const long StepBytes = 2 << 20;
 
     /// <summary>
-    /// Deletes a file from its end, because a file system that frees gigabytes at once lets everybody wait. A crash leaves a shorter file,
-    /// so its name must be one that nobody reads.
+    /// Deletes a file by truncating it step by step, because freeing gigabytes at once stalls other I/O on the file system. A crash leaves
+    /// a truncated file, so first rename it to a name that is never read.
     /// </summary>
-    /// <param name="rest">Called after each step. An exception from it ends the work.</param>
+    /// <param name="rest">Called after each step, to pause. An exception from it aborts the deletion.</param>
     public static void DeleteInSteps(this IDisk disk, string path, Action rest)
     {
         using (IDiskFile file = disk.Open(path, DiskOpen.ReadWrite))
         {
-            // At whole steps. When a file ends in the middle of a block, the file system reads the block to fill it with zeros.
+            // Truncate to multiples of the step: if a file ends within a block, the file system must read that block to zero its tail.
             for (long length = file.Length; length > StepBytes;)
             {
                 length = (length - 1) / StepBytes * StepBytes;

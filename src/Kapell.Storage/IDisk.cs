@@ -1,28 +1,31 @@
 namespace Kapell.Storage;
 
 /// <summary>
-/// The disk as the store sees it: synchronous, because its callers own a thread. A name that was created, renamed or deleted is only
-/// certain after <see cref="SyncDirectory"/>; bytes are only certain after <see cref="IDiskFile.Flush"/>. Failures are
-/// <see cref="DiskFullException"/> and <see cref="DiskFailedException"/>. Safe for concurrent use, each file by one thread at a time.
+/// The file system as the store uses it; synchronous, because its callers have dedicated threads. Creating, renaming or deleting a file is
+/// durable only after <see cref="SyncDirectory"/>, and written data only after <see cref="IDiskFile.Flush"/>. Failures are
+/// <see cref="DiskFullException"/> and <see cref="DiskFailedException"/>. Thread-safe, but each file is used by one thread at a time.
 /// </summary>
 public interface IDisk
 {
-    /// <summary>Creates the directory and its parents, readable by the owner only; does nothing if it is there.</summary>
+    /// <summary>Creates the directory and its parents, accessible to the owner only; does nothing if it exists.</summary>
     void CreateDirectory(string path);
 
     /// <summary>The names (not paths) of the files in a directory, in ordinal order.</summary>
     IReadOnlyList<string> List(string directory);
 
+    /// <summary>Opens or creates a file.</summary>
     IDiskFile Open(string path, DiskOpen mode);
 
-    /// <summary>Gives the file another name in one step; a file that has that name already is replaced.</summary>
+    /// <summary>Renames a file atomically, replacing any file at the target.</summary>
     void Rename(string from, string to);
 
+    /// <summary>Deletes a file; does nothing if it does not exist.</summary>
     void Delete(string path);
 
+    /// <summary>Flushes a directory (fsync), which makes the creation, renaming and deletion of its files durable.</summary>
     void SyncDirectory(string path);
 
-    /// <summary>Makes a file that takes so many bytes of the disk. A disk that cannot reserve them writes zeros.</summary>
+    /// <summary>Creates a file that occupies this many bytes on disk. The default implementation writes zeros.</summary>
     void Allocate(string path, long bytes)
     {
         using IDiskFile file = Open(path, DiskOpen.Create);
@@ -33,47 +36,50 @@ public interface IDisk
         }
     }
 
-    /// <summary>Bytes that may still be written where this directory lies.</summary>
+    /// <summary>The available bytes on the file system that holds the directory.</summary>
     long FreeBytes(string directory);
 }
 
+/// <summary>The mode in which <see cref="IDisk.Open"/> opens a file.</summary>
 public enum DiskOpen
 {
-    /// <summary>The file must exist.</summary>
+    /// <summary>Opens an existing file for reading.</summary>
     Read,
 
-    /// <summary>The file must exist.</summary>
+    /// <summary>Opens an existing file for reading and writing.</summary>
     ReadWrite,
 
-    /// <summary>An empty file; one that exists is emptied.</summary>
+    /// <summary>Creates an empty file, or truncates an existing one.</summary>
     Create,
 }
 
-/// <summary>An open file, addressed by offset. After a failed write or flush its content is unknown: give it up.</summary>
+/// <summary>An open file, addressed by offset. After a failed write or flush its content is undefined and it must not be used.</summary>
 public interface IDiskFile : IDisposable
 {
+    /// <summary>The length of the file in bytes.</summary>
     long Length { get; }
 
-    /// <summary>Fills the buffer as far as the file goes; less than its length only at the end of the file.</summary>
+    /// <summary>Reads at the offset and returns the number of bytes; fewer than the buffer holds only at the end of the file.</summary>
     int Read(long offset, Span<byte> buffer);
 
+    /// <summary>Writes at the offset, extending the file if necessary. The data is durable only after <see cref="Flush"/>.</summary>
     void Write(long offset, ReadOnlySpan<byte> bytes);
 
-    /// <summary>Shortens, or lengthens with zeros.</summary>
+    /// <summary>Truncates the file, or extends it with zeros.</summary>
     void SetLength(long length);
 
     /// <summary>
-    /// Waits until what was written there has left memory, so that little is left for <see cref="Flush"/>, which makes it certain: a
-    /// flush of much holds up those of other files meanwhile.
+    /// Writes a range back from the page cache and waits for it, without making it durable. This keeps the later <see cref="Flush"/> short,
+    /// because a large flush stalls those of other files.
     /// </summary>
     void WriteBack(long offset, long length);
 
-    /// <summary>Returns when all that was written (and the length) is on the disk.</summary>
+    /// <summary>Makes all written data and the file's length durable.</summary>
     void Flush();
 
     /// <summary>
-    /// Returns when this range is on the disk; it says nothing about the rest. The whole range was written and flushed before. Only its
-    /// content is new, so the file system need not write anything of its own.
+    /// Makes only this range durable. The range must have been written and flushed before, so that overwriting it changes no file system
+    /// metadata.
     /// </summary>
     void FlushContent(long offset, long length);
 }

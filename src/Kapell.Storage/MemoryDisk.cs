@@ -5,22 +5,22 @@ namespace Kapell.Storage;
 /// <summary>The effect of a crash on writes that were never flushed.</summary>
 public enum CrashMode
 {
-    /// <summary>All of them are gone.</summary>
+    /// <summary>All unflushed writes are lost.</summary>
     LoseUnsynced,
 
-    /// <summary>They happened to reach the disk.</summary>
+    /// <summary>All unflushed writes survive.</summary>
     KeepUnsynced,
 
-    /// <summary>Each sector of each write is kept or lost by chance, and so are the names of each directory.</summary>
+    /// <summary>Each sector of each unflushed write, and each directory's unflushed changes, survive or are lost at random.</summary>
     Torn,
 
-    /// <summary>As <see cref="Torn"/>, and now and then a sector that is kept has one bit wrong.</summary>
+    /// <summary>As <see cref="Torn"/>, and some surviving sectors have one flipped bit.</summary>
     Garbled,
 }
 
 /// <summary>
-/// A disk in memory for tests and simulation: it forgets on <see cref="Crash"/> what was not flushed, fails on demand, and counts.
-/// Not safe for concurrent use. The same calls and the same seed give the same disk.
+/// An in-memory disk for tests and simulation: it loses unflushed data on <see cref="Crash"/>, injects failures and counts flushes.
+/// Deterministic for the same calls and seed. Not thread-safe.
 /// </summary>
 public sealed class MemoryDisk(Prng prng) : IDisk
 {
@@ -29,27 +29,32 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     private SortedDictionary<string, Node> _durableNames = new(StringComparer.Ordinal);
     private int _era;
 
-    /// <summary>The most that all files together may hold.</summary>
+    /// <summary>The capacity of the disk: the limit on the total size of all files, in bytes.</summary>
     public long CapacityBytes { get; set; } = long.MaxValue;
 
-    /// <summary>While true, flushes fail as a broken device's do.</summary>
+    /// <summary>While true, flushes throw <see cref="DiskFailedException"/>.</summary>
     public bool FailFlushes { get; set; }
 
-    /// <summary>While true, writes fail.</summary>
+    /// <summary>While true, writes throw <see cref="DiskFailedException"/>.</summary>
     public bool FailWrites { get; set; }
 
+    /// <summary>The number of successful file flushes so far.</summary>
     public int Flushes { get; private set; }
 
+    /// <summary>The paths of all files, in ordinal order.</summary>
     public IEnumerable<string> Paths => _names.Keys;
 
+    /// <inheritdoc/>
     public void CreateDirectory(string path)
     {
-        // Directories are part of the names of files here.
+        // This disk has no directories: they exist only as prefixes of file paths.
     }
 
+    /// <inheritdoc/>
     public IReadOnlyList<string> List(string directory) =>
         [.. _names.Keys.Where(p => DirectoryOf(p) == directory).Select(p => Path.GetFileName(p))];
 
+    /// <inheritdoc/>
     public IDiskFile Open(string path, DiskOpen mode)
     {
         if (mode == DiskOpen.Create)
@@ -62,6 +67,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
             : throw new FileNotFoundException($"Could not find file '{path}'.", path);
     }
 
+    /// <inheritdoc/>
     public void Rename(string from, string to)
     {
         Node node = _names[from];
@@ -69,23 +75,27 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         _names[to] = node;
     }
 
+    /// <inheritdoc/>
     public void Delete(string path) => _names.Remove(path);
 
+    /// <inheritdoc/>
     public void SyncDirectory(string path)
     {
         FailIf(FailFlushes, path, "flush");
         MakeNamesDurable(path);
     }
 
+    /// <inheritdoc/>
     public void Allocate(string path, long bytes)
     {
         using IDiskFile file = Open(path, DiskOpen.Create);
         file.SetLength(bytes);
     }
 
+    /// <inheritdoc/>
     public long FreeBytes(string directory) => CapacityBytes - UsedBytes();
 
-    /// <summary>Power off and on: open files are void, and what was not flushed meets the given fate.</summary>
+    /// <summary>Simulates a power loss: open files become invalid, and the mode decides which unflushed writes survive.</summary>
     public void Crash(CrashMode mode)
     {
         _era++;
@@ -107,10 +117,10 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         _durableNames = new SortedDictionary<string, Node>(_names, StringComparer.Ordinal);
     }
 
-    /// <summary>The bytes of a file as a program would read them.</summary>
+    /// <summary>A copy of the file's current content, including unflushed writes.</summary>
     public byte[] Content(string path) => _names[path].Current.ToArray();
 
-    /// <summary>Damages a file behind the back of its owner, or puts one there; certain at once.</summary>
+    /// <summary>Creates or replaces a file durably, bypassing failure injection, for example to simulate corruption.</summary>
     public void Overwrite(string path, byte[] content)
     {
         Node node = new();
@@ -146,7 +156,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         }
     }
 
-    /// <summary>The content of a file: as it reads now, as it was at the last flush, and what was written between.</summary>
+    /// <summary>One file: its current content, its content at the last flush, and the ranges written since.</summary>
     private sealed class Node
     {
         private readonly List<(int Offset, int Length)> _unsynced = [];
@@ -191,7 +201,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
             _unsynced.Clear();
         }
 
-        /// <summary>The same, of a range that was made so before.</summary>
+        /// <summary>Makes one range durable, which must lie within the already durable length.</summary>
         public void MakeDurable(int offset, int length)
         {
             Check.That(offset + length <= _durable.Length && _durable.Length == Current.Length);
@@ -226,7 +236,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
             byte[] settled = _durable.ToArray();
             if (mode is CrashMode.Torn or CrashMode.Garbled && _unsynced.Count > 0)
             {
-                // The length of the file is metadata of its own: it may have grown although the data did not arrive.
+                // The file's length is separate metadata: it may have grown although the data was lost.
                 Array.Resize(ref settled, Math.Max(settled.Length, Current.Length));
                 KeepSomeSectors(settled, prng, garbledChance: mode == CrashMode.Garbled ? 0.1 : 0);
             }
@@ -282,12 +292,12 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         {
             Check.That(era == disk._era);
 
-            // A real disk takes the room when the bytes are written. Here a file only grows before such a write.
+            // A real disk allocates space at the write. Failing here is equivalent, because a file is only extended just before a write.
             NeedRoom(length, "resize");
             node.SetLength(length);
         }
 
-        /// <summary>Nothing is certain by it.</summary>
+        /// <summary>Does nothing, because write-back guarantees no durability.</summary>
         public void WriteBack(long offset, long length) => Check.That(era == disk._era);
 
         public void Flush()

@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Storage;
 
-/// <summary>Linux's system calls that .NET has no word for. What other systems do instead is in <see cref="PortableFiles"/>.</summary>
+/// <summary>Linux system calls that .NET does not expose. <see cref="PortableFiles"/> has the equivalents for other systems.</summary>
 [SupportedOSPlatform("linux")]
 internal static partial class Native
 {
@@ -20,13 +20,13 @@ internal static partial class Native
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     public static partial int FdataSync(SafeFileHandle file);
 
-    /// <summary>Zero when it is done.</summary>
+    /// <summary>Writes a range back from the page cache and waits for it; returns zero on success.</summary>
     public static int SyncFileRange(SafeFileHandle file, long offset, long length) => SyncFileRange(file, offset, length, WriteAndWait);
 
-    /// <summary>An invalid handle when it cannot be opened.</summary>
+    /// <summary>Opens a directory read-only; the handle is invalid on failure.</summary>
     public static SafeFileHandle OpenDirectory(string path) => new(OpenFile(path, OpenDirectoryFlags), ownsHandle: true);
 
-    /// <summary>Null when it cannot be told.</summary>
+    /// <summary>The device that holds the file; null if it cannot be determined.</summary>
     public static DeviceNumber? DeviceOf(SafeFileHandle file)
     {
         try
@@ -37,7 +37,7 @@ internal static partial class Native
         }
         catch (EntryPointNotFoundException)
         {
-            // A C library of before 2018.
+            // C libraries from before 2018 have no statx.
             return null;
         }
     }
@@ -71,7 +71,7 @@ internal static partial class Native
         return new SafeFileHandle(descriptor, ownsHandle: true);
     }
 
-    /// <summary>Zero, or the error of the call that failed.</summary>
+    /// <summary>Calls fsync on a directory; returns zero or the errno.</summary>
     public static int SyncDirectory(string path)
     {
         int descriptor = OpenFile(path, OpenDirectoryFlags);
@@ -84,7 +84,7 @@ internal static partial class Native
         return Close(descriptor) == 0 ? error : error == 0 ? Marshal.GetLastPInvokeError() : error;
     }
 
-    // struct statx, of which this is wanted.
+    // The two fields of struct statx that are needed.
     [StructLayout(LayoutKind.Explicit, Size = 256)]
     private struct FileStatus
     {

@@ -1,28 +1,36 @@
 namespace Kapell.Storage;
 
-/// <summary>A disk that hands everything on to another: for those that change one thing about it.</summary>
+/// <summary>Base class for disk decorators: delegates every call to another disk.</summary>
 public abstract class PassThroughDisk(IDisk disk) : IDisk
 {
+    /// <inheritdoc/>
     public void CreateDirectory(string path) => disk.CreateDirectory(path);
 
+    /// <inheritdoc/>
     public IReadOnlyList<string> List(string directory) => disk.List(directory);
 
+    /// <inheritdoc/>
     public IDiskFile Open(string path, DiskOpen mode) => Wrap(disk.Open(path, mode));
 
+    /// <inheritdoc/>
     public void Rename(string from, string to) => disk.Rename(from, to);
 
+    /// <inheritdoc/>
     public void Delete(string path) => disk.Delete(path);
 
+    /// <inheritdoc/>
     public virtual void SyncDirectory(string path) => disk.SyncDirectory(path);
 
+    /// <inheritdoc/>
     public void Allocate(string path, long bytes) => disk.Allocate(path, bytes);
 
+    /// <inheritdoc/>
     public long FreeBytes(string directory) => disk.FreeBytes(directory);
 
-    /// <summary>Puts something before a file of the other disk.</summary>
+    /// <summary>Decorates a file that the inner disk has opened.</summary>
     protected abstract IDiskFile Wrap(IDiskFile file);
 
-    /// <summary>A file that hands everything on.</summary>
+    /// <summary>Base class for file decorators: delegates every call to another file.</summary>
     protected abstract class PassThroughFile(IDiskFile file) : IDiskFile
     {
         public long Length => file.Length;

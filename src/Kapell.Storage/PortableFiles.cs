@@ -6,14 +6,14 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Storage;
 
 /// <summary>
-/// Flushing on macOS and Windows. The runtime does it for files: it has macOS flush the device too (F_FULLFSYNC), which fsync alone does
-/// not do there. It opens no directories, so that is done here.
+/// Flushes directories on macOS and Windows, which .NET cannot open. Files need no such help: the runtime flushes them, on macOS with
+/// F_FULLFSYNC, because fsync does not flush the device's cache there.
 /// </summary>
 internal static partial class PortableFiles
 {
     private const int CloseOnExec = 0x8_0000;
     private const int CloseOnExecOnMac = 0x100_0000;
-    private const uint ReadWrite = 0xC000_0000; // GENERIC_READ, GENERIC_WRITE: without the second Windows flushes nothing
+    private const uint ReadWrite = 0xC000_0000; // GENERIC_READ, GENERIC_WRITE: FlushFileBuffers needs write access
     private const uint ShareAll = 7;
     private const uint OpenExisting = 3;
     private const uint Directories = 0x0200_0000; // FILE_FLAG_BACKUP_SEMANTICS
@@ -21,7 +21,7 @@ internal static partial class PortableFiles
     private const int AccessDenied = 5;
     private const int NotSupported = 50;
 
-    /// <exception cref="IOException">It failed.</exception>
+    /// <exception cref="IOException">The directory cannot be opened or flushed.</exception>
     public static void SyncDirectory(string path)
     {
         if (OperatingSystem.IsWindows())
@@ -49,7 +49,7 @@ internal static partial class PortableFiles
             throw Error(path);
         }
 
-        // Some file systems flush no directory. NTFS and ReFS keep a journal of names, which the next flush of a file brings to the disk.
+        // Some file systems cannot flush a directory. NTFS and ReFS journal directory changes, and the next flush of a file persists them.
     }
 
     private static IOException Error(string path)
@@ -58,7 +58,7 @@ internal static partial class PortableFiles
         return new IOException($"{path}: {cause.Message}", cause);
     }
 
-    // Without a mode, which only a new file needs: on arm64 a Mac expects further arguments of this function in another place.
+    // Declared without the mode argument, which only O_CREAT needs: macOS on arm64 passes variadic arguments differently.
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
 

@@ -1,9 +1,10 @@
 namespace Kapell.Storage;
 
-/// <summary>A disk that gives up a reserve when it is full, and then writes what it could not write before.</summary>
-/// <param name="giveUp">Makes room. False: there is no reserve any more.</param>
+/// <summary>A disk decorator that releases reserved space when the disk is full, and then retries the failed write.</summary>
+/// <param name="giveUp">Releases the reserve; returns false if none is left.</param>
 public sealed class ReservingDisk(IDisk disk, Func<bool> giveUp) : PassThroughDisk(disk)
 {
+    /// <inheritdoc/>
     protected override IDiskFile Wrap(IDiskFile file) => new ReservingFile(file, giveUp);
 
     private sealed class ReservingFile(IDiskFile file, Func<bool> giveUp) : PassThroughFile(file)
@@ -16,7 +17,7 @@ public sealed class ReservingDisk(IDisk disk, Func<bool> giveUp) : PassThroughDi
             }
             catch (DiskFullException) when (giveUp())
             {
-                base.Write(offset, bytes); // nothing of it was promised yet, so all of it is written again
+                base.Write(offset, bytes); // No part of the failed write was acknowledged, so repeat all of it.
             }
         }
 

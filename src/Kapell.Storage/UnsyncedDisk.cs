@@ -1,33 +1,36 @@
 namespace Kapell.Storage;
 
 /// <summary>
-/// A disk on which nothing is ever made certain: for tests that start stores by the hundred and throw them away. After a loss of power
-/// anything may be missing; a process that is killed loses nothing. etcd: --unsafe-no-fsync
+/// A disk decorator that skips every flush, for tests that start many throwaway stores. A power loss can lose anything; killing the process
+/// loses nothing.
 /// </summary>
+/// <remarks>etcd: --unsafe-no-fsync</remarks>
 public sealed class UnsyncedDisk(IDisk disk) : PassThroughDisk(disk)
 {
+    /// <inheritdoc/>
     public override void SyncDirectory(string path)
     {
-        // On purpose.
+        // This disk never flushes directories.
     }
 
+    /// <inheritdoc/>
     protected override IDiskFile Wrap(IDiskFile file) => new UnsyncedFile(file);
 
     private sealed class UnsyncedFile(IDiskFile file) : PassThroughFile(file)
     {
         public override void WriteBack(long offset, long length)
         {
-            // Nothing waits for a flush that never comes.
+            // Write-back only shortens a later flush, and this disk never flushes.
         }
 
         public override void Flush()
         {
-            // On purpose.
+            // This disk never flushes files.
         }
 
         public override void FlushContent(long offset, long length)
         {
-            // On purpose.
+            // This disk never flushes files.
         }
     }
 }

@@ -3,11 +3,11 @@ using System.Buffers.Binary;
 namespace Kapell.Storage.Bolt;
 
 /// <summary>
-/// The file format of bbolt, version 2, little-endian. Page: id (8), flags (2), count (2), overflow pages (4), then elements, then
-/// their bytes. Element of a branch: position from the element's own start (4), length of key (4), page (8); of a leaf: flags (4),
-/// position (4), length of key (4), length of value (4). Pages 0 and 1 are metas, of which the valid one with the higher transaction
-/// counts. bbolt: internal/common/page.go, meta.go
+/// The file format of bbolt, version 2, little-endian. Page: id (8), flags (2), count (2), overflow pages (4), then the elements, then
+/// their data. Branch element: offset from the element's own start (4), key length (4), child page (8). Leaf element: flags (4), offset
+/// (4), key length (4), value length (4). Pages 0 and 1 are meta pages; the valid one with the higher transaction ID is used.
 /// </summary>
+/// <remarks>bbolt: internal/common/page.go, meta.go</remarks>
 internal static class BoltFormat
 {
     public const int PageHeadBytes = 16;
@@ -26,7 +26,6 @@ internal static class BoltFormat
     public const int KeyBytesMax = 32768;
     private const int ChecksumOffset = 56;
 
-    /// <summary>Writes a whole head of a page.</summary>
     public static void WritePageHead(Span<byte> page, ulong id, ushort flags, int count, uint overflow)
     {
         BinaryPrimitives.WriteUInt64LittleEndian(page, id);
@@ -35,7 +34,7 @@ internal static class BoltFormat
         BinaryPrimitives.WriteUInt32LittleEndian(page[12..], overflow);
     }
 
-    /// <summary>Fills a page that is otherwise zero.</summary>
+    /// <summary>Writes a meta page into a zeroed buffer.</summary>
     public static void WriteMetaPage(Span<byte> page, BoltMeta meta)
     {
         WritePageHead(page, meta.Transaction % 2, MetaPage, 0, 0);
@@ -50,7 +49,7 @@ internal static class BoltFormat
         BinaryPrimitives.WriteUInt64LittleEndian(body[ChecksumOffset..], Checksum(body[..ChecksumOffset]));
     }
 
-    /// <summary>Null when the bytes (head and body) are not a valid meta page.</summary>
+    /// <summary>Parses a meta page, including its page header; null if it is invalid.</summary>
     public static BoltMeta? ReadMeta(ReadOnlySpan<byte> page)
     {
         if (page.Length < PageHeadBytes + MetaBytes)
@@ -72,7 +71,7 @@ internal static class BoltFormat
             BinaryPrimitives.ReadUInt64LittleEndian(body[48..]));
     }
 
-    /// <summary>FNV-1a of 64 bits.</summary>
+    /// <summary>The 64-bit FNV-1a hash.</summary>
     private static ulong Checksum(ReadOnlySpan<byte> bytes)
     {
         ulong hash = 14695981039346656037;
@@ -85,6 +84,6 @@ internal static class BoltFormat
     }
 }
 
-/// <param name="Root">The page where the names of the buckets begin.</param>
-/// <param name="PageCount">All pages lie below it.</param>
+/// <param name="Root">The root page of the tree of bucket names.</param>
+/// <param name="PageCount">The high-water mark: all page IDs are below it.</param>
 internal sealed record BoltMeta(int PageBytes, ulong Root, ulong Freelist, ulong PageCount, ulong Transaction);

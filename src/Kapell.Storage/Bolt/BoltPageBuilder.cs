@@ -3,17 +3,17 @@ using Kapell.Base;
 
 namespace Kapell.Storage.Bolt;
 
-/// <summary>The elements of one page until it is full; used again for the next page of its level.</summary>
+/// <summary>Collects the elements of one B+tree page; reused for the next page of the same level.</summary>
 internal sealed class BoltPageBuilder(ushort flags)
 {
-    // A branch with a single child would make no progress towards the top.
+    // A branch page needs two children, or the tree would never converge to one root.
     private readonly int _elementsMin = flags == BoltFormat.BranchPage ? 2 : 1;
     private readonly List<Element> _elements = [];
     private byte[] _data = new byte[4096];
     private int _dataBytes;
     private byte[] _page = [];
 
-    /// <summary>Pages made so far.</summary>
+    /// <summary>The number of pages finished so far.</summary>
     public int Written { get; private set; }
 
     public ReadOnlySpan<byte> FirstKey => _data.AsSpan(0, _elements[0].KeyBytes);
@@ -39,7 +39,7 @@ internal sealed class BoltPageBuilder(ushort flags)
         _dataBytes = needed;
     }
 
-    /// <summary>The page with its overflow, in a buffer that is valid until the next call; the builder is empty then.</summary>
+    /// <summary>Serializes the page with its overflow pages and empties the builder. The result is valid until the next call.</summary>
     public ReadOnlySpan<byte> Finish(ulong id, int pageBytes)
     {
         int elementsEnd = BoltFormat.PageHeadBytes + (_elements.Count * BoltFormat.ElementBytes);

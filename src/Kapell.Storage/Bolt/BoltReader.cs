@@ -2,12 +2,12 @@ using System.Buffers.Binary;
 
 namespace Kapell.Storage.Bolt;
 
-/// <summary>Takes one pair of a bucket; the spans are valid during the call only.</summary>
+/// <summary>Receives one key-value pair of a bucket; the spans are valid only during the call.</summary>
 public delegate void BoltVisitor(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
 /// <summary>
-/// Reads a bbolt database, trusting nothing in it: every position is checked before use, keys must rise, and no page is visited twice
-/// in one walk. Holds the pages on the path from the top to where it reads.
+/// Reads an untrusted bbolt database: every offset is bounds-checked, keys must ascend, and a traversal loads no more pages than the file
+/// has. Only the pages on the path from the root to the current leaf are held in memory.
 /// </summary>
 public sealed class BoltReader
 {
@@ -17,8 +17,9 @@ public sealed class BoltReader
     private readonly BoltMeta _meta;
     private readonly SortedList<string, BucketPlace> _buckets = new(StringComparer.Ordinal);
 
-    /// <param name="length">Of the database in the file: something else may follow it.</param>
-    /// <exception cref="CorruptDatabaseException">It is no such database, or damaged.</exception>
+    /// <summary>Reads the meta pages and the list of buckets.</summary>
+    /// <param name="length">The length of the database in bytes; other data may follow it in the file.</param>
+    /// <exception cref="CorruptDatabaseException">The file is not a bbolt database, or is damaged.</exception>
     public BoltReader(IDiskFile file, string path, long length)
     {
         (_file, _path) = (file, path);
@@ -34,14 +35,14 @@ public sealed class BoltReader
         new Walk(this, AddBucket).Page(_meta.Root);
     }
 
-    /// <summary>The names of the buckets at the top, in order; nested ones are not read.</summary>
+    /// <summary>The names of the top-level buckets, in order; nested buckets are not read.</summary>
     public IReadOnlyList<string> Buckets => [.. _buckets.Keys];
 
-    /// <summary>Bytes of the database by its head.</summary>
+    /// <summary>The size of the database in bytes, according to its meta page.</summary>
     public long Bytes => (long)_meta.PageCount * _meta.PageBytes;
 
-    /// <summary>Visits every pair in the order of keys; false when the bucket does not exist.</summary>
-    /// <exception cref="CorruptDatabaseException">From anywhere in the bucket; what was visited before stays visited.</exception>
+    /// <summary>Visits every key-value pair of a bucket in key order; false if the bucket does not exist.</summary>
+    /// <exception cref="CorruptDatabaseException">The bucket is damaged; earlier pairs may already have been visited.</exception>
     public bool Visit(string bucket, BoltVisitor visitor)
     {
         if (!_buckets.TryGetValue(bucket, out BucketPlace? place))
@@ -70,7 +71,7 @@ public sealed class BoltReader
 
     private void AddBucket(uint flags, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
-        // Latin-1 keeps every byte apart from every other.
+        // Latin-1 maps each byte to its own character, so distinct names stay distinct.
         string name = System.Text.Encoding.Latin1.GetString(key);
         if ((flags & BoltFormat.BucketElement) == 0 || value.Length < BoltFormat.BucketHeadBytes)
         {
@@ -88,7 +89,8 @@ public sealed class BoltReader
         BoltMeta? first = MetaAt(0);
         BoltMeta? second = first is null ? null : MetaAt(first.PageBytes);
 
-        // The size of the pages stands in the first meta; without it, all sizes are tried. bbolt: db.go getPageSize
+        // The page size is in the first meta page; if that is damaged, try all sizes.
+        // bbolt: db.go getPageSize
         for (int size = BoltFormat.PageBytesMin; first is null && second is null && size <= BoltFormat.PageBytesMax; size *= 2)
         {
             second = MetaAt(size) is { } found && found.PageBytes == size ? found : null;
@@ -101,7 +103,7 @@ public sealed class BoltReader
 
     private delegate void ElementVisitor(uint flags, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
-    /// <summary>One pass through a tree in order.</summary>
+    /// <summary>One in-order traversal of a B+tree.</summary>
     private sealed class Walk(BoltReader reader, ElementVisitor visitor)
     {
         private ulong _pagesLeft = reader._meta.PageCount;
@@ -121,7 +123,7 @@ public sealed class BoltReader
             _depth--;
         }
 
-        /// <summary>A small bucket: its only page lies in the value that stands for it.</summary>
+        /// <summary>Visits an inline bucket, whose only page is stored in the bucket's value.</summary>
         public void InlinePage(byte[] value)
         {
             if (value.Length < BoltFormat.PageHeadBytes || BinaryPrimitives.ReadUInt16LittleEndian(value.AsSpan(8)) != BoltFormat.LeafPage)
@@ -195,7 +197,7 @@ public sealed class BoltReader
             ReadOnlySpan<byte> element = page.AsSpan(at, BoltFormat.ElementBytes);
             if (pageFlags == BoltFormat.BranchPage)
             {
-                // The key only says what the child begins with; whether keys rise is seen in the leaves.
+                // A branch key only repeats the child's first key: check its bounds here, and the order of keys in the leaves.
                 Data(page, id, at, BinaryPrimitives.ReadUInt32LittleEndian(element), BinaryPrimitives.ReadUInt32LittleEndian(element[4..]));
                 Page(BinaryPrimitives.ReadUInt64LittleEndian(element[8..]));
                 return;

@@ -3,15 +3,15 @@ using Kapell.Base;
 namespace Kapell.Storage.Bolt;
 
 /// <summary>
-/// Writes a bbolt database from beginning to end: buckets one after another, the keys of each in rising order. It holds one page a
-/// level of the tree. The file is valid once <see cref="Finish"/> has returned; the caller flushes it.
+/// Writes a bbolt database sequentially: one bucket after another, each with ascending keys. Holds one page per tree level in memory. The
+/// file is valid once <see cref="Finish"/> has returned; the caller flushes it.
 /// </summary>
 public sealed class BoltWriter
 {
-    /// <summary>The page size of the machines that etcd runs on; any reader takes the one in the file.</summary>
+    /// <summary>The page size written, which is the usual one on etcd's platforms. Readers use the size recorded in the file.</summary>
     public const int PageBytes = 4096;
 
-    private const ulong FirstPage = 2; // After the two metas.
+    private const ulong FirstPage = 2; // Pages 0 and 1 are the meta pages.
     private readonly IDiskFile _file;
     private readonly List<BoltPageBuilder> _levels = [];
     private readonly SortedList<byte[], ulong> _buckets = new(Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b)));
@@ -20,12 +20,14 @@ public sealed class BoltWriter
     private byte[]? _lastKey;
     private bool _finished;
 
-    /// <param name="file">Empty.</param>
+    /// <summary>Creates a writer for a new database.</summary>
+    /// <param name="file">An empty file.</param>
     public BoltWriter(IDiskFile file) => _file = file;
 
-    /// <summary>Bytes of the file once it is finished.</summary>
+    /// <summary>The size of the file in bytes; final after <see cref="Finish"/>.</summary>
     public long Bytes => (long)_nextPage * PageBytes;
 
+    /// <summary>Starts a top-level bucket. The previous bucket must have been ended.</summary>
     public void BeginBucket(ReadOnlySpan<byte> name)
     {
         Check.That(!_finished && _bucket is null);
@@ -36,7 +38,7 @@ public sealed class BoltWriter
         _levels.Add(new BoltPageBuilder(BoltFormat.LeafPage));
     }
 
-    /// <summary>Keys rise, are not empty and at most 32 KiB.</summary>
+    /// <summary>Adds a pair to the current bucket. Keys must ascend, and be 1 byte to 32 KiB long.</summary>
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
         Check.That(_bucket is not null);
@@ -46,6 +48,7 @@ public sealed class BoltWriter
         AddTo(0, key, value, 0, 0);
     }
 
+    /// <summary>Writes the remaining pages of the current bucket.</summary>
     public void EndBucket()
     {
         Check.That(_bucket is not null);
@@ -53,7 +56,7 @@ public sealed class BoltWriter
         _bucket = null;
     }
 
-    /// <summary>Writes the names of the buckets, the (empty) list of free pages and the metas.</summary>
+    /// <summary>Completes the database: writes the bucket names, an empty freelist and the meta pages.</summary>
     public void Finish()
     {
         Check.That(!_finished && _bucket is null);
@@ -95,7 +98,7 @@ public sealed class BoltWriter
         _levels[level].Add(key, value, flags, child);
     }
 
-    /// <summary>Writes what each level still holds; the page that is the top.</summary>
+    /// <summary>Writes the unfinished page of each level and returns the ID of the root page.</summary>
     private ulong WriteTree()
     {
         for (int level = 0; ; level++)
@@ -103,7 +106,7 @@ public sealed class BoltWriter
             BoltPageBuilder pages = _levels[level];
             if (pages.Written == 0)
             {
-                // All of the level fits into one page, which needs nothing above it.
+                // A level that fits into one page is the root.
                 ulong top = _nextPage;
                 WriteOut(pages);
                 return top;
@@ -113,7 +116,7 @@ public sealed class BoltWriter
         }
     }
 
-    /// <summary>Writes the page of a level and tells the level above.</summary>
+    /// <summary>Writes the current page of a level and adds its first key to the parent level.</summary>
     private void WritePage(int level)
     {
         byte[] firstKey = _levels[level].FirstKey.ToArray();

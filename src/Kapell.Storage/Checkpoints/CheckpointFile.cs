@@ -2,22 +2,23 @@ using System.Globalization;
 
 namespace Kapell.Storage.Checkpoints;
 
-/// <summary>A checkpoint that has been read through and found whole.</summary>
-/// <param name="Tag">The caller's place in history (a log index), also in the file name.</param>
+/// <summary>A complete checkpoint file, just written or verified.</summary>
+/// <param name="Tag">The caller's sequence number (a log index), which is also the file's name.</param>
 public sealed record CheckpointInfo(string Path, ulong Tag, long FileBytes);
 
 /// <summary>
-/// Checkpoints of a directory: one file each, opaque content in checked blocks, complete or not there at all (a temporary name, flushed,
-/// renamed, the directory flushed).
+/// Manages the checkpoint files of a directory. Each holds opaque content in checksummed blocks and is created atomically: written under a
+/// temporary name, flushed and renamed, then the directory is flushed.
 /// </summary>
 public static class CheckpointFile
 {
     internal const string TemporaryExtension = ".tmp";
     private const string Extension = ".checkpoint";
 
+    /// <summary>The file name of the checkpoint with this tag.</summary>
     public static string NameOf(ulong tag) => tag.ToString("x16", CultureInfo.InvariantCulture) + Extension;
 
-    /// <summary>Begins a checkpoint; it exists when <see cref="CheckpointWriteStream.Commit"/> returns.</summary>
+    /// <summary>Starts writing a checkpoint, which exists once <see cref="CheckpointWriteStream.Commit"/> returns.</summary>
     public static CheckpointWriteStream Create(IDisk disk, string directory, ulong tag)
     {
         disk.CreateDirectory(directory);
@@ -25,11 +26,11 @@ public static class CheckpointFile
     }
 
     /// <summary>
-    /// The newest whole checkpoint, or null. Each file is read through. Damaged ones are skipped and named in <paramref name="damaged"/>,
-    /// because the log may not reach back far enough without them.
+    /// Reads and verifies the newest intact checkpoint; null if there is none. Damaged files are skipped and reported in
+    /// <paramref name="damaged"/>, because the log may not reach back to an older checkpoint.
     /// </summary>
-    /// <param name="read">Reads as much as it likes; the rest is read after it.</param>
-    /// <param name="discard">Frees what was read of a file that is damaged further on.</param>
+    /// <param name="read">Parses the content. It may stop early; the rest of the file is still verified.</param>
+    /// <param name="discard">Releases content that was parsed from a file that then turned out to be damaged.</param>
     public static CheckpointInfo? ReadLatestGood<T>(
         IDisk disk, string directory, Func<CheckpointReadStream, T> read, Action<T> discard, out IReadOnlyList<CorruptLogException> damaged,
         out T? content)
@@ -62,8 +63,8 @@ public static class CheckpointFile
         return null;
     }
 
-    /// <summary>Reads it through.</summary>
-    /// <exception cref="CorruptLogException">It is damaged; the message says where.</exception>
+    /// <summary>Reads a whole checkpoint and verifies its checksums.</summary>
+    /// <exception cref="CorruptLogException">The file is damaged; the message names the offset.</exception>
     public static CheckpointInfo Verify(IDisk disk, string path)
     {
         using CheckpointReadStream reader = new(disk, path);
@@ -75,31 +76,37 @@ public static class CheckpointFile
         byte[] block = new byte[CheckpointFormat.BlockBytes];
         while (reader.Read(block) > 0)
         {
-            // Reading verifies.
+            // Each read verifies a block's checksum.
         }
 
         return new CheckpointInfo(path, reader.Tag, reader.FileBytes);
     }
 
-    /// <summary>The newest by name, not read through; null without one.</summary>
+    /// <summary>The path of the checkpoint with the highest tag, without verifying it; null if there is none.</summary>
     public static string? NewestPath(IDisk disk, string directory) =>
         Tags(disk, directory).Select(static t => (ulong?)t).Max() is { } tag ? Path.Combine(directory, NameOf(tag)) : null;
 
-    /// <summary>Takes in a file that came from elsewhere, flushed and read through by the caller, on the same file system.</summary>
+    /// <summary>
+    /// Moves a received file into the directory as a checkpoint. The caller has flushed and verified it, and it must be on the same file
+    /// system.
+    /// </summary>
     public static void Adopt(IDisk disk, string path, string directory, ulong tag)
     {
         disk.Rename(path, Path.Combine(directory, NameOf(tag)));
         disk.SyncDirectory(directory);
     }
 
+    /// <summary>Opens a checkpoint for reading; blocks are verified as they are read.</summary>
     public static CheckpointReadStream Open(IDisk disk, string path) => new(disk, path);
 
     /// <summary>
-    /// Deletes all but the newest <paramref name="keep"/>, and files of unfinished writers. Must
-    /// not run while a checkpoint is being written.
+    /// Deletes all but the newest <paramref name="keep"/> checkpoints, and leftover temporary files. Must not run while a checkpoint is
+    /// being written.
     /// </summary>
-    /// <param name="rest">Called between steps. An exception from it ends the work, and the next call goes on with it. Null: in one step
-    /// each.</param>
+    /// <param name="rest">
+    /// Called between the steps of a deletion, to throttle it. An exception from it aborts the work, which the next call resumes. Null:
+    /// each file is deleted at once.
+    /// </param>
     public static void DeleteOld(IDisk disk, string directory, int keep, Action? rest = null)
     {
         foreach (ulong tag in Tags(disk, directory).OrderDescending().Skip(keep))

@@ -3,9 +3,9 @@ using System.Buffers.Binary;
 namespace Kapell.Storage.Checkpoints;
 
 /// <summary>
-/// Little-endian. Head of 32 bytes: "KAPELCKP", version (4), zero (4), tag (8), zero (4), CRC of these (4). Then blocks: length (4),
-/// CRC (4) chained over all blocks so far with this length, bytes. A block of length zero ends the file: its CRC covers the total length,
-/// which follows it (8).
+/// The format of a checkpoint file, little-endian. Header of 32 bytes: "KAPELCKP", version (4), zero (4), tag (8), zero (4), CRC of these
+/// (4). Then blocks: length (4), CRC (4) chained over the lengths and data of all blocks so far, data. A block of length zero ends the
+/// file: it is followed by the total length (8), which its CRC covers.
 /// </summary>
 internal static class CheckpointFormat
 {

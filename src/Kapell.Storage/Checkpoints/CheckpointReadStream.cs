@@ -2,8 +2,8 @@ using System.Buffers.Binary;
 
 namespace Kapell.Storage.Checkpoints;
 
-/// <summary>Reads the content of a checkpoint as a stream; each block is verified before any of it is given out.</summary>
-/// <exception cref="CorruptLogException">From any read: the file is damaged.</exception>
+/// <summary>Reads the content of a checkpoint as a stream; each block is verified before any of its bytes are returned.</summary>
+/// <exception cref="CorruptLogException">Any read throws this if the file is damaged.</exception>
 public sealed class CheckpointReadStream : Stream
 {
     private readonly IDiskFile _file;
@@ -35,24 +35,32 @@ public sealed class CheckpointReadStream : Stream
         }
     }
 
+    /// <summary>The tag (a log index) from the file's header.</summary>
     public ulong Tag { get; }
 
+    /// <summary>The size of the file in bytes, including headers and checksums.</summary>
     public long FileBytes { get; }
 
+    /// <inheritdoc/>
     public override bool CanRead => true;
 
+    /// <inheritdoc/>
     public override bool CanSeek => false;
 
+    /// <inheritdoc/>
     public override bool CanWrite => false;
 
+    /// <inheritdoc/>
     public override long Length => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     public override long Position
     {
         get => (long)_total - (_end - _start);
         set => throw new NotSupportedException();
     }
 
+    /// <inheritdoc/>
     public override int Read(Span<byte> buffer)
     {
         if (_start == _end && !_atEnd)
@@ -66,18 +74,24 @@ public sealed class CheckpointReadStream : Stream
         return count;
     }
 
+    /// <inheritdoc/>
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
+    /// <inheritdoc/>
     public override void Flush()
     {
     }
 
+    /// <inheritdoc/>
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     public override void SetLength(long value) => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     protected override void Dispose(bool disposing)
     {
         if (disposing)

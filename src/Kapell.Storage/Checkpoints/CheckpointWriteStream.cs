@@ -4,8 +4,8 @@ using Kapell.Base;
 namespace Kapell.Storage.Checkpoints;
 
 /// <summary>
-/// Writes the content of a checkpoint as a stream. Nothing is visible before <see cref="Commit"/>; disposed without it, the unfinished
-/// file is deleted.
+/// Writes the content of a checkpoint as a stream. The checkpoint is invisible until <see cref="Commit"/>; disposing the stream without it
+/// deletes the unfinished file.
 /// </summary>
 public sealed class CheckpointWriteStream : Stream
 {
@@ -30,21 +30,26 @@ public sealed class CheckpointWriteStream : Stream
         _offset = CheckpointFormat.HeadBytes;
     }
 
+    /// <inheritdoc/>
     public override bool CanRead => false;
 
+    /// <inheritdoc/>
     public override bool CanSeek => false;
 
+    /// <inheritdoc/>
     public override bool CanWrite => true;
 
-    /// <summary>Bytes of content so far.</summary>
+    /// <summary>The number of content bytes written so far.</summary>
     public override long Length => (long)_total + _filled;
 
+    /// <inheritdoc/>
     public override long Position
     {
         get => Length;
         set => throw new NotSupportedException();
     }
 
+    /// <inheritdoc/>
     public override void Write(ReadOnlySpan<byte> buffer)
     {
         Check.That(!_done);
@@ -61,9 +66,10 @@ public sealed class CheckpointWriteStream : Stream
         }
     }
 
+    /// <inheritdoc/>
     public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
 
-    /// <summary>Makes the checkpoint exist: when this returns it is on the disk under its name.</summary>
+    /// <summary>Finishes the checkpoint: when this returns, the file is durable under its final name.</summary>
     public CheckpointInfo Commit()
     {
         Check.That(!_done);
@@ -83,17 +89,21 @@ public sealed class CheckpointWriteStream : Stream
         return new CheckpointInfo(path, _tag, _offset);
     }
 
-    /// <summary>Nothing to do: a block is written when it is full.</summary>
+    /// <summary>Does nothing: a block is written when it is full.</summary>
     public override void Flush()
     {
     }
 
+    /// <inheritdoc/>
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     public override void SetLength(long value) => throw new NotSupportedException();
 
+    /// <inheritdoc/>
     protected override void Dispose(bool disposing)
     {
         if (disposing && !_done)
@@ -119,7 +129,7 @@ public sealed class CheckpointWriteStream : Stream
         BinaryPrimitives.WriteUInt32LittleEndian(block[4..], _crc);
         _file.Write(_offset, block);
 
-        // A flush of gigabytes at the end would hold up every flush of the log beside it for as long.
+        // Write back each block now: one fsync of gigabytes at the end would stall the write-ahead log's fsyncs.
         _file.WriteBack(_offset, block.Length);
         _offset += block.Length;
         _total += (ulong)_filled;

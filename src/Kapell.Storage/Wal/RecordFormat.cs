@@ -3,11 +3,10 @@ using System.Buffers.Binary;
 namespace Kapell.Storage.Wal;
 
 /// <summary>
-/// The bytes of a record, little-endian, aligned to 8:
-/// length of the payload (4), synced offset (4), tag (8), CRC of the payload (4), type (1), zero (3), CRC of this header with segment
-/// and offset (4), mark "KREC" (4), payload, zeros, end mark (1).
-/// The marks are not zero, so in a file of zeros a write that stopped short can be told from a bit that flipped. The synced offset
-/// says what was already flushed when this was written: a bad record before it was once good.
+/// The format of a log record, little-endian and aligned to 8 bytes: payload length (4), synced offset (4), tag (8), CRC of the payload
+/// (4), type (1), zero (3), CRC of this header with segment number and offset (4), mark "KREC" (4), payload, zero padding, end mark (1).
+/// The marks are non-zero, so in a zeroed file a torn write can be distinguished from a flipped bit. The synced offset is how far the
+/// segment was flushed when the record was written: a bad record before that offset is corruption, not a torn write.
 /// </summary>
 internal static class RecordFormat
 {
@@ -70,9 +69,7 @@ internal static class RecordFormat
         return good ? RecordState.Good : RecordState.BadPayload;
     }
 
-    /// <summary>
-    /// Whether a bad record looks like a write that did not finish: its end is missing, or a whole sector's share of it was never written.
-    /// </summary>
+    /// <summary>True if a bad record looks like a torn write: its end mark is missing, or its part of some sector is all zeros.</summary>
     public static bool LooksTorn(ReadOnlySpan<byte> segmentBytes, long offset, long length)
     {
         const int sectorBytes = 512;
@@ -105,7 +102,7 @@ internal static class RecordFormat
 
 internal enum RecordState
 {
-    /// <summary>Zeros: the log ends here.</summary>
+    /// <summary>No record, only zeros: the segment's data ends here.</summary>
     None,
     Good,
     BadHeader,

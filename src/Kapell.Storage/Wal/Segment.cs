@@ -3,7 +3,9 @@ using System.Globalization;
 
 namespace Kapell.Storage.Wal;
 
-/// <summary>Names and heads of segment files: "KAPELWAL", version (4), zero (4), number (8), CRC of these (4), zeros up to 64.</summary>
+/// <summary>
+/// Names and headers of log segments. Header: "KAPELWAL", version (4), zero (4), number (8), CRC of these (4), zeros up to 64 bytes.
+/// </summary>
 internal static class Segment
 {
     public const int HeadBytes = 64;
@@ -11,11 +13,11 @@ internal static class Segment
     private const uint Version = 1;
     private const int CrcOffset = 24;
 
-    // The page cache keeps data that was written at once as one piece, and each later write and flush looks through the whole piece. Behind
-    // zeros of a megabyte a write of some kilobytes costs nearly twice as much as behind zeros of a page.
+    // Zero the file one page at a time. The page cache keeps a large write as one folio, which each later write and flush scans: after
+    // zeroing in 1 MiB writes, an append of a few KiB costs nearly twice as much.
     private const int ZeroBytes = 4096;
 
-    // Of zeros that go to the disk at a time.
+    // Bytes of zeros written back to disk between two pauses.
     private const int StepBytes = 256 << 10;
     private const string Extension = ".wal";
     private static ReadOnlySpan<byte> Magic => "KAPELWAL"u8;
@@ -39,7 +41,7 @@ internal static class Segment
         return head;
     }
 
-    /// <summary>Refuses a head that is not that of the named segment in a version we can read.</summary>
+    /// <summary>Throws unless the header is intact, has a known version and names this segment.</summary>
     public static void CheckHead(ReadOnlySpan<byte> bytes, string file, ulong number)
     {
         if (bytes.Length < HeadBytes || !bytes[..8].SequenceEqual(Magic))
@@ -65,8 +67,8 @@ internal static class Segment
         }
     }
 
-    /// <summary>A file of zeros on the disk, so that later flushes write data only and no metadata of the file system.</summary>
-    /// <param name="rest">Called between steps, so that others can use the disk; null when somebody waits for this.</param>
+    /// <summary>Creates a flushed file of zeros, so that later flushes write only data and no file system metadata.</summary>
+    /// <param name="rest">Called between steps to throttle the writing; null when a writer waits for the file.</param>
     public static void MakeZeroed(IDisk disk, string path, long length, Action? rest = null)
     {
         using IDiskFile file = disk.Open(path, DiskOpen.Create);

@@ -1,7 +1,7 @@
 namespace Kapell.Storage.Wal;
 
-/// <summary>Reads all segments at start, cuts a torn end, and refuses damage anywhere else.</summary>
-/// <param name="mends">Whether a torn end is cleared on the disk; otherwise it is only reported.</param>
+/// <summary>Replays all segments at startup, discards a torn write at the end, and throws on damage anywhere else.</summary>
+/// <param name="mends">True to zero a torn write on disk, false to only report it.</param>
 internal sealed class WalReplay(IDisk disk, string directory, WalOptions options, Action<WalRecord> replay, bool mends = true)
 {
     private string? _tornFile;
@@ -10,7 +10,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
     private long _records;
     private long _bytes;
 
-    /// <summary>The segments found, oldest first, and where the last one ends.</summary>
+    /// <summary>The segments found, oldest first.</summary>
     public List<WalSegmentInfo> Segments { get; } = [];
 
     public long EndOffset { get; private set; } = Segment.HeadBytes;
@@ -54,7 +54,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
                 break;
             }
 
-            // A copy, so that the caller may keep it without holding the whole segment.
+            // Copy the payload, so the caller can keep it without retaining the whole segment.
             byte[] payload = bytes.AsSpan(record.PayloadOffset, record.PayloadBytes).ToArray();
             info.TagMax = Math.Max(info.TagMax, record.Tag);
             replay(new WalRecord(record.Type, record.Tag, payload));
@@ -90,7 +90,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         string what = state == RecordState.BadPayload ? "the checksum of the record does not match" : "this is no head of a record";
         if (!isLast)
         {
-            // A segment is flushed before the next one is begun.
+            // A segment is flushed before the next one is created, so only the last can be torn.
             throw new CorruptLogException(file, offset, what + ", and later segments follow");
         }
 
@@ -123,7 +123,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
     }
 }
 
-/// <summary>The facts that are needed to release a segment.</summary>
+/// <summary>A segment's number and its highest tag, which decides when it can be released.</summary>
 internal sealed class WalSegmentInfo(ulong number)
 {
     public ulong Number { get; } = number;

@@ -4,15 +4,15 @@ using Kapell.Base;
 namespace Kapell.Storage.Wal;
 
 /// <summary>
-/// The log of what must survive: opaque checked records in segments of zeros. <see cref="Append"/> writes, <see cref="Sync"/> makes
-/// certain; many appends may share one sync. One thread at a time, except <see cref="PrepareSpare"/>, which may run beside it.
-/// After a failure every call fails the same way: the process must stop and replay.
+/// The write-ahead log: opaque, checksummed records in preallocated, zeroed segments. <see cref="Append"/> writes and <see cref="Sync"/>
+/// makes durable; many appends can share one sync. Not thread-safe, except that <see cref="PrepareSpare"/> may run concurrently. After an
+/// I/O failure every call throws the same exception: the process must stop and replay.
 /// </summary>
 public sealed class WriteAheadLog : IDisposable
 {
     private const string TemporaryExtension = ".tmp";
 
-    // A new member waits for its zeros; the next segment is made beside the writes.
+    // The first segment is small because a new member's startup waits for it to be zeroed; later ones are prepared in the background.
     private const int FirstSegmentBytes = 2 << 20;
 
     private readonly IDisk _disk;
@@ -21,12 +21,12 @@ public sealed class WriteAheadLog : IDisposable
     private readonly List<WalSegmentInfo> _segments;
     private readonly Lock _spareLock = new(); // Guards the spare file and the flag below.
     private bool _hasSpare;
-    private bool _isSpareAwaited; // Nobody rests any more.
+    private bool _isSpareAwaited; // True while a writer waits for the spare segment: its preparation is no longer throttled.
     private IDiskFile _file;
     private long _fileBytes;
     private long _offset;
     private long _synced;
-    private bool _isZeroed; // By us, so that the file system has a place on the disk for all of it.
+    private bool _isZeroed; // True if this process zeroed the current segment, so all its blocks are allocated.
     private byte[] _buffer = new byte[64 * 1024];
     private int _buffered;
     private ExceptionDispatchInfo? _failure;
@@ -37,7 +37,7 @@ public sealed class WriteAheadLog : IDisposable
         _segments = replay.Segments;
         if (_segments.Count == 0)
         {
-            // Small as the first segment is, a disk that has no room for the second is too small to start on.
+            // Refuse to start on a disk that has room for the small first segment but not for a full-sized second one.
             if (disk.FreeBytes(directory) < options.SegmentBytes)
             {
                 throw new DiskFullException(PathOf(1), "write");
@@ -54,20 +54,19 @@ public sealed class WriteAheadLog : IDisposable
         _offset = _synced = replay.EndOffset;
     }
 
+    /// <summary>The result of the replay when the log was opened.</summary>
     public WalRecovery Recovery { get; }
 
-    /// <summary>Time to think of the next segment. Of the writing thread.</summary>
+    /// <summary>True when it is time to prepare the next segment. Read it only on the writing thread.</summary>
     public bool IsHalfFull => _offset > _fileBytes / 2;
 
-    /// <summary>Segments begun since the log was opened.</summary>
+    /// <summary>The number of segments created since the log was opened.</summary>
     public int SegmentsBegun { get; private set; }
 
     /// <summary>The number of segment files.</summary>
     public int SegmentCount => _segments.Count;
 
-    /// <summary>
-    /// Opens the log of a directory (created if missing) and gives every record in it to <paramref name="replay"/>, in order.
-    /// </summary>
+    /// <summary>Opens the log in a directory (created if missing) and passes every record to <paramref name="replay"/>, in order.</summary>
     /// <exception cref="CorruptLogException">A record before the end is damaged.</exception>
     public static WriteAheadLog Open(IDisk disk, string directory, WalOptions options, Action<WalRecord> replay)
     {
@@ -83,12 +82,12 @@ public sealed class WriteAheadLog : IDisposable
         return new WriteAheadLog(disk, directory, options, reader, recovery);
     }
 
-    /// <summary>Gives every record of a log that nobody writes, and changes nothing: a torn end is left as it is and reported.</summary>
+    /// <summary>Replays a log that no process is writing, without changing it: a torn write at the end is only reported.</summary>
     /// <exception cref="CorruptLogException">A record before the end is damaged, or a segment is missing.</exception>
     public static WalRecovery Read(IDisk disk, string directory, WalOptions options, Action<WalRecord> replay) =>
         new WalReplay(disk, directory, options, replay, mends: false).Run();
 
-    /// <summary>Writes the records; they are certain after the next <see cref="Sync"/>.</summary>
+    /// <summary>Writes the records; they are durable after the next <see cref="Sync"/>.</summary>
     public void Append(IReadOnlyList<WalRecord> batch) => Guarded(() =>
     {
         foreach (WalRecord record in batch)
@@ -107,12 +106,12 @@ public sealed class WriteAheadLog : IDisposable
         WriteBuffer();
     });
 
-    /// <summary>Returns when all that was appended is on the disk.</summary>
+    /// <summary>Makes all appended records durable.</summary>
     public void Sync() => Guarded(Flush);
 
     /// <summary>
-    /// Deletes the segments at the beginning that hold no record with a tag at or above this one: a checkpoint has all of them. The
-    /// segment being written always stays.
+    /// Deletes the oldest segments whose records all have a tag below this one, which a checkpoint must cover, and returns their number.
+    /// The current segment always stays.
     /// </summary>
     public int ReleaseBelow(ulong tag)
     {
@@ -127,8 +126,8 @@ public sealed class WriteAheadLog : IDisposable
     }
 
     /// <summary>
-    /// As <see cref="ReleaseBelow"/>, but one segment; null without one. The segment leaves the log, and the caller deletes the file
-    /// whenever it likes. <see cref="Open"/> deletes one that is left.
+    /// Removes one segment as <see cref="ReleaseBelow"/> does, but only renames its file and returns the path for the caller to delete;
+    /// null if no segment can be released. <see cref="Open"/> deletes leftover files.
     /// </summary>
     public string? ReleaseOne(ulong tag)
     {
@@ -137,11 +136,12 @@ public sealed class WriteAheadLog : IDisposable
         {
             if (_segments.Count > 1 && _segments[0].TagMax < tag)
             {
-                // The newest segment repeats some records of the older ones. They must be on the disk before the older ones go.
+                // The newest segment repeats records of older ones (SegmentHead). Those copies must be durable before the originals are
+                // deleted.
                 Flush();
                 string path = PathOf(_segments[0].Number);
                 _disk.Rename(path, path + TemporaryExtension);
-                // One after another, or a crash could keep an older one and lose a newer one: a gap.
+                // Flush after each rename, or a crash could keep an older segment and drop a newer one, leaving a gap.
                 _disk.SyncDirectory(_directory);
                 _segments.RemoveAt(0);
                 released = path + TemporaryExtension;
@@ -150,8 +150,8 @@ public sealed class WriteAheadLog : IDisposable
         return released;
     }
 
-    /// <summary>Makes the next segment ahead of time, so that no write has to wait for 64 MiB of zeros. From any thread.</summary>
-    /// <param name="rest">Called now and then, unless a write waits for the segment already.</param>
+    /// <summary>Preallocates the next segment, so that no append waits for a whole segment to be zeroed. Thread-safe.</summary>
+    /// <param name="rest">Called between steps to throttle the work, unless an append already waits for the segment.</param>
     public void PrepareSpare(Action? rest = null)
     {
         lock (_spareLock)
@@ -172,7 +172,7 @@ public sealed class WriteAheadLog : IDisposable
         }
     }
 
-    /// <summary>Gives back what a failed <see cref="PrepareSpare"/> left. From any thread.</summary>
+    /// <summary>Deletes the partial file that a failed <see cref="PrepareSpare"/> left. Thread-safe.</summary>
     public void ForgetSpare()
     {
         lock (_spareLock)
@@ -185,6 +185,7 @@ public sealed class WriteAheadLog : IDisposable
         }
     }
 
+    /// <summary>Closes the current segment without flushing it.</summary>
     public void Dispose() => _file.Dispose();
 
     private void Flush()
@@ -197,7 +198,7 @@ public sealed class WriteAheadLog : IDisposable
             }
             else
             {
-                // A copy of the files may have holes in place of the zeros.
+                // A segment from before the start may be a sparse copy, so its metadata must be flushed too.
                 _file.Flush();
             }
 
@@ -234,16 +235,16 @@ public sealed class WriteAheadLog : IDisposable
 
         if (_buffer.Length > 4 * 1024 * 1024)
         {
-            // One large record must not hold its memory for ever.
+            // Shrink the buffer, so one large record does not keep it large for ever.
             _buffer = new byte[64 * 1024];
         }
     }
 
-    /// <summary>Ends this segment and begins the next one, with room for a record of this size behind its head.</summary>
+    /// <summary>Closes the current segment and starts the next, with room for a record of this size after its head records.</summary>
     private void Cut(long recordBytes)
     {
         WriteBuffer();
-        // Before a later segment exists, or replay could not tell a torn end from damage.
+        // Flush before the next segment exists, or replay could not distinguish a torn write from corruption.
         _file.Flush();
         _file.Dispose();
         IReadOnlyList<WalRecord> head = _options.SegmentHead?.Invoke() ?? [];
