@@ -1,6 +1,6 @@
 namespace Kapell.Mvcc;
 
-/// <summary>Byte strings as dictionary keys, found by span.</summary>
+/// <summary>Compares byte arrays by content, so they can be dictionary keys that are looked up by span.</summary>
 internal sealed class BytesComparer : IEqualityComparer<byte[]>, IAlternateEqualityComparer<ReadOnlySpan<byte>, byte[]>
 {
     public static BytesComparer Instance { get; } = new();

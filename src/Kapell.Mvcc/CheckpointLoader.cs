@@ -2,14 +2,14 @@ using System.Buffers.Binary;
 
 namespace Kapell.Mvcc;
 
-/// <summary>Builds a store from what <see cref="CheckpointSource"/> wrote.</summary>
+/// <summary>Loads an <see cref="MvccStore"/> from the bytes that <see cref="CheckpointSource"/> wrote.</summary>
 public static class CheckpointLoader
 {
     private const int RecordBytesMax = 0x3FFF_FFFF;
 
-    /// <summary>Reads up to the end mark and no further.</summary>
-    /// <param name="beside">The store's, and used while it is read too; null: one after the other.</param>
-    /// <exception cref="InvalidDataException">The bytes are not a checkpoint, or end too early.</exception>
+    /// <summary>Loads the store, reading the input up to the checkpoint's end mark and no further.</summary>
+    /// <param name="beside">Runs background work for the store, also while it is loaded; null for none.</param>
+    /// <exception cref="InvalidDataException">The bytes are not a checkpoint, or are truncated.</exception>
     public static MvccStore Load(Stream input, Func<Action, Task>? beside = null)
     {
         MvccStore store = new(beside);
@@ -38,7 +38,7 @@ public static class CheckpointLoader
         input.ReadExactly(header);
         if (!header[..8].SequenceEqual(CheckpointSource.Magic))
         {
-            throw new FormatException("it does not begin as a checkpoint of this version does");
+            throw new FormatException("the magic number or format version is unknown");
         }
 
         store.RestoreBegin(BinaryPrimitives.ReadInt64LittleEndian(header[8..]), BinaryPrimitives.ReadInt64LittleEndian(header[16..]));
@@ -50,7 +50,7 @@ public static class CheckpointLoader
             long ttl = BinaryPrimitives.ReadInt64LittleEndian(lease[8..]);
             if (id == 0 || ttl <= 0 || !store.Leases.Grant(id, ttl, now: 0))
             {
-                throw new FormatException($"lease {id:x} of {ttl} s stands in it twice, or is none");
+                throw new FormatException($"lease {id:x} of {ttl} s is a duplicate or invalid");
             }
         }
     }
@@ -77,7 +77,9 @@ public static class CheckpointLoader
         }
     }
 
-    /// <summary>Takes memory as the bytes come. It does not trust a length that may be damaged.</summary>
+    /// <summary>
+    /// Reads <paramref name="length"/> bytes, growing the buffer only as data arrives, because the length may be corrupt.
+    /// </summary>
     private static void ReadInto(ref byte[] buffer, int length, Stream input)
     {
         for (int have = 0; have < length;)

@@ -5,10 +5,10 @@ using Kapell.Base;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// The store at one revision as a stream of bytes, made in pieces. First the numbers and leases; then, in key order, the newest
-/// record of each key below the compacted revision; then every change since, in order; then a zero length. Each record is its
-/// length (4 bytes with two flags), its place within its revision (4) and its bytes. <see
-/// cref="WriteNext"/> needs what a reader needs; ending needs the owner.
+/// Serializes the store at one revision incrementally, while writes continue. Format: a header with revisions and leases; then, in key
+/// order, each key's newest record below the compacted revision; then every change since, in order; then a zero length. A record is its
+/// length (4 bytes, including two flags), its sub-revision (4) and its bytes. Call <see cref="WriteNext"/> as a reader of the store and
+/// <see cref="End"/> as its writer.
 /// </summary>
 public sealed unsafe class CheckpointSource
 {
@@ -44,11 +44,13 @@ public sealed unsafe class CheckpointSource
         Ended,
     }
 
+    /// <summary>The store's revision when the checkpoint began.</summary>
     public long Revision { get; }
 
+    /// <summary>The store's compacted revision when the checkpoint began.</summary>
     public long CompactRevision => _compactRevision;
 
-    /// <summary>Writes about <paramref name="budget"/> bytes more; false when all is written.</summary>
+    /// <summary>Writes about <paramref name="budget"/> more bytes; false once everything is written.</summary>
     public bool WriteNext(IBufferWriter<byte> output, int budget)
     {
         Check.That(_stage != Stage.Ended);
@@ -69,7 +71,7 @@ public sealed unsafe class CheckpointSource
         }
     }
 
-    /// <summary>To be called by the owner of the store, whether or not all was written.</summary>
+    /// <summary>Unpins the store. The store's writer must call this, whether or not the checkpoint was completed.</summary>
     public void End()
     {
         Check.That(_stage != Stage.Ended);

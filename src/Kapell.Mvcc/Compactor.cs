@@ -3,9 +3,10 @@ using Kapell.Base;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Frees what a compaction made unreachable, in steps. It walks the changes up to the compacted revision: only a change in the log can have
-/// superseded a revision, so the work grows with the changes, not with the keys. Then it empties pages that are mostly dead, and others
-/// while too much is dead in all. A tombstone at exactly the compacted revision stays, for watchers that may still start there.
+/// Incrementally frees the records that a compaction made unreachable. It walks the revision log up to the compacted revision: only a
+/// logged change can have superseded a record, so the work is proportional to the changes, not the keys. Then it evacuates pages that are
+/// mostly dead, and others while there is too much dead space overall. A tombstone at exactly the compacted revision is kept, because a
+/// watch may still start there.
 /// </summary>
 internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, RevisionLog log)
 {
@@ -20,25 +21,25 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
 
     public long CompactRevision { get; private set; }
 
-    /// <summary>Changes that compactions have left behind them are still to be looked at.</summary>
+    /// <summary>True while compacted changes remain to be pruned from the index.</summary>
     public bool IsPruning => _pruning || CompactRevision > _target;
 
-    /// <summary>Of changes before this revision some may be freed.</summary>
+    /// <summary>Changes before this revision may already be freed.</summary>
     public long FreedBelow => _target;
 
-    /// <summary>Pages are being emptied that are mostly alive: there is time.</summary>
+    /// <summary>True while mostly live pages are evacuated, which is not urgent.</summary>
     public bool IsTidying { get; private set; }
 
     /// <summary>Records freed since the store was opened.</summary>
     public long Freed { get; private set; }
 
-    /// <summary>While somebody reads the store bit by bit (a checkpoint), nothing is freed.</summary>
+    /// <summary>The number of incremental readers, such as a checkpoint. Nothing is freed while it is above zero.</summary>
     public int Pins => Volatile.Read(ref _pins);
 
-    /// <summary>Called by a reader of the store, or by the owner.</summary>
+    /// <summary>Suspends freeing. A reader or the writer of the store may call it.</summary>
     public void Pin() => Interlocked.Increment(ref _pins);
 
-    /// <summary>By the owner.</summary>
+    /// <summary>Ends one <see cref="Pin"/>. Only the store's writer may call it.</summary>
     public void Unpin() => Interlocked.Decrement(ref _pins);
 
     public void Begin(long revision)
@@ -49,7 +50,7 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
 
     public void Restore(long revision) => CompactRevision = _target = revision;
 
-    /// <param name="upTo">Nothing of a later compaction is begun.</param>
+    /// <param name="upTo">The highest compacted revision that may be pruned in this step.</param>
     public bool Step(int budget, long upTo)
     {
         if (Pins > 0)
@@ -80,7 +81,7 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
         {
             LogItem item = log[_next];
 
-            // Its own record is alive: only what is older than the change at hand, or a tombstone at hand, is released below.
+            // The change's own record is still readable: only older records, or the change itself if it is a tombstone, are released below.
             bool found = index.TryFind(KeyValueRecord.KeyOf(RecordPages.Read(item.Address)), out KeyCursor cursor);
             Check.That(found);
             KeyEntry* entry = index.At(cursor);

@@ -3,16 +3,16 @@ using Kapell.Base;
 
 namespace Kapell.Mvcc;
 
-/// <summary>One change: its revision, and where its record lies.</summary>
+/// <summary>One change: its revision and the address of its record.</summary>
 internal readonly record struct FoundRevision(long Main, uint Sub, RecordAddress Address);
 
 /// <summary>
-/// Changes found in any order and then put into that of revisions. Outside the collected heap, which would give back 240 MB of ten million
-/// of them in one pause. Used once: add, arrange, read, dispose.
+/// Collects changes in any order and sorts them by revision. Uses unmanaged memory, because the GC would release the 240 MB of ten million
+/// changes in one pause. Single use: add, arrange, read, dispose.
 /// </summary>
 internal sealed unsafe class FoundRevisions : IDisposable
 {
-    // Nothing is copied while they are found, because the store must hold still then.
+    // Chunks avoid copying as the list grows: writers are blocked while changes are collected.
     private const int ChunkItems = 1 << 16;
 
     private readonly List<nint> _chunks = [];
@@ -22,7 +22,7 @@ internal sealed unsafe class FoundRevisions : IDisposable
 
     public int Count { get; private set; }
 
-    /// <summary>They are in order, and not freed.</summary>
+    /// <summary>True after <see cref="Arrange"/> and until disposal.</summary>
     public bool IsArranged => _arranged != null;
 
     public FoundRevision this[int index]
@@ -47,7 +47,7 @@ internal sealed unsafe class FoundRevisions : IDisposable
         Count = checked(Count + 1);
     }
 
-    /// <summary>Forgets what was added.</summary>
+    /// <summary>Discards all added changes.</summary>
     public void Clear()
     {
         Check.That(!IsArranged);
@@ -55,7 +55,7 @@ internal sealed unsafe class FoundRevisions : IDisposable
         Count = 0;
     }
 
-    /// <summary>Puts them in the order of revisions: takes long.</summary>
+    /// <summary>Sorts the changes by revision. Slow, so do not hold the store's lock.</summary>
     public void Arrange()
     {
         Check.That(!_isDisposed && !IsArranged);
@@ -66,7 +66,7 @@ internal sealed unsafe class FoundRevisions : IDisposable
             int items = i < _chunks.Count - 1 ? ChunkItems : _inLast;
             new ReadOnlySpan<FoundRevision>((void*)_chunks[i], items).CopyTo(all[(i * ChunkItems)..]);
 
-            // At once, so that they are never there twice.
+            // Free each chunk as soon as it is copied, so the peak memory does not double.
             NativeMemory.Free((void*)_chunks[i]);
         }
 

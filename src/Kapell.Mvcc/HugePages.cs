@@ -4,12 +4,12 @@ using Kapell.Base;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Memory outside the collected heap that begins at a multiple of <see cref="Bytes"/>. Linux is asked to use huge pages for it: else each
-/// read somewhere in gigabytes waits until the processor has walked the page tables. This is only advice, and everything works without it.
+/// Allocates unmanaged memory aligned to <see cref="Bytes"/>. On Linux it can ask for transparent huge pages, because random reads across
+/// gigabytes would otherwise each miss the TLB. That is only advice; everything works without it.
 /// </summary>
 internal static unsafe partial class HugePages
 {
-    /// <summary>A huge page of x86-64 and of arm64 with pages of 4 KiB.</summary>
+    /// <summary>The size of a huge page on x86-64, and on arm64 with 4 KiB pages.</summary>
     public const int Bytes = 2 << 20;
 
     private const int AdviseHugePage = 14;
@@ -17,9 +17,8 @@ internal static unsafe partial class HugePages
     private const int ReadAndWrite = 3;
     private const int PrivateAnonymous = 0x22;
 
-    /// <summary>Freed by <see cref="Free"/>.</summary>
-    /// <remarks>Not from malloc on Linux: glibc keeps freed blocks of this size for the next ones, so a
-    /// store that was compacted would never shrink.</remarks>
+    /// <summary>Allocates aligned memory, to be released with <see cref="Free"/>.</summary>
+    /// <remarks>Uses mmap on Linux: glibc's malloc caches freed blocks of this size, so a compacted store would never shrink.</remarks>
     public static void* Allocate(nuint bytes, bool advise)
     {
         if (!Platform.IsLinux)
@@ -31,7 +30,7 @@ internal static unsafe partial class HugePages
         nint from = Map(null, size + Bytes, ReadAndWrite, PrivateAnonymous, -1, 0);
         if (from == -1)
         {
-            throw new InsufficientMemoryException($"the system has no {size >> 20} MiB for records");
+            throw new InsufficientMemoryException($"cannot allocate {size >> 20} MiB for records: mmap failed");
         }
 
         nuint begin = ((nuint)from + Bytes - 1) & ~(nuint)(Bytes - 1), before = begin - (nuint)from;
@@ -45,7 +44,7 @@ internal static unsafe partial class HugePages
         return (void*)begin;
     }
 
-    /// <param name="bytes">As many as were asked for.</param>
+    /// <param name="bytes">The size that was passed to <see cref="Allocate"/>.</param>
     public static void Free(void* memory, nuint bytes)
     {
         if (Platform.IsLinux)
@@ -58,7 +57,7 @@ internal static unsafe partial class HugePages
         }
     }
 
-    /// <summary>The kernel maps whole pages.</summary>
+    /// <summary>Rounds a size up to whole system pages, as mmap does.</summary>
     private static nuint Mapped(nuint bytes)
     {
         nuint page = (nuint)Environment.SystemPageSize;
@@ -67,7 +66,7 @@ internal static unsafe partial class HugePages
 
     private static void Unmap(void* start, nuint bytes)
     {
-        // A process may have 65,530 mappings, and a hole in one makes two. Beyond that the memory goes back, and its addresses stay taken.
+        // munmap fails if splitting a mapping would exceed vm.max_map_count (65,530). Then release the memory and leak the addresses.
         if (bytes > 0 && UnmapPages(start, bytes) != 0)
         {
             _ = Advise(start, bytes, AdviseDontNeed);

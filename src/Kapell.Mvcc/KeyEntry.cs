@@ -12,9 +12,9 @@ internal struct RevisionItem
 }
 
 /// <summary>
-/// A key's revisions, oldest first, in unmanaged memory: 24 bytes while there is one revision, the usual case, and a second block when
-/// there are more. The key itself, and all else about it, stands in the records: with millions of keys a second copy would be a fifth of
-/// the memory. The address of an entry is stable until it is freed.
+/// The revisions of one key, oldest first, in unmanaged memory: 24 bytes for the usual single revision, plus an overflow block when there
+/// are more. The key's bytes are only in its records: with millions of keys a second copy would cost a fifth of the memory. The address of
+/// an entry is stable until it is freed.
 /// </summary>
 internal unsafe struct KeyEntry
 {
@@ -22,8 +22,8 @@ internal unsafe struct KeyEntry
     private int _capacity;
 
     /// <summary>
-    /// The revision while there is room for one; else in <see cref="RevisionItem.Main"/> the address of the second block, and in place of
-    /// the address the number of revisions at its beginning that were forgotten.
+    /// With capacity 1, the only revision. Otherwise <see cref="RevisionItem.Main"/> holds the address of the overflow block, and the
+    /// address field holds the number of dropped revisions at the start of that block.
     /// </summary>
     private RevisionItem _inline;
 
@@ -33,7 +33,7 @@ internal unsafe struct KeyEntry
 
     public readonly RevisionItem Newest => Items[Count - 1];
 
-    /// <summary>Bytes of the second block.</summary>
+    /// <summary>The size of the overflow block in bytes; zero without one.</summary>
     public readonly long BlockBytes => _capacity > 1 ? _capacity * (long)sizeof(RevisionItem) : 0;
 
     private readonly RevisionItem* Block => (RevisionItem*)_inline.Main;
@@ -47,7 +47,7 @@ internal unsafe struct KeyEntry
     public static void Initialize(KeyEntry* entry, RevisionItem item) =>
         *entry = new KeyEntry { Count = 1, _capacity = 1, _inline = item };
 
-    /// <summary>Frees the second block; the entry itself is its owner's.</summary>
+    /// <summary>Frees the overflow block, but not the entry itself.</summary>
     public static void FreeBlock(KeyEntry* entry)
     {
         if (entry->_capacity > 1)
@@ -65,7 +65,7 @@ internal unsafe struct KeyEntry
         }
         else if (entry->_capacity > 1 && entry->Forgotten + entry->Count == entry->_capacity)
         {
-            // A quarter of the block is free afterwards, or half: so many more come before anything is moved again.
+            // Shift in place if that frees a quarter of the block, else double it: either way appends stay amortized O(1).
             Move(entry, entry->Forgotten >= entry->_capacity / 4 ? entry->_capacity : entry->_capacity * 2);
         }
 
@@ -73,8 +73,8 @@ internal unsafe struct KeyEntry
     }
 
     /// <summary>
-    /// Forgets the oldest <paramref name="count"/> revisions; one must stay. A compaction forgets those of a key one by one: what is left
-    /// may not be moved each time, or a key with a million revisions would hold everybody up for an hour.
+    /// Drops the oldest <paramref name="count"/> revisions; at least one must remain. Compaction drops a key's revisions one by one, so the
+    /// rest is not shifted each time: for a key with a million revisions that would block the store for an hour.
     /// </summary>
     public static void DropOldest(KeyEntry* entry, int count)
     {
@@ -120,7 +120,7 @@ internal unsafe struct KeyEntry
         return low;
     }
 
-    /// <summary>Into a block of this many, from its beginning on.</summary>
+    /// <summary>Moves the revisions to the start of a block with this capacity.</summary>
     private static void Move(KeyEntry* entry, int capacity)
     {
         Check.That(capacity > 1 && entry->Count <= capacity);
@@ -141,7 +141,7 @@ internal unsafe struct KeyEntry
     }
 
     /// <summary>
-    /// The index of a change that is there. A key may have several in one revision: deleted and put again by one transaction.
+    /// The index of a change, which must exist. A key can have several changes in one revision, if a transaction deletes and puts it.
     /// </summary>
     public static int IndexOf(KeyEntry* entry, LogItem change)
     {

@@ -3,7 +3,8 @@ using System.Runtime.InteropServices;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Entries in unmanaged blocks of about 64 KiB. An allocation for each would cost a third more. A free entry holds the address of the next.
+/// Allocates <see cref="KeyEntry"/> values from unmanaged blocks of about 64 KiB; separate allocations would need a third more memory. Free
+/// entries form a linked list.
 /// </summary>
 internal sealed unsafe class KeyEntryPool : IDisposable
 {

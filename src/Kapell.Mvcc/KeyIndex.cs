@@ -1,6 +1,6 @@
 namespace Kapell.Mvcc;
 
-/// <summary>A place in a <see cref="KeyIndex"/>; valid until the index is changed.</summary>
+/// <summary>A position in a <see cref="KeyIndex"/>; valid until the index is changed.</summary>
 internal struct KeyCursor
 {
     public int Branch;
@@ -13,9 +13,9 @@ internal struct KeyCursor
 }
 
 /// <summary>
-/// The keys in byte order: a B+tree of height three. Leaves of up to 128 keys hang on branches of up to 256 leaves, and these on a root
-/// as wide as it must be: with ten million keys some hundreds of branches, which stay in the processor's caches. No leaf and no branch is
-/// ever empty. Owns its entries; a key is read from its newest record, which must stay as long as its entry.
+/// The index of all keys in byte order: a B+tree of height three. Leaves hold up to 128 keys, branches up to 256 leaves, and the root any
+/// number of branches: a few hundred for ten million keys, which stay in the CPU caches. No leaf or branch is ever empty. The index owns
+/// its entries. A key's bytes are read from its newest record, which must live as long as the entry.
 /// </summary>
 internal sealed unsafe class KeyIndex : IDisposable
 {
@@ -28,10 +28,10 @@ internal sealed unsafe class KeyIndex : IDisposable
 
     public long Count { get; private set; }
 
-    /// <summary>Keys that are not deleted.</summary>
+    /// <summary>The number of keys whose newest revision is not a tombstone.</summary>
     public long LiveCount { get; private set; }
 
-    /// <summary>Bytes of all entries.</summary>
+    /// <summary>The memory used by all entries, in bytes.</summary>
     public long Bytes { get; private set; }
 
     /// <summary>The bytes of an entry's key; valid until its newest record is released.</summary>
@@ -39,7 +39,7 @@ internal sealed unsafe class KeyIndex : IDisposable
 
     public KeyEntry* Find(ReadOnlySpan<byte> key) => TryFind(key, out KeyCursor cursor) ? At(cursor) : null;
 
-    /// <summary>Where the key is, or where it belongs.</summary>
+    /// <summary>Finds the key's position; if it is absent, returns false and the position at which to insert it.</summary>
     public bool TryFind(ReadOnlySpan<byte> key, out KeyCursor cursor)
     {
         cursor = default;
@@ -55,7 +55,7 @@ internal sealed unsafe class KeyIndex : IDisposable
         return found;
     }
 
-    /// <summary>A new key at the place that <see cref="TryFind"/> gave for it.</summary>
+    /// <summary>Inserts a new key at the position that <see cref="TryFind"/> returned for it.</summary>
     public KeyEntry* Insert(KeyCursor at, RevisionItem first)
     {
         KeyEntry* entry = _entries.Take();
@@ -92,8 +92,8 @@ internal sealed unsafe class KeyIndex : IDisposable
         Bytes += entry->BlockBytes;
     }
 
-    /// <summary>For a store being read: one more revision of a key, or its first.</summary>
-    /// <exception cref="FormatException">The key has a later change already.</exception>
+    /// <summary>Adds a revision of a key while a store is loaded, inserting the key if it is new.</summary>
+    /// <exception cref="FormatException">The key already has a later revision.</exception>
     public void Restore(ReadOnlySpan<byte> key, RevisionItem item)
     {
         if (!TryFind(key, out KeyCursor cursor))
@@ -105,7 +105,7 @@ internal sealed unsafe class KeyIndex : IDisposable
         KeyEntry* entry = At(cursor);
         if (entry->Newest.Main > item.Main)
         {
-            throw new FormatException($"a change of revision {item.Main} stands behind a later one of the same key");
+            throw new FormatException($"a change of revision {item.Main} follows a later one of the same key");
         }
 
         Append(entry, item);
@@ -140,7 +140,7 @@ internal sealed unsafe class KeyIndex : IDisposable
         _entries.Return(entry);
     }
 
-    /// <summary>The first key not before <paramref name="key"/>.</summary>
+    /// <summary>The position of the first key that is not less than <paramref name="key"/>.</summary>
     public KeyCursor LowerBound(ReadOnlySpan<byte> key)
     {
         TryFind(key, out KeyCursor cursor);
@@ -149,7 +149,7 @@ internal sealed unsafe class KeyIndex : IDisposable
     }
 
     /// <summary>
-    /// Where a range ends that begins at <paramref name="start"/>. End: empty for the one key, a zero byte for all that follow.
+    /// The position after the last key of the range that begins at <paramref name="start"/>, in the notation of <see cref="KeyRange"/>.
     /// </summary>
     public KeyCursor EndOf(KeyCursor start, ReadOnlySpan<byte> key, ReadOnlySpan<byte> end)
     {
@@ -215,11 +215,12 @@ internal sealed unsafe class KeyIndex : IDisposable
     private static int Lives(KeyEntry* entry) => entry->Newest.Address.IsTombstone ? 0 : 1;
 
     /// <summary>
-    /// How many stay when a full node is parted: half, or all when keys come in rising order, so that such nodes stay full.
+    /// The number of items that stay in a full node when it is split: half, or all but one when appending, so sequential inserts leave full
+    /// nodes.
     /// </summary>
     private static int Keep(int count, int insertingAt) => insertingAt == count ? count - 1 : count / 2;
 
-    /// <summary>From behind the last key of a leaf to the first of the next.</summary>
+    /// <summary>Moves a cursor that is past the last key of a leaf to the first key of the next leaf.</summary>
     private void Settle(ref KeyCursor cursor)
     {
         if (cursor.Branch >= _root.Count || cursor.Slot < _root[cursor.Branch][cursor.Leaf].Count)
@@ -235,7 +236,7 @@ internal sealed unsafe class KeyIndex : IDisposable
         }
     }
 
-    /// <summary>The leaf at the cursor, parted if it was full; the cursor follows the place it named.</summary>
+    /// <summary>Returns the leaf at the cursor, first splitting it if it is full and adjusting the cursor.</summary>
     private KeyRun LeafWithRoom(ref KeyCursor at)
     {
         Level<KeyRun> branch = _root[at.Branch];
@@ -284,7 +285,7 @@ internal sealed unsafe class KeyIndex : IDisposable
         }
     }
 
-    /// <summary>The leaf at the cursor has another first key.</summary>
+    /// <summary>Updates the parents after the first key of the leaf at the cursor has changed.</summary>
     private void BeginsWith(in KeyCursor at, KeyEntry* first)
     {
         _root[at.Branch].BeginsWith(at.Leaf, first);
@@ -294,7 +295,7 @@ internal sealed unsafe class KeyIndex : IDisposable
         }
     }
 
-    /// <summary>Nodes in the order of their keys, and the first entry of each.</summary>
+    /// <summary>An inner node of the tree: its children in key order, and the first entry of each.</summary>
     private sealed class Level<T> : IDisposable
         where T : class
     {
@@ -312,7 +313,7 @@ internal sealed unsafe class KeyIndex : IDisposable
 
         public T this[int at] => _nodes[at];
 
-        /// <summary>The last node whose first key is not after the key; without one, the first node.</summary>
+        /// <summary>The last child whose first key is not greater than the key; the first child if there is none.</summary>
         public int ChildOf(ReadOnlySpan<byte> key)
         {
             int slot = _firsts.LowerBound(key, out bool found);

@@ -4,13 +4,13 @@ using System.Runtime.InteropServices;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Entries in key order. Beside each stand four bytes of its key, those after the prefix that all keys here share, so that a search
-/// visits the memory of a key only where these are equal: in a store of millions of keys each visit waits for memory twice.
-/// The prefix grows when a run is parted and shrinks when a key comes that has it not. Owns no entry.
+/// A sorted array of index entries, which it does not own. For each entry it caches the four key bytes after the prefix that all its keys
+/// share, so a search reads a full key only when those bytes are equal: with millions of keys each such read costs two cache misses. The
+/// prefix grows when the array is split, and shrinks when a key without it is inserted.
 /// </summary>
 internal sealed unsafe class KeyRun : IDisposable
 {
-    /// <summary>Keys may be long; more of a prefix than this helps nobody.</summary>
+    /// <summary>The limit on the cached common prefix; a longer one brings no benefit.</summary>
     private const int PrefixBytesMax = 256;
 
     private nint* _entries;
@@ -18,14 +18,16 @@ internal sealed unsafe class KeyRun : IDisposable
     private byte[] _prefix = [];
     private int _capacity;
 
-    /// <param name="capacity">Entries there is room for at first.</param>
+    /// <param name="capacity">The initial capacity in entries.</param>
     public KeyRun(int capacity) => Allocate(capacity);
 
     public int Count { get; private set; }
 
     public KeyEntry* this[int slot] => (KeyEntry*)_entries[slot];
 
-    /// <summary>The first slot whose key is not before <paramref name="key"/>; <paramref name="found"/> when it is the key.</summary>
+    /// <summary>
+    /// The first slot whose key is not less than <paramref name="key"/>; <paramref name="found"/> is true for an exact match.
+    /// </summary>
     public int LowerBound(ReadOnlySpan<byte> key, out bool found)
     {
         found = false;
@@ -67,7 +69,7 @@ internal sealed unsafe class KeyRun : IDisposable
         Replace(slot, entry);
     }
 
-    /// <summary>Another entry at a slot; that which was there is not looked at.</summary>
+    /// <summary>Stores an entry in a slot without reading the previous one, which may already be freed.</summary>
     public void Replace(int slot, KeyEntry* entry)
     {
         _entries[slot] = (nint)entry;
@@ -91,7 +93,7 @@ internal sealed unsafe class KeyRun : IDisposable
         Count--;
     }
 
-    /// <summary>All but the first <paramref name="keep"/> entries, in a run of their own.</summary>
+    /// <summary>Splits off all but the first <paramref name="keep"/> entries into a new run.</summary>
     public KeyRun Part(int keep)
     {
         KeyRun right = new(_capacity) { Count = Count - keep, _prefix = _prefix };
@@ -112,7 +114,7 @@ internal sealed unsafe class KeyRun : IDisposable
         _capacity = 0;
     }
 
-    /// <summary>Four bytes of a key as a number that orders as they do; what is not there counts as zeros.</summary>
+    /// <summary>Four bytes of a key, zero-padded, as a big-endian number that sorts like the bytes.</summary>
     private static uint HeadOf(ReadOnlySpan<byte> key, int at)
     {
         ReadOnlySpan<byte> rest = key[at..];

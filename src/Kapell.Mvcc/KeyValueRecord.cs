@@ -3,9 +3,9 @@ using Kapell.Base;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// One stored pair, read in place. The record is the protobuf encoding of mvccpb.KeyValue, ready to be copied into a response:
-/// key = 1, create_revision = 2, mod_revision = 3, version = 4, value = 5, lease = 6; zeros are left out. A tombstone has only
-/// key and mod_revision, which is what a watcher is told of a deletion.
+/// One stored key-value pair, read in place. The record is the protobuf encoding of mvccpb.KeyValue, ready to be copied into a response:
+/// key = 1, create_revision = 2, mod_revision = 3, version = 4, value = 5, lease = 6; zero fields are omitted. A tombstone has only key and
+/// mod_revision, like the delete event of a watch.
 /// </summary>
 public readonly ref struct KeyValueRecord
 {
@@ -34,29 +34,37 @@ public readonly ref struct KeyValueRecord
         Lease = lease;
     }
 
+    /// <summary>The whole encoded record.</summary>
     public ReadOnlySpan<byte> Bytes { get; }
 
+    /// <summary>The bytes of the key.</summary>
     public ReadOnlySpan<byte> Key { get; }
 
+    /// <summary>The bytes of the value; empty for a tombstone.</summary>
     public ReadOnlySpan<byte> Value { get; }
 
+    /// <summary>The revision at which the key was last created; zero for a tombstone.</summary>
     public long CreateRevision { get; }
 
+    /// <summary>The revision of this change.</summary>
     public long ModRevision { get; }
 
+    /// <summary>The number of puts since the key was created, starting at 1; zero for a tombstone.</summary>
     public long Version { get; }
 
+    /// <summary>The ID of the lease that the key is attached to; zero for none.</summary>
     public long Lease { get; }
 
-    /// <summary>The encoding before and after the value: together the pair without its value, for keys_only.</summary>
+    /// <summary>The encoded fields before the value. With <see cref="AfterValue"/> they form the record for a keys_only response.</summary>
     public ReadOnlySpan<byte> BeforeValue => Bytes[.._valueFieldStart];
 
+    /// <summary>The encoded fields after the value.</summary>
     public ReadOnlySpan<byte> AfterValue => Bytes[_valueFieldEnd..];
 
-    /// <summary>The encoding of the key alone, with which each record begins.</summary>
+    /// <summary>The encoded key field, with which every record begins.</summary>
     public ReadOnlySpan<byte> KeyField => Bytes[..(1 + VarintSize((ulong)Key.Length) + Key.Length)];
 
-    /// <summary>The key of a record that was written here: it comes first.</summary>
+    /// <summary>Extracts the key without parsing the rest. Only for records written by this type, whose first field is the key.</summary>
     internal static ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> bytes)
     {
         int length = bytes[1];
@@ -70,7 +78,8 @@ public readonly ref struct KeyValueRecord
         return Take(bytes, ref at, size);
     }
 
-    /// <exception cref="FormatException">The bytes are not a record of ours.</exception>
+    /// <summary>Parses an encoded record without copying it.</summary>
+    /// <exception cref="FormatException">The bytes are not a valid record.</exception>
     public static KeyValueRecord Parse(ReadOnlySpan<byte> bytes)
     {
         ReadOnlySpan<byte> key = default;
@@ -116,10 +125,12 @@ public readonly ref struct KeyValueRecord
         return new KeyValueRecord(bytes, key, value, valueStart, valueEnd, create, mod, version, lease);
     }
 
+    /// <summary>The encoded size in bytes of a record with these fields.</summary>
     public static int SizeOf(int keyLength, int valueLength, long create, long mod, long version, long lease) =>
         1 + VarintSize((ulong)keyLength) + keyLength + FieldSize(create) + FieldSize(mod) + FieldSize(version)
         + (valueLength == 0 ? 0 : 1 + VarintSize((ulong)valueLength) + valueLength) + FieldSize(lease);
 
+    /// <summary>Encodes a record into a buffer of exactly <see cref="SizeOf"/> bytes.</summary>
     public static void Write(
         Span<byte> into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long create, long mod, long version, long lease)
     {
@@ -137,6 +148,7 @@ public readonly ref struct KeyValueRecord
         Check.That(at == into.Length);
     }
 
+    /// <summary>The size in bytes of a number as a protobuf varint.</summary>
     public static int VarintSize(ulong value) => ((63 - System.Numerics.BitOperations.LeadingZeroCount(value | 1)) / 7) + 1;
 
     private static int FieldSize(long value) => value == 0 ? 0 : 1 + VarintSize(unchecked((ulong)value));

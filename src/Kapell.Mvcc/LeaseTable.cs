@@ -2,21 +2,21 @@ using Kapell.Base;
 
 namespace Kapell.Mvcc;
 
-/// <summary>A lease as it is replicated. The leader decides when it expires.</summary>
+/// <summary>The replicated state of a lease: its ID and granted TTL in seconds. Only the leader tracks its expiry.</summary>
 public readonly record struct LeaseInfo(long Id, long Ttl);
 
 /// <summary>
-/// The leases and the keys attached to them. Granting and revoking come through the log; expiry is decided by one member alone (the
-/// leader, <see cref="Promote"/>), which proposes the revocations. Time is passed in, in milliseconds of any monotonic clock.
-/// etcd: lease/lessor.go
+/// The leases and the keys attached to them. Grants and revocations are applied from the log. Only the leader tracks expiry
+/// (<see cref="Promote"/>) and proposes the revocations. Callers pass the time in milliseconds of a monotonic clock.
 /// </summary>
+/// <remarks>etcd: server/lease/lessor.go</remarks>
 public sealed class LeaseTable
 {
-    // etcd: lessor.go expiredLeaseRetryInterval
+    // etcd: server/lease/lessor.go expiredLeaseRetryInterval
     private const long RevokeRetryMilliseconds = 3000;
     private const long Never = long.MaxValue;
 
-    // etcd: lessor.go defaultLeaseCheckpointInterval
+    // etcd: server/lease/lessor.go defaultLeaseCheckpointInterval
     private const long RememberMilliseconds = 5 * 60 * 1000;
 
     private readonly Dictionary<long, Lease> _leases = [];
@@ -24,31 +24,36 @@ public sealed class LeaseTable
     private readonly PriorityQueue<long, long> _byRemembering = new();
     private bool _primary;
 
+    /// <summary>The number of existing leases.</summary>
     public int Count => _leases.Count;
 
-    /// <summary>Since the start of the process, as the two below.</summary>
+    /// <summary>The number of leases granted since this table was created.</summary>
     public long Granted { get; private set; }
 
-    /// <summary>Of those granted, in seconds.</summary>
-    public Histogram Ttls { get; } = Histogram.Exponential(1, 2, 24); // etcd: lease/metrics.go
+    /// <summary>The histogram of granted TTLs, in seconds.</summary>
+    public Histogram Ttls { get; } = Histogram.Exponential(1, 2, 24); // etcd: server/lease/metrics.go
 
+    /// <summary>The number of leases revoked since this table was created, including expired ones.</summary>
     public long Revoked { get; private set; }
 
+    /// <summary>The number of successful renewals since this table was created.</summary>
     public long Renewed { get; private set; }
 
-    /// <summary>In rising order of id.</summary>
+    /// <summary>All leases, sorted by ID.</summary>
     public IReadOnlyList<LeaseInfo> All() => [.. _leases.Values.OrderBy(l => l.Id).Select(l => new LeaseInfo(l.Id, l.Ttl))];
 
+    /// <summary>True if the lease exists.</summary>
     public bool Contains(long id) => _leases.ContainsKey(id);
 
-    /// <summary>Leases of which less than the whole time is left, as their leader told; in rising order of id.</summary>
+    /// <summary>The leases that have a checkpointed remaining TTL, with that TTL in seconds, sorted by ID.</summary>
     public IReadOnlyList<(long Id, long Remaining)> Remembered() =>
         [.. _leases.Values.Where(static l => l.Remaining > 0).OrderBy(static l => l.Id).Select(static l => (l.Id, l.Remaining))];
 
     /// <summary>
-    /// Tells how much time the leader sees left of a lease, in seconds; 0: the whole time again. The next leader begins with it, so that
-    /// changes of leaders alone do not keep a lease alive. etcd: lessor.go Checkpoint
+    /// Applies a lease checkpoint: the remaining TTL in seconds, or 0 for the full TTL. A new leader starts from it, so leader changes
+    /// alone cannot keep a lease alive.
     /// </summary>
+    /// <remarks>etcd: server/lease/lessor.go Checkpoint</remarks>
     public void Remember(long id, long remainingSeconds)
     {
         if (_leases.TryGetValue(id, out Lease? lease) && remainingSeconds >= 0)
@@ -57,10 +62,12 @@ public sealed class LeaseTable
         }
     }
 
-    /// <summary>Whether something was remembered that a renewal makes void.</summary>
+    /// <summary>True if the lease has a checkpointed remaining TTL, which a renewal must clear.</summary>
     public bool IsRemembered(long id) => _leases.TryGetValue(id, out Lease? lease) && lease.Remaining > 0;
 
-    /// <summary>Adds what the others should be told now, at most <paramref name="max"/>: long leases, every five minutes.</summary>
+    /// <summary>
+    /// Collects up to <paramref name="max"/> lease checkpoints that are due. Long leases are checkpointed every five minutes.
+    /// </summary>
     public void CollectToRemember(long now, int max, List<(long Id, long Remaining)> into)
     {
         while (max > 0 && _byRemembering.TryPeek(out long id, out long due) && due <= now)
@@ -82,7 +89,7 @@ public sealed class LeaseTable
         }
     }
 
-    /// <summary>False when the lease exists.</summary>
+    /// <summary>Creates a lease; false if the ID is already in use.</summary>
     public bool Grant(long id, long ttlSeconds, long now)
     {
         Check.That(id != 0 && ttlSeconds > 0);
@@ -105,9 +112,10 @@ public sealed class LeaseTable
     }
 
     /// <summary>
-    /// This member now decides on expiry. Every lease lives on for the time that was told to be left, or else for its whole time.
+    /// Starts tracking expiry, because this member has become leader. Each lease restarts with its checkpointed remaining TTL, or else its
+    /// full TTL.
     /// </summary>
-    /// <param name="grace">Milliseconds added to that, which cover what the last leader may have promised meanwhile.</param>
+    /// <param name="grace">Extra milliseconds for each lease, covering renewals that the deposed leader may still have granted.</param>
     public void Promote(long now, long grace = 0)
     {
         _primary = true;
@@ -121,6 +129,7 @@ public sealed class LeaseTable
         }
     }
 
+    /// <summary>Stops tracking expiry, because this member is no longer the leader.</summary>
     public void Demote()
     {
         _primary = false;
@@ -132,7 +141,7 @@ public sealed class LeaseTable
         }
     }
 
-    /// <summary>Restarts the time of the lease and returns its TTL, or -1 when it does not exist or has expired.</summary>
+    /// <summary>Restarts the lease's TTL and returns it; -1 if the lease does not exist or has expired. Only on the leader.</summary>
     public long Renew(long id, long now)
     {
         Check.That(_primary);
@@ -141,13 +150,13 @@ public sealed class LeaseTable
             return -1;
         }
 
-        // The queue keeps its old, earlier place; CollectExpired puts it right when that comes up.
+        // The expiry queue keeps the old deadline; CollectExpired requeues the lease when it reaches that.
         Renewed++;
         Extend(lease, now);
         return lease.Ttl;
     }
 
-    /// <summary>Granted TTL and seconds left; false when the lease does not exist.</summary>
+    /// <summary>Gets the granted and the remaining TTL in seconds; false if the lease does not exist.</summary>
     public bool TryGetTimes(long id, long now, out long granted, out long remaining)
     {
         granted = 0;
@@ -158,13 +167,13 @@ public sealed class LeaseTable
         }
 
         granted = lease.Ttl;
-        // The grace of a new leader is nothing to rely on.
+        // Clamp to the TTL, so clients do not rely on the grace period that a new leader adds.
         remaining = lease.ExpiryMilliseconds == Never ? lease.Ttl : Math.Clamp((lease.ExpiryMilliseconds - now) / 1000, 0, lease.Ttl);
         return true;
     }
 
     /// <summary>
-    /// Adds leases to revoke now, at most <paramref name="max"/>; each comes again after a while if it is not revoked by then.
+    /// Collects up to <paramref name="max"/> expired leases. A lease that is still not revoked three seconds later is collected again.
     /// </summary>
     public void CollectExpired(long now, int max, List<long> into)
     {
@@ -189,8 +198,8 @@ public sealed class LeaseTable
     }
 
     /// <summary>
-    /// Does nothing for a key that is attached already, or for an unknown lease. A key that was taken over may name a lease that is gone,
-    /// and a put that keeps the lease names it again.
+    /// Attaches a key to a lease; idempotent. An unknown lease is ignored: a key imported from etcd may refer to a lease that no longer
+    /// exists, and a put with ignore_lease repeats that ID.
     /// </summary>
     internal void Attach(long id, nint key)
     {
@@ -200,7 +209,7 @@ public sealed class LeaseTable
         }
     }
 
-    /// <summary>The lease that a key names may be gone, or be another of the same id: then there is nothing to detach.</summary>
+    /// <summary>Detaches a key from a lease. Does nothing if the lease no longer exists, or its ID has been reused.</summary>
     internal void Detach(long id, nint key)
     {
         if (_leases.TryGetValue(id, out Lease? lease))
@@ -209,7 +218,7 @@ public sealed class LeaseTable
         }
     }
 
-    /// <summary>None of a lease that is not there.</summary>
+    /// <summary>The index entries of the keys attached to a lease; empty for an unknown lease.</summary>
     internal nint[] KeysOf(long id) => _leases.TryGetValue(id, out Lease? lease) ? [.. lease.Keys] : [];
 
     internal void Remove(long id)
@@ -218,7 +227,7 @@ public sealed class LeaseTable
         Check.That(_leases.Remove(id, out Lease? lease) && lease.Keys.Count == 0);
     }
 
-    // A short one is not worth an entry of the log.
+    // A lease that expires within the checkpoint interval is not worth a log entry.
     private void ScheduleRemembering(Lease lease, long now)
     {
         if (lease.ExpiryMilliseconds - now > RememberMilliseconds)
@@ -237,7 +246,7 @@ public sealed class LeaseTable
 
         public long ExpiryMilliseconds { get; set; } = Never;
 
-        /// <summary>Seconds left when the leader told last; 0 for all.</summary>
+        /// <summary>The remaining TTL in seconds at the last lease checkpoint; 0 for the full TTL.</summary>
         public long Remaining { get; set; }
 
         public HashSet<nint> Keys { get; } = [];

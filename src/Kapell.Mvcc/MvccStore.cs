@@ -2,17 +2,17 @@ using Kapell.Base;
 
 namespace Kapell.Mvcc;
 
-/// <summary>The result of a write: the revision, and the places of its changes in the log, from first to before last.</summary>
+/// <summary>The result of a write: the store's revision, and the half-open range of its changes' positions in the revision log.</summary>
 public readonly record struct WriteResult(long Revision, long FirstPosition, long EndPosition);
 
 /// <summary>
-/// All keys at all revisions since the last compaction, in memory, outside the collected heap. Changed only by its owner, one call
-/// at a time; any number of readers may read while nobody changes it (the owner holds a reader-writer lock or is the only thread).
-/// A change is <see cref="BeginWrite"/>, any of <see cref="Put"/> and <see cref="DeleteRange"/>, <see cref="EndWrite"/>.
+/// The multi-version key-value store: all keys at all revisions since the last compaction, in unmanaged memory. It has a single writer (its
+/// owner) and no lock of its own; any number of threads may read while the writer is idle. A write is <see cref="BeginWrite"/>, any number
+/// of <see cref="Put"/> and <see cref="DeleteRange"/>, then <see cref="EndWrite"/>.
 /// </summary>
 public sealed unsafe class MvccStore : IDisposable
 {
-    private const int CompactedAtOnce = 65536; // Records.
+    private const int CompactedAtOnce = 65536; // Records per step of CompactAtOnce.
 
     private readonly RecordPages _pages;
     private readonly Func<Action, Task>? _beside;
@@ -24,9 +24,9 @@ public sealed unsafe class MvccStore : IDisposable
     private RestoreBatch? _restoring;
     private long _firstPosition;
 
+    /// <summary>Creates an empty store at revision 1.</summary>
     /// <param name="beside">
-    /// Runs a short piece of work on another thread: memory is made ready there before it is needed, and a checkpoint that is read is put
-    /// into the index. Null: all is done by the owner.
+    /// Runs short background tasks, which prefault memory and index a checkpoint while it is loaded. Null: the writer does all work.
     /// </param>
     public MvccStore(Func<Action, Task>? beside = null)
     {
@@ -35,30 +35,34 @@ public sealed unsafe class MvccStore : IDisposable
         _compactor = new Compactor(_pages, _index, _log);
     }
 
-    /// <summary>The newest revision. An empty store has 1, as etcd's.</summary>
+    /// <summary>The current revision. An empty store has revision 1, as in etcd.</summary>
     public long Revision { get; private set; } = 1;
 
-    /// <summary>Revisions below this are gone; 0 before the first compaction.</summary>
+    /// <summary>Revisions below this one can no longer be read; 0 before the first compaction.</summary>
     public long CompactRevision => _compactor.CompactRevision;
 
+    /// <summary>Counters of operations, for metrics.</summary>
     public StoreCounts Counts { get; } = new();
 
+    /// <summary>The leases and their attached keys.</summary>
     public LeaseTable Leases { get; } = new();
 
+    /// <summary>The registered watchers, which <see cref="EndWrite"/> notifies.</summary>
     public WatchHub Watchers { get; private set; } = new();
 
+    /// <summary>The number of keys in the index, including deleted keys that await compaction.</summary>
     public long KeyCount => _index.Count;
 
-    /// <summary>Keys that are there now; the deleted ones of <see cref="KeyCount"/> wait for compaction.</summary>
+    /// <summary>The number of keys that exist at the current revision.</summary>
     public long LiveKeyCount => _index.LiveCount;
 
-    /// <summary>Bytes that the content needs: what the quota counts.</summary>
+    /// <summary>The bytes used by records and index entries, which count towards the quota.</summary>
     public long LiveBytes => _pages.LiveBytes + _index.Bytes;
 
-    /// <summary>Bytes held from the system.</summary>
+    /// <summary>The bytes allocated for record pages and index entries, including dead space.</summary>
     public long AllocatedBytes => _pages.AllocatedBytes + _index.Bytes;
 
-    /// <summary>Where the log begins and ends; the end is the place of the next change.</summary>
+    /// <summary>The position in the revision log that the next change will get.</summary>
     public long LogEnd => _log.End;
 
     private uint NextSub => checked((uint)(_log.End - _firstPosition));
@@ -69,23 +73,27 @@ public sealed unsafe class MvccStore : IDisposable
 
     internal Compactor Compactor => _compactor;
 
-    /// <summary>The newest revision, or inside a write that has changed something the one it makes.</summary>
+    /// <summary>The revision that reads see: the current one, or the next one inside a write that has changed something.</summary>
     public long ViewRevision => _writing && _log.End > _firstPosition ? Revision + 1 : Revision;
 
+    /// <summary>Parses the record at an address. The result is valid only until the store is next changed.</summary>
     public KeyValueRecord Read(RecordAddress address) => KeyValueRecord.Parse(RecordPages.Read(address));
 
+    /// <summary>The encoded record at an address, valid only until the store is next changed.</summary>
     public ReadOnlySpan<byte> ReadBytes(RecordAddress address) => RecordPages.Read(address);
 
+    /// <summary>Checks whether a revision can be read; zero or less means the current one.</summary>
     public RevisionStatus CheckRevision(long revision) =>
         revision > ViewRevision ? RevisionStatus.Future
         : revision > 0 && revision < CompactRevision ? RevisionStatus.Compacted
         : RevisionStatus.Ok;
 
+    /// <summary>Runs a range query to completion and stores its records in <paramref name="result"/>.</summary>
     public RevisionStatus Range(scoped in RangeQuery query, RangeResult result) => Range(query, result, int.MaxValue);
 
     /// <summary>
-    /// Begins a range that looks at no more than so many keys at a time. Unless <see cref="RangeResult.IsWhole"/>, the store is to be
-    /// pinned before it changes, and <see cref="GoOn"/> to be called until it is: the answer is that of this moment.
+    /// Starts a range query that scans at most <paramref name="keysMax"/> keys. If <see cref="RangeResult.IsWhole"/> is then false, pin the
+    /// store before it changes and call <see cref="GoOn"/> until it is true. The result is consistent as of this call.
     /// </summary>
     public RevisionStatus Range(scoped in RangeQuery query, RangeResult result, int keysMax)
     {
@@ -102,14 +110,14 @@ public sealed unsafe class MvccStore : IDisposable
         return status;
     }
 
-    /// <summary>The next keys of a range that is not whole yet, with the query that it began with.</summary>
+    /// <summary>Continues an incomplete range query; the query must be the one that started it.</summary>
     public void GoOn(scoped in RangeQuery query, RangeResult result, int keysMax)
     {
         Check.That(!result.IsWhole);
         RangeReader.Read(this, query, result, keysMax);
     }
 
-    /// <summary>The record of a key at a revision (0: now).</summary>
+    /// <summary>Finds the record of a key at a revision (0: the current one); false if the key does not exist there.</summary>
     public bool TryGet(ReadOnlySpan<byte> key, long revision, out RecordAddress address)
     {
         address = default;
@@ -129,6 +137,7 @@ public sealed unsafe class MvccStore : IDisposable
         return true;
     }
 
+    /// <summary>Starts a write, whose changes all get the next revision.</summary>
     public void BeginWrite()
     {
         Check.That(!_writing);
@@ -136,7 +145,7 @@ public sealed unsafe class MvccStore : IDisposable
         _firstPosition = _log.End;
     }
 
-    /// <summary>Lease 0 means no lease; another must exist.</summary>
+    /// <summary>Sets a key's value within a write. The lease must exist, or be 0 for none.</summary>
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long lease)
     {
         Check.That(_writing);
@@ -173,7 +182,10 @@ public sealed unsafe class MvccStore : IDisposable
         _log.Add(main, address);
     }
 
-    /// <summary>Deletes what is there; adds the records deleted to <paramref name="deleted"/> when given.</summary>
+    /// <summary>
+    /// Deletes the keys of a range within a write and returns their number. Adds their last records to <paramref name="deleted"/> unless it
+    /// is null.
+    /// </summary>
     public long DeleteRange(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end, List<RecordAddress>? deleted)
     {
         Check.That(_writing);
@@ -195,7 +207,7 @@ public sealed unsafe class MvccStore : IDisposable
         return count;
     }
 
-    /// <summary>Makes the changes visible as one revision and tells the watchers. Without a change there is no new revision.</summary>
+    /// <summary>Ends the write as one revision and notifies the watchers. A write without changes creates no revision.</summary>
     public WriteResult EndWrite()
     {
         Check.That(_writing);
@@ -226,7 +238,8 @@ public sealed unsafe class MvccStore : IDisposable
             return false;
         }
 
-        // Sorted, so that every member gives the deletions the same order. etcd: lessor.go Revoke
+        // Sort the keys, so every member deletes them in the same order.
+        // etcd: server/lease/lessor.go Revoke
         nint[] keys = Leases.KeysOf(id);
         Array.Sort(keys, static (a, b) => KeyIndex.Key((KeyEntry*)a).SequenceCompareTo(KeyIndex.Key((KeyEntry*)b)));
         foreach (nint key in keys)
@@ -238,6 +251,7 @@ public sealed unsafe class MvccStore : IDisposable
         return true;
     }
 
+    /// <summary>Copies of the keys attached to a lease, sorted; empty for an unknown lease.</summary>
     public List<byte[]> KeysOfLease(long id)
     {
         List<byte[]> keys = [];
@@ -251,15 +265,16 @@ public sealed unsafe class MvccStore : IDisposable
     }
 
     /// <summary>
-    /// Revisions below <paramref name="revision"/> are refused from now on; memory comes back through <see cref="Maintain"/>.
+    /// Compacts the history: revisions below <paramref name="revision"/> can no longer be read. <see cref="Maintain"/> frees their memory
+    /// later.
     /// </summary>
     public RevisionStatus Compact(long revision)
     {
         Check.That(!_writing);
         if (revision <= CompactRevision)
         {
-            // Before the first compaction, one to the revision before everything does nothing.
-            // etcd: kvstore.go updateCompactRev, from -1 on
+            // Before the first compaction, compacting to revision 0 is a no-op, because etcd's compacted revision starts at -1.
+            // etcd: server/storage/mvcc/kvstore.go updateCompactRev
             return revision == 0 && CompactRevision == 0 ? RevisionStatus.Ok : RevisionStatus.Compacted;
         }
 
@@ -273,10 +288,10 @@ public sealed unsafe class MvccStore : IDisposable
     }
 
     /// <summary>
-    /// Makes a later revision the newest and compacts to it. Clients that remember revisions of another history hear that these are gone.
-    /// etcd: etcdutl/snapshot/v3_snapshot.go modifyLatestRevision
+    /// Raises the current revision and compacts to it, so clients with revisions from before a restore get a compaction error.
     /// </summary>
-    /// <param name="revision">Above the newest.</param>
+    /// <remarks>etcd: etcdutl/snapshot/v3_snapshot.go modifyLatestRevision</remarks>
+    /// <param name="revision">The new revision, above the current one.</param>
     public void Bump(long revision)
     {
         Check.That(!_writing && revision > Revision);
@@ -284,7 +299,7 @@ public sealed unsafe class MvccStore : IDisposable
         CompactAtOnce(revision);
     }
 
-    /// <summary>As <see cref="Compact"/>, with all that there is to free, when nobody waits or reads.</summary>
+    /// <summary>Compacts and frees the memory synchronously. Only for a store that serves no requests yet.</summary>
     internal void CompactAtOnce(long revision)
     {
         Check.That(Readers == 0 && Compact(revision) == RevisionStatus.Ok);
@@ -293,32 +308,34 @@ public sealed unsafe class MvccStore : IDisposable
         }
     }
 
-    /// <summary>A step of compaction, about <paramref name="budget"/> records; false when there is nothing left to do.</summary>
-    /// <param name="upTo">Nothing is begun of a compaction to a later revision than this.</param>
+    /// <summary>
+    /// Frees compacted history, about <paramref name="budget"/> records per call; false if nothing is left to do or the store is pinned.
+    /// </summary>
+    /// <param name="upTo">The highest compacted revision whose history may be freed.</param>
     public bool Maintain(int budget, long upTo = long.MaxValue)
     {
         Check.That(!_writing);
         return _compactor.Step(budget, upTo);
     }
 
-    /// <summary>A compaction still has something to free; it waits for the <see cref="Readers"/>.</summary>
+    /// <summary>True while a compaction has records left to free. Freeing waits until <see cref="Readers"/> is zero.</summary>
     public bool IsCompacting => _compactor.IsPruning;
 
-    /// <summary>The work of <see cref="Maintain"/> only gives memory back little by little, and may wait.</summary>
+    /// <summary>True while <see cref="Maintain"/> only defragments mostly live pages, which is not urgent.</summary>
     public bool IsTidying => _compactor.IsTidying;
 
     /// <summary>Records that compactions have freed since the store was opened.</summary>
     public long CompactedRecords => _compactor.Freed;
 
-    /// <summary>How many read the store bit by bit now: for a checkpoint, a snapshot or a hash.</summary>
+    /// <summary>The number of incremental readers that pin the store, such as a checkpoint, a snapshot or a hash.</summary>
     public int Readers => _compactor.Pins;
 
-    /// <summary>The place in the log of the first change at or after a revision; the revision must not be compacted.</summary>
+    /// <summary>The position in the revision log of the first change at or after a revision, which must not be compacted.</summary>
     public long PositionOf(long revision) => _log.LowerBound(Math.Max(revision, CompactRevision));
 
     /// <summary>
-    /// False when the change may have been freed since its place was noted. That is later than its compaction, so that a watcher which was
-    /// told of it just before gets it still.
+    /// Reads the change at a position of the revision log; false if it may have been freed. Freeing happens some time after the compaction,
+    /// so a watcher that was notified just before it still gets the change.
     /// </summary>
     public bool ReadChange(long position, out long revision, out RecordAddress address)
     {
@@ -333,10 +350,12 @@ public sealed unsafe class MvccStore : IDisposable
         return true;
     }
 
-    /// <summary>A consistent picture of now, to be read bit by bit while writes go on; until it is ended nothing is freed.</summary>
+    /// <summary>
+    /// Starts a consistent checkpoint that is read incrementally while writes continue. Pins the store until it is ended.
+    /// </summary>
     public CheckpointSource BeginCheckpoint() => new(this);
 
-    /// <summary>This store takes the other's place: its watchers are told and watch this one from now on.</summary>
+    /// <summary>Takes over the watchers of the store that this one replaces, and notifies them.</summary>
     public void AdoptWatchers(MvccStore former)
     {
         Check.That(Watchers.Count == 0);
@@ -345,21 +364,20 @@ public sealed unsafe class MvccStore : IDisposable
         Watchers.Moved(former, this);
     }
 
-    /// <summary>A consistent picture of now in the order of revisions, read bit by bit; until it is ended nothing is freed.</summary>
+    /// <summary>Starts a consistent, incremental read of the store in revision order. Pins the store until it is ended.</summary>
     public RevisionSource BeginRevisions() => new(this, Revision);
 
-    /// <summary>The hash at a revision that is there, made bit by bit; until it is ended nothing is freed.</summary>
+    /// <summary>Starts an incremental hash of the store at a readable revision. Pins the store until it is ended.</summary>
     public StoreHash BeginHash(long revision) => new(new RevisionSource(this, revision, unchangedOnly: true));
 
-    /// <summary>
-    /// Another store has taken its place. As <see cref="Dispose"/>, but it waits until those that read it piece by piece have ended.
-    /// </summary>
+    /// <summary>Disposes a replaced store as soon as no incremental reader pins it.</summary>
     public void Retire()
     {
         _retired = true;
         DisposeWhenUnread();
     }
 
+    /// <summary>Frees all memory immediately; use <see cref="Retire"/> if the store may be pinned.</summary>
     public void Dispose()
     {
         _restoring?.Abandon();
@@ -369,18 +387,18 @@ public sealed unsafe class MvccStore : IDisposable
     }
 
     /// <summary>
-    /// Keeps everything in place for a piecewise reader until <see cref="Unpin"/>. Called by a reader of the store, or by the owner.
+    /// Prevents records from being freed or moved until <see cref="Unpin"/>, for an incremental reader. A reader or the writer may call it.
     /// </summary>
     public void Pin() => _compactor.Pin();
 
-    /// <summary>By the owner.</summary>
+    /// <summary>Ends one <see cref="Pin"/>. Only the store's writer may call it.</summary>
     public void Unpin()
     {
         _compactor.Unpin();
         DisposeWhenUnread();
     }
 
-    /// <summary>For a checkpoint being read: the numbers, before any record.</summary>
+    /// <summary>Starts loading a checkpoint: sets the revisions, before any record is restored.</summary>
     internal void RestoreBegin(long revision, long compactRevision)
     {
         Check.That(_log.End == 0 && _index.Count == 0);
@@ -394,8 +412,10 @@ public sealed unsafe class MvccStore : IDisposable
         _compactor.Restore(compactRevision);
     }
 
-    /// <summary>For a checkpoint being read: one record; a record older than the compaction is in the index only.</summary>
-    /// <exception cref="FormatException">It is not a record, or does not follow the one before.</exception>
+    /// <summary>
+    /// Restores one record of a checkpoint. A record older than the compaction goes into the index but not the revision log.
+    /// </summary>
+    /// <exception cref="FormatException">The record is malformed or out of order.</exception>
     internal void RestoreRecord(ReadOnlySpan<byte> bytes, uint sub, bool tombstone, bool inLog)
     {
         KeyValueRecord record = KeyValueRecord.Parse(bytes);
@@ -419,9 +439,9 @@ public sealed unsafe class MvccStore : IDisposable
     }
 
     /// <summary>
-    /// After the last record: keys are attached to their leases. A lease that is only in the past of a key may be gone, and one that
-    /// should be there and is not is left alone as etcd does. etcd: kvstore.go restore
+    /// Finishes loading and attaches the keys to their leases. As in etcd, a key whose lease does not exist stays unattached.
     /// </summary>
+    /// <remarks>etcd: server/storage/mvcc/kvstore.go restore</remarks>
     /// <exception cref="FormatException">The records contradict each other.</exception>
     internal void RestoreEnd(long revision)
     {

@@ -3,11 +3,11 @@ using System.Collections.Concurrent;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Huge pages that another thread takes from the system and touches before they are needed. The kernel clears a page when it is first
-/// touched, and a virtual machine may have to ask its host for it: 4 ms and more each. That is two thirds of a start with ten million keys,
-/// and in a running store everybody would wait. A thread that finds no page ready clears one itself, so two work instead of one waiting.
+/// Allocates and prefaults huge pages on another thread before they are needed. The kernel zeroes a page at its first access, and a virtual
+/// machine may have to get it from its host: 4 ms or more each. That is two thirds of the startup time with ten million keys, and would
+/// stall all requests in a running store. A thread that finds no page ready faults one in itself instead of waiting.
 /// </summary>
-/// <param name="beside">Runs a piece of the work on another thread; pieces are short, so that they hold up nothing else there.</param>
+/// <param name="beside">Runs a task on another thread; the tasks are short, so they do not delay other work there.</param>
 internal sealed unsafe class PagesAhead(Func<Action, Task> beside)
 {
     private const int SystemPageBytes = 4096;
@@ -16,8 +16,8 @@ internal sealed unsafe class PagesAhead(Func<Action, Task> beside)
     private Task _running = Task.CompletedTask;
     private volatile int _wanted;
 
-    /// <summary>A page that was touched, or null; its owner frees it with <see cref="HugePages.Free"/>.</summary>
-    /// <param name="wanted">How many are to be ready for the calls to come.</param>
+    /// <summary>Takes a prefaulted page, or null if none is ready. The caller frees it with <see cref="HugePages.Free"/>.</summary>
+    /// <param name="wanted">The number of pages to keep ready for later calls.</param>
     public void* TryTake(int wanted)
     {
         bool taken = _ready.TryDequeue(out nint page);
@@ -31,7 +31,7 @@ internal sealed unsafe class PagesAhead(Func<Action, Task> beside)
         return taken ? (void*)page : null;
     }
 
-    /// <summary>Gives back all but so many.</summary>
+    /// <summary>Waits for the background task and frees all but <paramref name="count"/> of the ready pages.</summary>
     public void Keep(int count)
     {
         _wanted = count;

@@ -1,102 +1,133 @@
 namespace Kapell.Mvcc;
 
-/// <summary>By what a range is sorted; keys in byte order unless asked otherwise. Numbers are the protocol's.</summary>
+/// <summary>The field by which a range is sorted. The numbers are those of etcd's protocol.</summary>
 public enum SortTarget
 {
+    /// <summary>Sorts by key, in byte order.</summary>
     Key = 0,
+
+    /// <summary>Sorts by version.</summary>
     Version = 1,
+
+    /// <summary>Sorts by create revision.</summary>
     Create = 2,
+
+    /// <summary>Sorts by mod revision.</summary>
     Mod = 3,
+
+    /// <summary>Sorts by value, in byte order.</summary>
     Value = 4,
 }
 
-/// <summary>The numbers are the protocol's.</summary>
+/// <summary>The direction in which a range is sorted. The numbers are those of etcd's protocol.</summary>
 public enum SortOrder
 {
+    /// <summary>No direction is requested; the result is ascending.</summary>
     None = 0,
+
+    /// <summary>Lowest first.</summary>
     Ascend = 1,
+
+    /// <summary>Highest first.</summary>
     Descend = 2,
 }
 
-/// <summary>Why a revision cannot be read.</summary>
+/// <summary>Whether a revision can be read.</summary>
 public enum RevisionStatus
 {
+    /// <summary>The revision is available.</summary>
     Ok,
+
+    /// <summary>The revision has been compacted.</summary>
     Compacted,
+
+    /// <summary>The revision is above the store's current one.</summary>
     Future,
 }
 
-/// <summary>
-/// A query for a range. An empty <see cref="End"/> means the one key; <see cref="End"/> of one zero byte means all keys from <see
-/// cref="Key"/> on. Revision 0 is the newest; bounds and limits of zero do not count.
-/// </summary>
+/// <summary>The parameters of a range read, as in etcd's RangeRequest.</summary>
 public readonly ref struct RangeQuery
 {
+    /// <summary>The first key of the range.</summary>
     public ReadOnlySpan<byte> Key { get; init; }
 
+    /// <summary>The exclusive end of the range. Empty: only <see cref="Key"/>. One zero byte: no upper bound.</summary>
     public ReadOnlySpan<byte> End { get; init; }
 
+    /// <summary>The maximum number of records to return; 0 for no limit.</summary>
     public long Limit { get; init; }
 
+    /// <summary>The revision to read at; 0 for the current one.</summary>
     public long Revision { get; init; }
 
+    /// <summary>The direction in which the records are sorted.</summary>
     public SortOrder SortOrder { get; init; }
 
+    /// <summary>The field by which the records are sorted.</summary>
     public SortTarget SortTarget { get; init; }
 
     /// <summary>
-    /// Do not count beyond the limit: <see cref="RangeResult.Count"/> is then only what was read, and one
-    /// more if there is more. Without sorting and filters.
+    /// Stops scanning at the limit: <see cref="RangeResult.Count"/> is then the number of records read, plus one if there are more. Only
+    /// for queries without sorting and filters.
     /// </summary>
     public bool StopsAtLimit { get; init; }
 
+    /// <summary>True to count the keys without returning records.</summary>
     public bool CountOnly { get; init; }
 
+    /// <summary>Omits records with a lower mod revision; 0 for no filter.</summary>
     public long MinModRevision { get; init; }
 
+    /// <summary>Omits records with a higher mod revision; 0 for no filter.</summary>
     public long MaxModRevision { get; init; }
 
+    /// <summary>Omits records with a lower create revision; 0 for no filter.</summary>
     public long MinCreateRevision { get; init; }
 
+    /// <summary>Omits records with a higher create revision; 0 for no filter.</summary>
     public long MaxCreateRevision { get; init; }
 
     internal bool HasFilters => MinModRevision != 0 || MaxModRevision != 0 || MinCreateRevision != 0 || MaxCreateRevision != 0;
 
-    // etcd: txn/range.go sortRangeResults: a target other than the key sorts ascending unless told otherwise.
+    // Without a sort order, a target other than the key is sorted ascending.
+    // etcd: server/etcdserver/txn/range.go sortRangeResults
     internal SortOrder EffectiveOrder => SortTarget != SortTarget.Key && SortOrder == SortOrder.None ? SortOrder.Ascend : SortOrder;
 
     internal bool NeedsSort => EffectiveOrder == SortOrder.Descend || (EffectiveOrder == SortOrder.Ascend && SortTarget != SortTarget.Key);
 
     /// <summary>
-    /// How many to fetch. Without an order upstream takes the limit and one more by their keys, and only then sorts by the target: what
-    /// comes is not the first of all. etcd: txn/range.go rangeLimit, sortRangeResults
+    /// The number of records to fetch before sorting. Without a sort order, etcd fetches limit + 1 records in key order and sorts only
+    /// those by the target, so the result is not the top of the whole range.
     /// </summary>
+    /// <remarks>etcd: server/etcdserver/txn/range.go rangeLimit, sortRangeResults</remarks>
     internal long FetchMax => Limit is <= 0 or long.MaxValue || HasFilters ? long.MaxValue
         : !NeedsSort ? Limit
         : SortOrder == SortOrder.None ? Limit + 1
         : long.MaxValue;
 }
 
-/// <summary>The records found; they stay valid while the store is not changed. Reusable.</summary>
+/// <summary>The reusable result of a range query. Its record addresses stay valid until the store is changed.</summary>
 public sealed class RangeResult
 {
+    /// <summary>The addresses of the matching records, to be read with <see cref="MvccStore.Read"/>.</summary>
     public List<RecordAddress> Records { get; } = [];
 
-    /// <summary>All keys in the range at the revision, whatever the limit and the filters.</summary>
+    /// <summary>The number of keys in the range at the revision, ignoring the limit and the filters.</summary>
     public long Count { get; internal set; }
 
+    /// <summary>True if the limit cut off further records.</summary>
     public bool More { get; internal set; }
 
-    /// <summary>The newest revision of the store when it was read.</summary>
+    /// <summary>The store's current revision when the query started.</summary>
     public long StoreRevision { get; internal set; }
 
-    /// <summary>Nothing is left to look at.</summary>
+    /// <summary>True if the query is complete; otherwise continue it with <see cref="MvccStore.GoOn"/>.</summary>
     public bool IsWhole => Next is null;
 
     /// <summary>The revision that is read.</summary>
     internal long At { get; set; }
 
-    /// <summary>Before which key to go on; null when there is nothing more.</summary>
+    /// <summary>The key at which the scan resumes; null when it is complete.</summary>
     internal byte[]? Next { get; set; }
 
     internal void Clear()

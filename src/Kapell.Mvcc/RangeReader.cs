@@ -1,9 +1,10 @@
 namespace Kapell.Mvcc;
 
-/// <summary>Range queries. etcd: mvcc/kvstore_txn.go rangeKeys, etcdserver/txn/range.go</summary>
+/// <summary>Executes range queries.</summary>
+/// <remarks>etcd: server/storage/mvcc/kvstore_txn.go rangeKeys, server/etcdserver/txn/range.go</remarks>
 internal static unsafe class RangeReader
 {
-    /// <summary>From where the result stands, no more than so many keys; filters and sorts when it is whole.</summary>
+    /// <summary>Scans up to <paramref name="keysMax"/> more keys, then filters and sorts the result if the scan is complete.</summary>
     public static void Read(MvccStore store, scoped in RangeQuery query, RangeResult result, int keysMax)
     {
         Collect(store, query, result, keysMax);
@@ -13,7 +14,7 @@ internal static unsafe class RangeReader
         }
     }
 
-    // A key that came after the range began has no change at its revision. No key has gone, because nothing is freed meanwhile.
+    // A resumed scan is consistent: keys created since have no change at its revision, and the pinned store frees nothing.
     private static void Collect(MvccStore store, scoped in RangeQuery query, RangeResult result, int keysMax)
     {
         long limit = query.FetchMax;
@@ -22,7 +23,7 @@ internal static unsafe class RangeReader
         KeyCursor cursor = index.LowerBound(result.Next is null ? query.Key : result.Next);
         result.Next = null;
 
-        // The end is looked up once: no key between is read, so counting touches the index alone.
+        // Look up the end once instead of comparing each key, so a count reads only the index and no records.
         KeyCursor end = index.EndOf(cursor, query.Key, query.End);
         for (; cursor.IsBefore(end); index.Next(ref cursor))
         {
@@ -110,7 +111,7 @@ internal static unsafe class RangeReader
                 _ => a.Key.SequenceCompareTo(b.Key),
             };
 
-            // The order among equals is not promised; upstream's short lists keep that of the keys, whichever way they are sorted.
+            // Break ties by ascending key in both directions, as etcd does in practice for short lists; it guarantees no order.
             return order != 0 ? sign * order : a.Key.SequenceCompareTo(b.Key);
         });
     }

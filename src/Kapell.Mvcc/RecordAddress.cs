@@ -1,6 +1,6 @@
 namespace Kapell.Mvcc;
 
-/// <summary>Where a record lies in memory, and whether it is a tombstone, so that a deletion is known without reading it.</summary>
+/// <summary>The memory address of a record, with a flag for tombstones so that a deletion is recognized without reading it.</summary>
 public readonly record struct RecordAddress(ulong Value)
 {
     private const ulong TombstoneBit = 1UL << 63;
@@ -10,6 +10,7 @@ public readonly record struct RecordAddress(ulong Value)
     {
     }
 
+    /// <summary>True if the record marks the deletion of its key.</summary>
     public bool IsTombstone => (Value & TombstoneBit) != 0;
 
     internal unsafe byte* Record => (byte*)(Value & ~TombstoneBit);

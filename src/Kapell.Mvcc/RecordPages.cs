@@ -4,12 +4,12 @@ using Kapell.Base;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Records in append-only pages outside the collected heap. A page is given back when its last record is released; a page that
-/// is mostly dead is emptied by its owner (<see cref="FindSparse"/>, <see cref="Walk"/>) in small steps.
-/// A record is its length (4 bytes, the top bit set once it is dead), its place within its revision (4 bytes) and its bytes. A page
-/// begins at a multiple of its size, so that the address of a record, which never begins later than that, tells its page.
+/// Stores records in append-only pages of unmanaged memory. A page is freed when its last record is released; the compactor evacuates
+/// mostly dead pages in small steps (<see cref="FindSparse"/>, <see cref="Walk"/>). A record is its length (4 bytes, top bit set once it is
+/// dead), its sub-revision (4 bytes) and its bytes. Pages are 2 MiB-aligned and every record starts within the first 2 MiB of its page, so
+/// masking a record's address gives the page.
 /// </summary>
-/// <param name="beside">Runs a short piece of work on another thread: new pages are made ready there. Null: nothing is.</param>
+/// <param name="beside">Runs a short task on another thread, to prefault new pages; null for no prefaulting.</param>
 internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : IDisposable
 {
     private const int PageBytes = HugePages.Bytes;
@@ -17,20 +17,19 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     private const uint DeadBit = 0x8000_0000;
     private const int CacheLineBytes = 64;
 
-    /// <summary>A small store would hold a huge page of which it needs little.</summary>
+    /// <summary>Below this size a store uses ordinary pages, because most of a huge page would be wasted.</summary>
     private const long OrdinaryBytes = 16 * HugePages.Bytes;
 
-    // Enough for a start while the other thread gets no processor for a moment, and for a running store that grows at the speed of its log
-    // while the other thread clears one.
+    // Prefaulted pages to keep ready: during startup, enough to bridge a moment in which the background thread gets no CPU; in service,
+    // enough for a store that grows at the speed of its log while one page is zeroed.
     private const int ReadyInStart = 32;
     private const int ReadyInService = 4;
 
-    // This share of the held pages may be free ones, kept for the next: pages that were touched once need not be cleared again.
+    // One free page is kept for reuse per this many pages in use: a reused page need not be faulted in again.
     private const int SpareShare = 64;
 
-    // Dead records may hold this much before pages that are mostly alive are emptied too. It is a share of the live records, because
-    // emptying a page with a tenth of dead ones copies nine bytes for each that it frees. It has a lower bound, because a small store does
-    // not need it.
+    // Mostly live pages are evacuated only once dead records exceed 1/DeadShare of the live ones, because evacuating a page that is 10%
+    // dead copies nine bytes for each that it frees. DeadBytesMin exempts small stores.
     private const int DeadShare = 24;
     private const long DeadBytesMin = 64 << 20;
 
@@ -40,18 +39,18 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     private readonly PagesAhead? _ahead = beside == null ? null : new PagesAhead(beside);
     private Page* _current;
     private int _readyWanted = ReadyInService;
-    private long _openBytes; // Of pages with records.
+    private long _openBytes; // The total capacity of the pages in use.
     private long _lastId;
     private int _sparseCursor;
-    private long _usedBytes; // Of records alive and dead, and the pages' heads.
+    private long _usedBytes; // Bytes of live and dead records, plus the page headers.
 
-    /// <summary>Bytes of records that somebody can still read.</summary>
+    /// <summary>The bytes of records that have not been released.</summary>
     public long LiveBytes { get; private set; }
 
-    /// <summary>Bytes held from the system, but for the few pages that are being made ready.</summary>
+    /// <summary>The bytes allocated from the system, except for the few prefaulted pages.</summary>
     public long AllocatedBytes => _openBytes + ((long)_spare.Count * PageBytes);
 
-    /// <summary>Until <see cref="EndStart"/> very many pages will be needed.</summary>
+    /// <summary>Prefaults more pages ahead until <see cref="EndStart"/>, for loading a checkpoint.</summary>
     public void BeginStart() => _readyWanted = ReadyInStart;
 
     public void EndStart()
@@ -68,9 +67,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         return new ReadOnlySpan<byte>(record + HeaderBytes, (int)length);
     }
 
-    /// <summary>
-    /// Tells the processor that the record will be read soon; many at once wait for memory together, not one after another.
-    /// </summary>
+    /// <summary>Prefetches a record into the CPU cache, so the cache misses of several records overlap.</summary>
     public static void Prefetch(RecordAddress address)
     {
         if (Sse.IsSupported)
@@ -82,7 +79,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
 
     public static uint SubOf(RecordAddress address) => *(uint*)(address.Record + 4);
 
-    /// <summary>The next live record of the page, or false at its end; the page may have been given back since the walk began.</summary>
+    /// <summary>Gets the next live record of a page; false at its end, or if the page has been freed since the walk began.</summary>
     public bool Walk(ref PageWalk walk, out RecordAddress address)
     {
         Page* page = (Page*)_pages[walk.Slot];
@@ -102,7 +99,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         return false;
     }
 
-    /// <param name="sub">Its place among the changes of one revision: the second half of etcd's revisions.</param>
+    /// <param name="sub">The sub-revision: the index of this change within its revision.</param>
     public RecordAddress Append(int length, uint sub, bool tombstone, out Span<byte> into)
     {
         Check.That(length > 0);
@@ -139,8 +136,8 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     }
 
     /// <summary>
-    /// Looks for a sealed page with less than half of it alive. While too much is dead in all, a page with no more than the average alive
-    /// counts too. Looks at no more than <paramref name="budget"/> pages.
+    /// Finds a page to evacuate among the next <paramref name="budget"/> pages: one that is less than half live or, while there is too much
+    /// dead space overall, one that is no more live than the average. Never the page being appended to.
     /// </summary>
     public bool FindSparse(int budget, out PageWalk walk, out bool isSparse)
     {
@@ -186,7 +183,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
 
     private static Page* PageOf(RecordAddress address) => (Page*)((nuint)address.Record & ~(nuint)(PageBytes - 1));
 
-    /// <summary>Whole words, so that the numbers before each record are read in one piece.</summary>
+    /// <summary>The size of a record with its header, rounded up to 4 bytes so that headers stay aligned.</summary>
     private static int SizeOf(int length) => (length + HeaderBytes + 3) & ~3;
 
     private void OpenPage(int needed)
@@ -254,7 +251,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         }
     }
 
-    /// <summary>The head of a page.</summary>
+    /// <summary>The header at the start of a page.</summary>
     private struct Page
     {
         public long Id;
@@ -265,9 +262,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     }
 }
 
-/// <summary>
-/// How far the records of one page were looked at. The page has a number, because its place may hold another page by now.
-/// </summary>
+/// <summary>A cursor over the records of one page. It holds the page's ID because the slot may be reused for another page.</summary>
 internal struct PageWalk
 {
     public int Slot;

@@ -4,25 +4,25 @@ using System.Runtime.InteropServices;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Changes that wait to be put into the index, which is done in the order of keys: in the order of revisions each would visit another
-/// part of the index, and a start with ten million keys would wait for memory for a minute and a half. Sorted by seven bytes of the keys
-/// at a time, so that a key is visited once for all its comparisons at a depth (Bentley and Sedgewick, "Fast algorithms for sorting and
-/// searching strings", with the bytes kept beside the items).
+/// Buffers changes while a store is loaded and inserts them into the index in key order. In revision order each insert would miss the CPU
+/// cache, which costs a minute and a half for ten million keys. The sort compares seven cached key bytes at a time, so each key is read
+/// once per depth (Bentley and Sedgewick, "Fast algorithms for sorting and searching strings").
 /// </summary>
-/// <param name="index">Nobody else uses it before <see cref="Flush"/> has returned.</param>
-/// <param name="beside">Puts a whole batch into the index while the next is gathered, on another thread if it likes.</param>
+/// <param name="index">The index to fill; nothing else may use it until <see cref="Flush"/> has returned.</param>
+/// <param name="beside">Runs the insertion of one batch, possibly on another thread, while the next batch is collected.</param>
 internal sealed class RestoreBatch(KeyIndex index, Func<Action, Task> beside)
 {
-    /// <summary>24 MiB, and enough that neighbours in the batch are close to each other in an index of many millions.</summary>
+    /// <summary>Changes per batch: 24 MiB, and enough that neighbours in a batch are close together in an index of many millions.</summary>
     private const int Capacity = 1 << 20;
 
     private const int BytesAtOnce = 7;
 
-    /// <summary>How many records the processor reads at the same time.</summary>
+    /// <summary>The prefetch distance, in records.</summary>
     private const int Ahead = 8;
 
     /// <summary>
-    /// From this depth on, keys that each begin with another are compared as a whole, because each would be a nested call.
+    /// The recursion limit of the sort. Beyond it whole keys are compared, because keys that are prefixes of each other recurse once per
+    /// key.
     /// </summary>
     private const int CallsMax = 64;
 
@@ -31,12 +31,12 @@ internal sealed class RestoreBatch(KeyIndex index, Func<Action, Task> beside)
     private Task _running = Task.CompletedTask;
     private long _last;
 
-    /// <exception cref="FormatException">Changes do not come in the order of revisions, or a key had a later one already.</exception>
+    /// <exception cref="FormatException">The changes are not in revision order, or a key already has a later change.</exception>
     public void Add(RevisionItem item)
     {
         if (item.Main < _last)
         {
-            throw new FormatException($"a change of revision {item.Main} stands behind one of {_last}");
+            throw new FormatException($"a change of revision {item.Main} follows one of the later revision {_last}");
         }
 
         _last = item.Main;
@@ -49,15 +49,15 @@ internal sealed class RestoreBatch(KeyIndex index, Func<Action, Task> beside)
         }
     }
 
-    /// <summary>Returns when the index has everything.</summary>
-    /// <exception cref="FormatException">A key had a later change already.</exception>
+    /// <summary>Inserts the remaining changes and waits until the index is complete.</summary>
+    /// <exception cref="FormatException">A key already has a later change.</exception>
     public void Flush()
     {
         _running.GetAwaiter().GetResult();
         PutIntoIndex(_changes);
     }
 
-    /// <summary>Returns when the index is not used any more; what failed is of no interest.</summary>
+    /// <summary>Waits for the running insertion to end and ignores its errors, so the index can be disposed.</summary>
     public void Abandon() => ((IAsyncResult)_running).AsyncWaitHandle.WaitOne();
 
     private void PutIntoIndex(List<Change> gathered)
@@ -73,7 +73,7 @@ internal sealed class RestoreBatch(KeyIndex index, Func<Action, Task> beside)
         gathered.Clear();
     }
 
-    /// <summary>By key, then by revision. All keys have the first <paramref name="at"/> bytes in common.</summary>
+    /// <summary>Sorts by key, then by revision. All keys share their first <paramref name="at"/> bytes.</summary>
     private static void Sort(Span<Change> changes, int at, int calls)
     {
         if (changes.Length < 2)
@@ -136,8 +136,8 @@ internal sealed class RestoreBatch(KeyIndex index, Func<Action, Task> beside)
     }
 
     /// <summary>
-    /// Seven bytes of a key, zeros where it has ended, and last how many bytes it had there, or eight when it goes on: as a number this
-    /// orders as the keys do, and of two equal ones that do not go on the keys are equal.
+    /// Packs seven bytes of a key (zero-padded) and a last byte with their count, or 8 if the key is longer. The result sorts like the
+    /// keys; two equal results with a count below 8 mean equal keys.
     /// </summary>
     private static ulong HeadOf(ReadOnlySpan<byte> key, int at)
     {

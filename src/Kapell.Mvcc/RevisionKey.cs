@@ -3,15 +3,17 @@ using System.Buffers.Binary;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// A revision as etcd's database has it for a key: main and sub (8 bytes each, big-endian) with '_' between, and 't' behind them for a
-/// deletion. etcd: mvcc/revision.go
+/// A revision in the format of the keys in etcd's bbolt database: main and sub-revision (8 bytes each, big-endian) separated by '_', and a
+/// trailing 't' for a tombstone.
 /// </summary>
+/// <remarks>etcd: server/storage/mvcc/revision.go</remarks>
 public readonly record struct RevisionKey(long Main, long Sub, bool IsTombstone)
 {
+    /// <summary>The maximum encoded size in bytes, which is that of a tombstone.</summary>
     public const int BytesMax = 18;
     private const int PlainBytes = 17;
 
-    /// <summary>How many bytes of <paramref name="into"/> were written.</summary>
+    /// <summary>Encodes the revision and returns the number of bytes written.</summary>
     public int Write(Span<byte> into)
     {
         BinaryPrimitives.WriteInt64BigEndian(into, Main);
@@ -26,7 +28,7 @@ public readonly record struct RevisionKey(long Main, long Sub, bool IsTombstone)
         return BytesMax;
     }
 
-    /// <summary>False when the bytes are no revision.</summary>
+    /// <summary>Decodes a revision; false if the bytes are malformed.</summary>
     public static bool TryRead(ReadOnlySpan<byte> bytes, out RevisionKey key)
     {
         key = default;

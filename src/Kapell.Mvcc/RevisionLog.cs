@@ -11,9 +11,9 @@ internal struct LogItem
 }
 
 /// <summary>
-/// The changes in order, found by position: what watchers read. Positions count from the start of the process and are never
-/// reused, so a cursor that fell behind a compaction is noticed. Outside the collected heap, which would give back what a compaction
-/// leaves of it, 16 bytes a change, in one pause.
+/// All changes in revision order, addressed by position; watchers read from it. Positions only grow and are never reused, so a cursor that
+/// fell behind a compaction is detected. Uses unmanaged memory (16 bytes per change), because the GC would release a whole compacted prefix
+/// in one pause.
 /// </summary>
 internal sealed unsafe class RevisionLog : IDisposable
 {
@@ -29,7 +29,7 @@ internal sealed unsafe class RevisionLog : IDisposable
 
     public long End { get; private set; }
 
-    /// <summary>Good until the log is trimmed.</summary>
+    /// <summary>The change at a position; the reference is valid until the log is trimmed.</summary>
     public ref LogItem this[long position]
     {
         get
@@ -71,7 +71,7 @@ internal sealed unsafe class RevisionLog : IDisposable
         return low;
     }
 
-    /// <summary>Everything before the position leaves the log; <see cref="GiveBack"/> frees the memory.</summary>
+    /// <summary>Drops all changes before the position; <see cref="GiveBack"/> frees their memory later.</summary>
     public void TrimTo(long position)
     {
         Check.That(position >= Start && position <= End);
@@ -90,9 +90,7 @@ internal sealed unsafe class RevisionLog : IDisposable
         }
     }
 
-    /// <summary>
-    /// Frees 64 KiB of what was trimmed; false when there is nothing to free. Freed all at once it would take milliseconds.
-    /// </summary>
+    /// <summary>Frees one trimmed chunk of 64 KiB; false if there is none. Freeing all at once would take milliseconds.</summary>
     public bool GiveBack()
     {
         if (!_dropped.TryPop(out nint chunk))
@@ -111,7 +109,7 @@ internal sealed unsafe class RevisionLog : IDisposable
         _chunks.Clear();
         while (GiveBack())
         {
-            // The next.
+            // GiveBack frees one chunk per call.
         }
     }
 }

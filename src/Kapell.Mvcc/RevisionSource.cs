@@ -2,13 +2,13 @@ using Kapell.Base;
 
 namespace Kapell.Mvcc;
 
-/// <summary>Takes what <see cref="RevisionSource"/> gives; <paramref name="record"/> is only valid during the call.</summary>
+/// <summary>Receives the changes from a <see cref="RevisionSource"/>; <paramref name="record"/> is valid only during the call.</summary>
 public delegate void RevisionSink(RevisionKey key, in KeyValueRecord record);
 
 /// <summary>
-/// The store at one revision, in the order of revisions and in pieces: first the state at the compacted revision, then every change since.
-/// Call <see cref="Find"/> first, then <see cref="Next"/> until it is done, both as a reader of the store. Then call <see cref="Dispose"/>
-/// on the same thread, and <see cref="End"/> as the owner. Holds 24 bytes for each key that has not changed since the compaction.
+/// Reads the store incrementally in revision order: the state at the compacted revision, then every change since. As a reader of the store,
+/// call <see cref="Find"/>, then <see cref="Next"/> until it returns false, then <see cref="Dispose"/> on the same thread. Finally the
+/// store's writer calls <see cref="End"/>. Uses 24 bytes for each key that existed at the compacted revision.
 /// </summary>
 public sealed unsafe class RevisionSource : IDisposable
 {
@@ -26,7 +26,8 @@ public sealed unsafe class RevisionSource : IDisposable
     private bool _ended;
 
     /// <param name="unchangedOnly">
-    /// Of what is older than the log only that which is still the state at <paramref name="revision"/>, unless nothing is.
+    /// True to include a record from before the compaction only if it is still current at <paramref name="revision"/>. Ignored if no key
+    /// exists at that revision.
     /// </param>
     internal RevisionSource(MvccStore store, long revision, bool unchangedOnly = false)
     {
@@ -40,15 +41,20 @@ public sealed unsafe class RevisionSource : IDisposable
         store.Pin();
     }
 
+    /// <summary>The last revision that is read.</summary>
     public long Revision { get; }
 
+    /// <summary>The store's compacted revision when the read began.</summary>
     public long CompactRevision { get; }
 
+    /// <summary>The leases that existed when the read began, sorted by ID.</summary>
     public IReadOnlyList<LeaseInfo> Leases { get; }
 
-    /// <summary>Finds what is older than the log, and puts it in order, which takes long and needs nothing of the store.</summary>
-    /// <param name="guarded">Does a piece of work while nobody changes the store.</param>
-    /// <param name="budget">About how many bytes a piece looks at.</param>
+    /// <summary>
+    /// Collects the records that were current at the compacted revision and sorts them. The slow sort runs without the store's lock.
+    /// </summary>
+    /// <param name="guarded">Runs one step under the store's read lock.</param>
+    /// <param name="budget">The approximate number of bytes to scan per step.</param>
     public void Find(Action<Action> guarded, int budget, CancellationToken stopping)
     {
         Check.That(!_base.IsArranged && !_ended);
@@ -62,7 +68,7 @@ public sealed unsafe class RevisionSource : IDisposable
         _base.Arrange();
     }
 
-    /// <summary>Gives about <paramref name="budget"/> bytes more; false when all was given.</summary>
+    /// <summary>Passes about <paramref name="budget"/> more bytes of changes to the sink; false once all are delivered.</summary>
     public bool Next(RevisionSink sink, int budget)
     {
         Check.That(_base.IsArranged && !_ended);
@@ -73,7 +79,7 @@ public sealed unsafe class RevisionSource : IDisposable
                 return true;
             }
 
-            // Neighbours in time lie far apart: many wait for memory together.
+            // Consecutive revisions are far apart in memory: prefetch, so their cache misses overlap.
             if (_nextBase + Ahead < _base.Count)
             {
                 RecordPages.Prefetch(_base[_nextBase + Ahead].Address);
@@ -98,11 +104,12 @@ public sealed unsafe class RevisionSource : IDisposable
     }
 
     /// <summary>
-    /// Frees the memory, on the reader's thread: with millions of keys it takes longer than the owner has. Nothing can be read after it.
+    /// Frees the collected records; nothing can be read afterwards. Call it on the reader's thread: with millions of keys it would block
+    /// the writer too long.
     /// </summary>
     public void Dispose() => _base.Dispose();
 
-    /// <summary>To be called by the owner of the store, whether or not all was given.</summary>
+    /// <summary>Unpins the store. The store's writer must call this, whether or not the read was completed.</summary>
     public void End()
     {
         Check.That(!_ended);
@@ -110,7 +117,7 @@ public sealed unsafe class RevisionSource : IDisposable
         _store.Unpin();
     }
 
-    /// <summary>False when all is found.</summary>
+    /// <summary>Scans the next part of the index; false once the scan is complete.</summary>
     private bool Collect(int budget)
     {
         KeyIndex index = _store.Index;
@@ -139,7 +146,7 @@ public sealed unsafe class RevisionSource : IDisposable
             int now = KeyEntry.IndexAt(entry, Revision);
             if (!_anything && now >= 0 && !entry->Items[now].Address.IsTombstone)
             {
-                // The first existing key.
+                // A key exists at Revision, so the filter applies after all: discard the records collected without it.
                 _anything = true;
                 _base.Clear();
             }

@@ -3,8 +3,8 @@ using Kapell.Base;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// Builds a store from a history in the order of revisions, as a database of etcd holds it: what came before the compaction may be
-/// there in part. Disposed without <see cref="Build"/>, it frees what it holds.
+/// Builds a store from changes in revision order, as an etcd database holds them; history before the compacted revision may be incomplete.
+/// Disposing the builder without <see cref="Build"/> frees the store.
 /// </summary>
 public sealed class StoreBuilder : IDisposable
 {
@@ -12,22 +12,25 @@ public sealed class StoreBuilder : IDisposable
     private RevisionKey _last;
     private bool _built;
 
+    /// <summary>Starts with an empty store.</summary>
     public StoreBuilder() => _store.RestoreBegin(1, 0);
 
-    /// <summary>The newest revision so far.</summary>
+    /// <summary>The highest revision added so far; at least 1.</summary>
     public long LastRevision => Math.Max(_last.Main, 1);
 
-    /// <exception cref="FormatException">The lease is impossible or was added before.</exception>
+    /// <summary>Adds a lease with its granted TTL.</summary>
+    /// <exception cref="FormatException">The ID is zero or a duplicate, or the TTL is not positive.</exception>
     public void AddLease(long id, long ttlSeconds)
     {
         if (id == 0 || ttlSeconds <= 0 || !_store.Leases.Grant(id, ttlSeconds, now: 0))
         {
-            throw new FormatException($"lease {id:x} of {ttlSeconds} s is impossible, or there twice");
+            throw new FormatException($"lease {id:x} of {ttlSeconds} s is invalid or a duplicate");
         }
     }
 
-    /// <param name="bytes">The encoded pair; of a tombstone only its key counts.</param>
-    /// <exception cref="FormatException">The record contradicts itself or what came before.</exception>
+    /// <summary>Adds one change, whose revision must be above all earlier ones.</summary>
+    /// <param name="bytes">The encoded mvccpb.KeyValue; of a tombstone only the key is used.</param>
+    /// <exception cref="FormatException">The record is inconsistent or out of order.</exception>
     public void Add(RevisionKey at, ReadOnlySpan<byte> bytes)
     {
         bool rises = at.Main > _last.Main || (at.Main == _last.Main && at.Sub > _last.Sub);
@@ -40,7 +43,8 @@ public sealed class StoreBuilder : IDisposable
         KeyValueRecord record = KeyValueRecord.Parse(bytes);
         if (record.Key.IsEmpty)
         {
-            // etcd: v3_snapshot.go unsafeBumpBucketsRevision: only the revision counts.
+            // A record without a key only marks a bumped revision.
+            // etcd: etcdutl/snapshot/v3_snapshot.go unsafeBumpBucketsRevision
             return;
         }
 
@@ -60,8 +64,9 @@ public sealed class StoreBuilder : IDisposable
         _store.RestoreRecord(encoded, (uint)at.Sub, at.IsTombstone, inLog: true);
     }
 
-    /// <param name="revision">The newest; not below what was added.</param>
-    /// <param name="compactRevision">Everything below it goes; 0 for none.</param>
+    /// <summary>Finishes the store, which the caller then owns.</summary>
+    /// <param name="revision">The store's current revision; at least <see cref="LastRevision"/>.</param>
+    /// <param name="compactRevision">The revision to compact to; 0 for none.</param>
     public MvccStore Build(long revision, long compactRevision)
     {
         Check.That(!_built && revision >= LastRevision && compactRevision <= revision);
@@ -75,6 +80,7 @@ public sealed class StoreBuilder : IDisposable
         return _store;
     }
 
+    /// <summary>Frees the store unless <see cref="Build"/> has handed it over.</summary>
     public void Dispose()
     {
         if (!_built)

@@ -1,21 +1,23 @@
 namespace Kapell.Mvcc;
 
-/// <summary>Counts requests to the store since it was opened. Reads are counted from any thread, the rest by the owner.</summary>
+/// <summary>Counts operations since the store was opened. Ranges are counted from any thread, everything else by the writer.</summary>
 public sealed class StoreCounts
 {
     private long _ranges;
 
+    /// <summary>The number of range reads.</summary>
     public long Ranges => Interlocked.Read(ref _ranges);
 
+    /// <summary>The number of puts.</summary>
     public long Puts { get; internal set; }
 
-    /// <summary>Bytes of the keys and values that were put.</summary>
+    /// <summary>The total bytes of the keys and values that were put.</summary>
     public long PutBytes { get; internal set; }
 
-    /// <summary>Requests to delete, whether or not something was there.</summary>
+    /// <summary>The number of delete requests, whether or not they found keys.</summary>
     public long Deletes { get; internal set; }
 
-    /// <summary>Transactions, counted by their caller.</summary>
+    /// <summary>The number of transactions; the code that executes them increments it.</summary>
     public long Transactions { get; set; }
 
     internal void CountRange() => Interlocked.Increment(ref _ranges);

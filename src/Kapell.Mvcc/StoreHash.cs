@@ -3,10 +3,11 @@ using Kapell.Storage;
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// The number that etcd's HashKV gives for the same history: a CRC-32C over the name of the bucket, then revision and pair of every
-/// change up to a revision; of what lies before the compaction only that which is still the state there, or, when nothing is, all that was
-/// the state at the compaction. Made in pieces, as the <see cref="RevisionSource"/> that it reads. etcd: mvcc/hash.go
+/// Incrementally computes the hash that etcd's HashKV returns for the same history: a CRC-32C over the bucket name, then the revision and
+/// key-value pair of every change up to a revision. A record from before the compaction is included only if it is still current at that
+/// revision; if no key exists at that revision, the whole state at the compaction is included.
 /// </summary>
+/// <remarks>etcd: server/storage/mvcc/hash.go</remarks>
 public sealed class StoreHash
 {
     private readonly RevisionSource _source;
@@ -15,7 +16,7 @@ public sealed class StoreHash
 
     internal StoreHash(RevisionSource source) => _source = source;
 
-    /// <summary>All at once, for the owner of the store.</summary>
+    /// <summary>Computes the hash in one call. Only the store's writer may call it.</summary>
     public static uint Compute(MvccStore store, long revision)
     {
         StoreHash hash = store.BeginHash(revision);
@@ -49,7 +50,7 @@ public sealed class StoreHash
         int length = key.Write(_key);
         _value = Crc32C.Append(_value, _key.AsSpan(0, length));
 
-        // In the database a deletion has nothing but its key.
+        // In etcd's database a tombstone holds only its key.
         _value = Crc32C.Append(_value, key.IsTombstone ? record.KeyField : record.Bytes);
     }
 }

@@ -3,47 +3,53 @@ using Kapell.Storage;
 
 namespace Kapell.Mvcc;
 
-/// <summary>A question about keys in [Start, End): for each its state at one revision, and every change from there up to another.</summary>
+/// <summary>
+/// Selects the history to hash for the keys in [Start, End): each key's state at the compacted revision and its later changes.
+/// </summary>
 public readonly ref struct StretchQuery
 {
+    /// <summary>The first key of the range.</summary>
     public ReadOnlySpan<byte> Start { get; init; }
 
-    /// <summary>Empty: no upper bound.</summary>
+    /// <summary>The exclusive end of the range; empty for no upper bound.</summary>
     public ReadOnlySpan<byte> End { get; init; }
 
-    /// <summary>Nothing after this counts; not above the store's.</summary>
+    /// <summary>The last revision to include; not above the store's current one.</summary>
     public long Revision { get; init; }
 
     /// <summary>
-    /// Of the changes up to here only those count that are still the state here. Not below the store's own compacted revision.
+    /// Changes up to this revision are included only if they are still current at it. Not below the store's own compacted revision.
     /// </summary>
     public long CompactRevision { get; init; }
 
-    /// <summary>Keys to count before stopping. Those without a change that counts are looked at, up to fifty times as many.</summary>
+    /// <summary>The maximum number of keys to include. Up to fifty times as many are scanned if they have no included change.</summary>
     public int KeysMax { get; init; }
 
-    /// <summary>Bytes of records to look at before stopping.</summary>
+    /// <summary>The number of record bytes after which the scan stops.</summary>
     public long BytesMax { get; init; }
 }
 
-/// <summary>The content of a stretch in a few numbers. Two members that applied the same log up to its revision have the same.</summary>
+/// <summary>The counts and checksum of a key range. Members that applied the same log up to the query's revision get equal sums.</summary>
 public readonly record struct StretchSum(long Keys, long Records, long Bytes, uint Crc);
 
-/// <summary>One change in a stretch; the checksum is over its bytes and its place in its transaction.</summary>
+/// <summary>One change in a key range, with a checksum over its revision, sub-revision and bytes.</summary>
 public readonly record struct StretchRecord(byte[] Key, long Revision, bool IsTombstone, uint Crc);
 
 /// <summary>
-/// Sums over stretches of keys, for comparing members. They depend on the log alone: not on when a compaction freed memory, nor on whether
-/// the store was read from a checkpoint. Records count as their bytes, so that damaged ones can be looked at.
+/// Checksums of key ranges, for comparing members. They depend only on the applied log, not on when compaction freed memory or whether the
+/// store was loaded from a checkpoint. Records are hashed as raw bytes, so damaged ones can be examined too.
 /// </summary>
 public static unsafe class Stretch
 {
     private const int LookedPerKey = 50;
 
-    /// <param name="next">The key to go on with when a limit was reached; null when the stretch was seen to its end.</param>
+    /// <summary>Computes the counts and checksum of a key range, up to the query's limits.</summary>
+    /// <param name="next">The key at which to continue if a limit was reached; null if the range is complete.</param>
     public static StretchSum Sum(MvccStore store, in StretchQuery query, out byte[]? next) => Sum(store, query, 0, out next);
 
-    /// <summary>As above, with the checksum going on from that of the stretch before.</summary>
+    /// <summary>
+    /// Computes the counts and checksum of a key range, continuing the checksum <paramref name="crc"/> of the preceding range.
+    /// </summary>
     public static StretchSum Sum(MvccStore store, in StretchQuery query, uint crc, out byte[]? next)
     {
         long keys = 0, records = 0, bytes = 0;
@@ -76,7 +82,7 @@ public static unsafe class Stretch
         return new StretchSum(keys, records, bytes, crc);
     }
 
-    /// <summary>The changes one by one, in the order of keys and revisions, at most as many as the query has keys.</summary>
+    /// <summary>Lists the changes of a key range by key and revision, at most <see cref="StretchQuery.KeysMax"/> of them.</summary>
     public static List<StretchRecord> List(MvccStore store, in StretchQuery query)
     {
         List<StretchRecord> all = [];
@@ -103,7 +109,7 @@ public static unsafe class Stretch
         return all;
     }
 
-    // A tombstone that is the state at the compaction may have been freed already, or not yet: it does not count.
+    // Exclude a tombstone that is current at the compacted revision: one member may have freed it already and another not.
     private static (int From, int To) Changes(KeyEntry* entry, in StretchQuery query)
     {
         int state = KeyEntry.IndexAt(entry, query.CompactRevision);

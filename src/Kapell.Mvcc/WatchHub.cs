@@ -2,19 +2,20 @@ using Kapell.Base;
 
 namespace Kapell.Mvcc;
 
-/// <summary>Hears of changes. The owner of the store calls it while it applies, so it must only take note.</summary>
+/// <summary>A watcher of the store. The writer calls it while applying entries, so it must only record the event and return.</summary>
 public interface IWatchTarget
 {
-    /// <param name="position">Of the change in the log (<see cref="MvccStore.ReadChange"/>); positions come in rising order.</param>
+    /// <summary>Notifies the watcher of a change to a key in its range.</summary>
+    /// <param name="position">The change's position in the revision log (<see cref="MvccStore.ReadChange"/>); positions ascend.</param>
     void Offer(long position, bool tombstone);
 
-    /// <summary>Another store has taken the place of the one watched; places in its log are others.</summary>
+    /// <summary>Notifies the watcher that its store was replaced; positions in the former store's log are no longer valid.</summary>
     void Moved(MvccStore former, MvccStore store);
 }
 
 /// <summary>
-/// Finds the watchers of a changed key. A hash finds the watchers of one key. It also finds those of a prefix: the key is cut to each
-/// length that some watched prefix has. Only other ranges are tried one after another, grouped by range.
+/// Dispatches changes to watchers. Watchers of one key are found in a hash table, and so are watchers of a prefix, with one lookup per
+/// distinct prefix length. Only other ranges are searched linearly, grouped by range.
 /// </summary>
 public sealed class WatchHub
 {
@@ -25,10 +26,12 @@ public sealed class WatchHub
     private readonly SortedDictionary<int, int> _prefixLengths = [];
     private readonly List<RangeGroup> _ranges = [];
 
+    /// <summary>The number of registered watchers.</summary>
     public int Count { get; private set; }
 
-    /// <param name="key">Kept as it is: not to be changed.</param>
-    /// <param name="end">As in <see cref="RangeQuery.End"/>; kept too.</param>
+    /// <summary>Registers a watcher of a key or a range.</summary>
+    /// <param name="key">The first key. The array is not copied and must not be modified.</param>
+    /// <param name="end">The end of the range, as in <see cref="RangeQuery.End"/>; not copied either.</param>
     public void Add(byte[] key, byte[] end, IWatchTarget target)
     {
         Count++;
@@ -53,6 +56,7 @@ public sealed class WatchHub
         }
     }
 
+    /// <summary>Unregisters a watcher, which must have been added with the same range.</summary>
     public void Remove(byte[] key, byte[] end, IWatchTarget target)
     {
         Count--;
@@ -108,7 +112,8 @@ public sealed class WatchHub
         }
     }
 
-    /// <summary>Whether the range is all keys that begin with its first one. etcd: clientv3/op.go getPrefix</summary>
+    /// <summary>True if the range is exactly the keys that have <paramref name="key"/> as their prefix.</summary>
+    /// <remarks>etcd: client/v3/op.go getPrefix</remarks>
     private static bool IsPrefix(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end)
     {
         int last = key.Length - 1;
@@ -125,7 +130,7 @@ public sealed class WatchHub
         public bool Is(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end) => key.SequenceEqual(Key) && end.SequenceEqual(End);
     }
 
-    /// <summary>Targets by bytes. One alone, the usual case, stands there itself; several share a list.</summary>
+    /// <summary>Watchers by key or prefix. A single watcher, the usual case, is stored directly; several share a list.</summary>
     private sealed class TargetTable
     {
         private readonly Dictionary<byte[], object> _targets = new(BytesComparer.Instance);
@@ -135,7 +140,7 @@ public sealed class WatchHub
 
         public IEnumerable<IWatchTarget> All => _targets.Values.SelectMany(static v => v as IEnumerable<IWatchTarget> ?? [(IWatchTarget)v]);
 
-        /// <summary>True when it is the first of these bytes.</summary>
+        /// <summary>Adds a watcher; true if it is the first for this key or prefix.</summary>
         public bool Add(byte[] bytes, IWatchTarget target)
         {
             if (_targets.TryAdd(bytes, target))
@@ -152,7 +157,7 @@ public sealed class WatchHub
             return false;
         }
 
-        /// <summary>True when it was the last of these bytes.</summary>
+        /// <summary>Removes a watcher; true if it was the last for this key or prefix.</summary>
         public bool Remove(byte[] bytes, IWatchTarget target)
         {
             object there = _targets[bytes];

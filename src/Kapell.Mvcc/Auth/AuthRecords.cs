@@ -1,52 +1,95 @@
 namespace Kapell.Mvcc.Auth;
 
-/// <summary>The kinds of a permission. The numbers are those of the protocol.</summary>
+/// <summary>The access that a permission grants. The numbers are those of etcd's protocol.</summary>
 public enum AccessKind
 {
+    /// <summary>Permits reading and watching the keys.</summary>
     Read = 0,
+
+    /// <summary>Permits putting and deleting the keys.</summary>
     Write = 1,
+
+    /// <summary>Permits both reading and writing.</summary>
     ReadWrite = 2,
 }
 
-/// <summary>A right on a key, or on a range of keys as <see cref="KeyRange"/> writes them.</summary>
+/// <summary>A permission on one key, or on a range of keys in the notation of <see cref="KeyRange"/>.</summary>
 public sealed record AuthPermission(AccessKind Kind, byte[] Key, byte[] End);
 
-/// <summary>Permissions under a name, in the order of their keys.</summary>
+/// <summary>A role: a named list of permissions, sorted by key.</summary>
 public sealed record AuthRole(string Name, IReadOnlyList<AuthPermission> Permissions);
 
-/// <summary>A user; the roles in order.</summary>
-/// <param name="PasswordHash">Of bcrypt, as text; empty when nothing matches.</param>
-/// <param name="NoPassword">Comes in by a certificate only.</param>
+/// <summary>A user and the sorted names of its roles.</summary>
+/// <param name="PasswordHash">The bcrypt hash as text; if empty, no password matches.</param>
+/// <param name="NoPassword">True if the user can authenticate only with a client certificate.</param>
 public sealed record AuthUser(string Name, byte[] PasswordHash, bool NoPassword, IReadOnlyList<string> Roles)
 {
+    /// <summary>True if the user has been granted the role.</summary>
     public bool HasRole(string role) => Roles.Contains(role, StringComparer.Ordinal);
 }
 
-/// <summary>The caller, and the revision of the users at which it was identified. The default is nobody.</summary>
+/// <summary>The authenticated user of a request, and the auth revision at which it was authenticated. The default is anonymous.</summary>
 public readonly record struct Caller(string? Name, ulong Revision)
 {
+    /// <summary>True if the request is anonymous.</summary>
     public bool IsNobody => string.IsNullOrEmpty(Name);
 }
 
-/// <summary>Why not. etcd: auth/store.go, its errors</summary>
+/// <summary>The reason why an auth operation or an access was refused.</summary>
+/// <remarks>etcd: server/auth/store.go</remarks>
 public enum AuthRefusal
 {
+    /// <summary>The operation is allowed or has succeeded.</summary>
     None,
+
+    /// <summary>Authentication cannot be enabled without the user root.</summary>
     RootUserNotExist,
+
+    /// <summary>Authentication cannot be enabled unless the user root has the role root.</summary>
     RootRoleNotExist,
+
+    /// <summary>A user with this name already exists.</summary>
     UserExists,
+
+    /// <summary>The user name is empty, or the request is anonymous.</summary>
     UserEmpty,
+
+    /// <summary>No user has this name.</summary>
     UserNotFound,
+
+    /// <summary>A role with this name already exists.</summary>
     RoleExists,
+
+    /// <summary>No role has this name.</summary>
     RoleNotFound,
+
+    /// <summary>The role name is empty.</summary>
     RoleEmpty,
+
+    /// <summary>The request to grant a permission contains none.</summary>
     PermissionNotGiven,
+
+    /// <summary>Authentication failed: the user or the password is invalid.</summary>
     Failed,
+
+    /// <summary>The user lacks the required permission.</summary>
     PermissionDenied,
+
+    /// <summary>The role to revoke is not granted to the user.</summary>
     RoleNotGranted,
+
+    /// <summary>The permission to revoke is not granted to the role.</summary>
     PermissionNotGranted,
+
+    /// <summary>Authentication is not enabled.</summary>
     NotEnabled,
+
+    /// <summary>The caller was authenticated at an older auth revision and must authenticate again.</summary>
     OldRevision,
+
+    /// <summary>The change would remove root's access while authentication is enabled, or its key range is invalid.</summary>
     InvalidManagement,
+
+    /// <summary>The password hash is not valid Base64.</summary>
     BadPasswordHash,
 }

@@ -3,11 +3,14 @@ using System.Collections.Concurrent;
 namespace Kapell.Mvcc.Auth;
 
 /// <summary>
-/// Users, roles and their rights. They change only while the log is applied, the same on every member. Each change raises the revision, so
-/// that earlier permissions are judged again. Several threads may read while nobody changes it. etcd: server/auth/store.go
+/// The users, roles and permissions of etcd's authentication. They change only as log entries are applied, identically on every member.
+/// Each change increments <see cref="Revision"/>, which invalidates callers authenticated earlier. Concurrent reads are safe while nothing
+/// is changed.
 /// </summary>
+/// <remarks>etcd: server/auth/store.go</remarks>
 public sealed class AuthTable
 {
+    /// <summary>The name of the administrator user, and of the role that has all permissions.</summary>
     public const string Root = "root";
 
     private readonly SortedDictionary<string, AuthUser> _users = new(StringComparer.Ordinal);
@@ -15,19 +18,25 @@ public sealed class AuthTable
     private readonly ConcurrentDictionary<string, (KeySet Reads, KeySet Writes)> _rights = new(StringComparer.Ordinal);
     private volatile bool _enabled;
 
+    /// <summary>True if authentication is enabled.</summary>
     public bool Enabled => _enabled;
 
+    /// <summary>The auth revision: starts at 1 and grows with each change of users, roles or permissions.</summary>
     public ulong Revision { get; private set; } = 1;
 
+    /// <summary>All users, sorted by name.</summary>
     public IReadOnlyCollection<AuthUser> Users => _users.Values;
 
+    /// <summary>All roles, sorted by name.</summary>
     public IReadOnlyCollection<AuthRole> Roles => _roles.Values;
 
+    /// <summary>The user with this name, or null.</summary>
     public AuthUser? FindUser(string name) => _users.GetValueOrDefault(name);
 
+    /// <summary>The role with this name, or null.</summary>
     public AuthRole? FindRole(string name) => _roles.GetValueOrDefault(name);
 
-    /// <summary>Takes the place of everything.</summary>
+    /// <summary>Replaces all state, for example with that of a checkpoint.</summary>
     public void Load(bool enabled, ulong revision, IEnumerable<AuthUser> users, IEnumerable<AuthRole> roles)
     {
         _users.Clear();
@@ -47,6 +56,7 @@ public sealed class AuthTable
         _enabled = enabled;
     }
 
+    /// <summary>Enables authentication, which requires the user root with the role root.</summary>
     public AuthRefusal Enable()
     {
         if (!_enabled)
@@ -57,7 +67,7 @@ public sealed class AuthTable
                 return root is null ? AuthRefusal.RootUserNotExist : AuthRefusal.RootRoleNotExist;
             }
 
-            // Not a change of the tables: upstream does not count it.
+            // As in etcd, enabling authentication does not increment the auth revision.
             _rights.Clear();
             _enabled = true;
         }
@@ -65,6 +75,7 @@ public sealed class AuthTable
         return AuthRefusal.None;
     }
 
+    /// <summary>Disables authentication; users and roles are kept.</summary>
     public AuthRefusal Disable()
     {
         if (_enabled)
@@ -76,6 +87,7 @@ public sealed class AuthTable
         return AuthRefusal.None;
     }
 
+    /// <summary>Adds a user without roles.</summary>
     public AuthRefusal AddUser(string name, byte[] passwordHash, bool noPassword)
     {
         if (name.Length == 0 || _users.ContainsKey(name))
@@ -86,6 +98,7 @@ public sealed class AuthTable
         return Set(new AuthUser(name, noPassword ? [] : passwordHash, noPassword, []));
     }
 
+    /// <summary>Deletes a user; refused for root while authentication is enabled.</summary>
     public AuthRefusal DeleteUser(string name)
     {
         if (_enabled && name == Root)
@@ -101,10 +114,12 @@ public sealed class AuthTable
         return Changed();
     }
 
+    /// <summary>Replaces a user's password hash. A user created without a password stays without one.</summary>
     public AuthRefusal ChangePassword(string name, byte[] passwordHash) => FindUser(name) is { } user
         ? Set(user with { PasswordHash = user.NoPassword ? [] : passwordHash })
         : AuthRefusal.UserNotFound;
 
+    /// <summary>Grants a role to a user; does nothing if the user already has it.</summary>
     public AuthRefusal GrantRole(string name, string role)
     {
         if (FindUser(name) is not { } user)
@@ -112,7 +127,7 @@ public sealed class AuthTable
             return AuthRefusal.UserNotFound;
         }
 
-        // The role of that name needs no record.
+        // The role root is built in and need not be created first.
         if (role != Root && !_roles.ContainsKey(role))
         {
             return AuthRefusal.RoleNotFound;
@@ -122,6 +137,7 @@ public sealed class AuthTable
             : Set(user with { Roles = [.. user.Roles.Append(role).Order(StringComparer.Ordinal)] });
     }
 
+    /// <summary>Revokes a role from a user. The user root cannot lose the role root while authentication is enabled.</summary>
     public AuthRefusal RevokeRole(string name, string role)
     {
         if (_enabled && name == Root && role == Root)
@@ -137,6 +153,7 @@ public sealed class AuthTable
         return user.HasRole(role) ? Set(Without(user, role)) : AuthRefusal.RoleNotGranted;
     }
 
+    /// <summary>Adds a role without permissions.</summary>
     public AuthRefusal AddRole(string name)
     {
         if (name.Length == 0 || _roles.ContainsKey(name))
@@ -147,6 +164,7 @@ public sealed class AuthTable
         return Set(new AuthRole(name, []));
     }
 
+    /// <summary>Deletes a role and revokes it from all users; refused for root while authentication is enabled.</summary>
     public AuthRefusal DeleteRole(string name)
     {
         if (_enabled && name == Root)
@@ -167,7 +185,7 @@ public sealed class AuthTable
         return Changed();
     }
 
-    /// <summary>Adds a permission, or changes the kind of the one on the same range.</summary>
+    /// <summary>Adds a permission to a role, replacing any permission on the same range.</summary>
     public AuthRefusal GrantPermission(string name, AuthPermission permission)
     {
         bool valid = permission.Key.Length > 0
@@ -198,6 +216,7 @@ public sealed class AuthTable
         return Set(role with { Permissions = all });
     }
 
+    /// <summary>Removes a role's permission on exactly this key range.</summary>
     public AuthRefusal RevokePermission(string name, byte[] key, byte[] end)
     {
         if (FindRole(name) is not { } role)
@@ -209,17 +228,18 @@ public sealed class AuthTable
         return left.Length == role.Permissions.Count ? AuthRefusal.PermissionNotGranted : Set(role with { Permissions = left });
     }
 
-    /// <summary>Whether the caller may read all keys of the range; always when this is not enabled.</summary>
+    /// <summary>Checks that the caller may read every key of the range. Always allowed while authentication is disabled.</summary>
     public AuthRefusal JudgeRead(in Caller caller, ReadOnlySpan<byte> key, ReadOnlySpan<byte> end) =>
         Judge(caller, key, end, writes: false);
 
-    /// <summary>Whether the caller may write all keys of the range; always when this is not enabled.</summary>
+    /// <summary>Checks that the caller may write every key of the range. Always allowed while authentication is disabled.</summary>
     public AuthRefusal JudgeWrite(in Caller caller, ReadOnlySpan<byte> key, ReadOnlySpan<byte> end) =>
         Judge(caller, key, end, writes: true);
 
     /// <summary>
-    /// Whether the caller has the role root; always when this is not enabled. The revision does not matter. etcd: IsAdminPermitted
+    /// Checks that the caller has the role root, regardless of its auth revision. Always allowed while authentication is disabled.
     /// </summary>
+    /// <remarks>etcd: server/auth/store.go IsAdminPermitted</remarks>
     public AuthRefusal JudgeAdministrator(in Caller caller)
     {
         if (!_enabled)

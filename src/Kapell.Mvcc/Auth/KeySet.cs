@@ -2,11 +2,11 @@ using Kapell.Base;
 
 namespace Kapell.Mvcc.Auth;
 
-/// <summary>A set of keys as disjoint ranges in order, so that one search tells whether all of a range is in it.</summary>
+/// <summary>A set of keys stored as sorted, disjoint ranges, so one binary search decides whether it contains a whole range.</summary>
 internal sealed class KeySet
 {
     private readonly List<byte[]> _begins = [];
-    private readonly List<byte[]?> _ends = []; // Null: no upper bound.
+    private readonly List<byte[]?> _ends = []; // Exclusive ends; null for no upper bound.
 
     public KeySet(IEnumerable<(byte[] Key, byte[] End)> ranges)
     {
@@ -61,7 +61,7 @@ internal sealed class KeySet
     {
         if (end is not null && begin.AsSpan().SequenceCompareTo(end) >= 0)
         {
-            return; // Holds nothing.
+            return; // The range is empty.
         }
 
         int last = _begins.Count - 1;
