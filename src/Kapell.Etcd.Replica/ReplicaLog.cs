@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Replica;
 
-/// <summary>All that a replica says in the log. One place, so that the texts are constant and easy to find.</summary>
+/// <summary>All log messages of a replica, in one place so that their texts are constant and easy to find.</summary>
 internal static partial class ReplicaLog
 {
     [LoggerMessage(EventId = 1001, Level = LogLevel.Information, Message = "{MemberId} became {Role} at term {Term}, leader {Leader}")]
@@ -23,7 +23,7 @@ internal static partial class ReplicaLog
     [LoggerMessage(EventId = 1015, Level = LogLevel.Information, Message = "members are now {Members}")]
     public static partial void MembersChanged(ILogger logger, string members);
 
-    [LoggerMessage(EventId = 1017, Level = LogLevel.Warning, Message = "a message of member {Member} was not taken: {Result}")]
+    [LoggerMessage(EventId = 1017, Level = LogLevel.Warning, Message = "dropped a Raft message from member {Member}: {Result}")]
     public static partial void MessageRefused(ILogger logger, MemberId member, StepResult result);
 
     [LoggerMessage(EventId = 1060, Level = LogLevel.Warning,
@@ -31,7 +31,7 @@ internal static partial class ReplicaLog
     public static partial void SlowDisk(ILogger logger, double seconds, long bytes, double appendSeconds);
 
     [LoggerMessage(EventId = 1062, Level = LogLevel.Warning,
-        Message = "{Path}, of which the log has no more need, was not deleted; the next start does it: {Reason}")]
+        Message = "cannot delete the released log segment {Path}; the next start deletes it: {Reason}")]
     public static partial void SegmentNotDeleted(ILogger logger, string path, string reason);
 
     [LoggerMessage(
@@ -45,13 +45,13 @@ internal static partial class ReplicaLog
 
     [LoggerMessage(
         EventId = 1080, Level = LogLevel.Warning,
-        Message = "the disk of {Directory} is full: the reserve of {MiB} MiB is given up; changes and deletions go on, and new keys are "
+        Message = "the disk of {Directory} is full: the reserve of {MiB} MiB is released; updates and deletions continue, and new keys are "
             + "refused until there is room")]
     public static partial void ReserveGivenUp(ILogger logger, string directory, long miB);
 
-    [LoggerMessage(EventId = 1081, Level = LogLevel.Information, Message = "the disk of {Directory} has room again: new keys are taken")]
+    [LoggerMessage(EventId = 1081, Level = LogLevel.Information, Message = "the disk of {Directory} has room again: new keys are accepted")]
     public static partial void ReserveBack(ILogger logger, string directory);
 
-    [LoggerMessage(EventId = 1082, Level = LogLevel.Warning, Message = "the disk of {Directory} cannot be looked at or reserved: {Reason}")]
+    [LoggerMessage(EventId = 1082, Level = LogLevel.Warning, Message = "cannot check or reserve disk space in {Directory}: {Reason}")]
     public static partial void ReserveFailed(ILogger logger, string directory, string reason);
 }

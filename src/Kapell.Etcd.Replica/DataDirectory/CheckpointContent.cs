@@ -8,18 +8,18 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.DataDirectory;
 
-/// <summary>The content of a checkpoint. Its owner disposes of the store.</summary>
+/// <summary>A checkpoint that was read into memory. Its receiver must dispose of the store.</summary>
 internal sealed record LoadedCheckpoint(CheckpointHead Head, MvccStore Store);
 
-/// <summary>A checkpoint's content: length (4) and <see cref="CheckpointHead"/>, then what the store wrote.</summary>
+/// <summary>Reads and writes a checkpoint's content: length (4) and <see cref="CheckpointHead"/>, then the serialized store.</summary>
 internal static class CheckpointContent
 {
     /// <summary>The size of one write to the disk.</summary>
     public const int PieceBytes = 256 * 1024;
 
     /// <summary>
-    /// The size of one read while nobody may change the store. It usually takes much less than a millisecond, but a record that lies far
-    /// away may take 30 us.
+    /// The bytes serialized per acquisition of the store's read lock. That usually takes far less than a millisecond, although one uncached
+    /// record can take 30 microseconds.
     /// </summary>
     private const int GuardedBytes = 16 * 1024;
 
@@ -59,12 +59,12 @@ internal static class CheckpointContent
             AutoLeave = head.AutoLeave,
         });
 
-    /// <summary>Writes it all; <paramref name="guarded"/> runs a piece of work while nobody changes the store.</summary>
+    /// <summary>Writes the whole content; <paramref name="guarded"/> runs each step under the store's read lock.</summary>
     public static void Write(Stream output, CheckpointHead head, CheckpointSource source, Action<Action> guarded,
         CancellationToken stopping) =>
         Write(output, head, source, guarded, static () => { }, stopping);
 
-    /// <param name="between">Called after each piece.</param>
+    /// <param name="between">Called after each piece, to throttle the writing.</param>
     public static void Write(
         Stream output, CheckpointHead head, CheckpointSource source, Action<Action> guarded, Action between, CancellationToken stopping)
     {
@@ -76,7 +76,7 @@ internal static class CheckpointContent
     }
 
     /// <summary>
-    /// As writing it all, one piece each time the caller moves on; it is whole when the sequence ends. Gives the bytes of each.
+    /// Writes the content lazily, one piece per iteration, and yields the size of each. It is complete when the sequence ends.
     /// </summary>
     public static IEnumerable<long> WritePieces(Stream output, CheckpointHead head, CheckpointSource source, Action<Action> guarded,
         int pieceBytes)
@@ -102,7 +102,7 @@ internal static class CheckpointContent
         }
     }
 
-    /// <exception cref="InvalidDataException">The content is not a checkpoint of ours.</exception>
+    /// <exception cref="InvalidDataException">The content is not a Kapell checkpoint.</exception>
     public static LoadedCheckpoint Read(Stream input)
     {
         Span<byte> length = stackalloc byte[4];
@@ -110,7 +110,7 @@ internal static class CheckpointContent
         int bytes = BinaryPrimitives.ReadInt32LittleEndian(length);
         if (bytes is < 0 or > HeadBytesMax)
         {
-            throw new InvalidDataException($"checkpoint: a head of {bytes} bytes");
+            throw new InvalidDataException($"checkpoint: invalid header length of {bytes} bytes");
         }
 
         byte[] encoded = new byte[bytes];

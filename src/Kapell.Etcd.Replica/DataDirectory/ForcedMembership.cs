@@ -5,16 +5,16 @@ using Kapell.Raft;
 namespace Kapell.Etcd.Replica.DataDirectory;
 
 /// <summary>
-/// Makes a member the only one of its cluster, by changes at the end of its log as if they had been committed: the last resort when the
-/// majority is lost for good (<c>--force-new-cluster</c>). All of its log counts as committed: some of it may have been acknowledged by the
-/// majority without this member knowing yet, and etcd, which drops that, loses it. The others must never run again: they would be told that
-/// they were removed. etcd: etcdserver/bootstrap.go createConfChangeEnts
+/// Implements <c>--force-new-cluster</c>, the last resort after a permanent loss of quorum: appends committed membership changes that leave
+/// this member as the only one. Its whole log is treated as committed, because the majority may have acknowledged entries that this member
+/// did not yet know to be committed; etcd drops those. The other members must never run again: they would be told that they were removed.
 /// </summary>
+/// <remarks>etcd: server/storage/util.go CreateConfigChangeEnts</remarks>
 internal static class ForcedMembership
 {
-    /// <summary>The entries to append, of the next term; none when this member is alone already.</summary>
+    /// <summary>The membership changes to append, in the next term; none if this member is already the only one.</summary>
     /// <param name="log">All entries after the checkpoint.</param>
-    /// <exception cref="InvalidDataException">This member has left the cluster.</exception>
+    /// <exception cref="InvalidDataException">This member was removed from the cluster.</exception>
     public static IReadOnlyList<Entry> Changes(MemberId self, CheckpointHead? head, IReadOnlyList<Entry> log, HardState state)
     {
         (ConfState conf, MemberRegistry members) = Replay(head, log);
@@ -33,7 +33,7 @@ internal static class ForcedMembership
 
         if (!conf.Voters.Contains(self))
         {
-            // Before the voters go: there must always be one.
+            // Promote this member before removing the others: a configuration always needs a voter.
             changes.Add(Change(ConfChangeKind.AddVoter, self, members));
         }
 
@@ -46,7 +46,7 @@ internal static class ForcedMembership
     private static ConfChange Change(ConfChangeKind kind, MemberId member, MemberRegistry members) =>
         ConfChange.Of(kind, member, new MembershipContext(0, members.Find(member.Value)).Encode());
 
-    /// <summary>The members after all of these entries, judged as the replica judges.</summary>
+    /// <summary>The membership after these entries, skipping the changes that the replica would refuse.</summary>
     private static (ConfState Conf, MemberRegistry Members) Replay(CheckpointHead? head, IReadOnlyList<Entry> log)
     {
         ConfState conf = head is null ? ConfState.Empty : CheckpointContent.MetadataOf(head).ConfState;
@@ -65,14 +65,14 @@ internal static class ForcedMembership
         {
             if (!ConfChange.TryDecode(entry.Data, out ConfChange change))
             {
-                throw new InvalidDataException($"log entry {entry.Index} is no change of membership");
+                throw new InvalidDataException($"log entry {entry.Index} is not a valid membership change");
             }
 
             MembershipContext context = MembershipContext.Decode(change.Context);
             if (members.Apply(change, context) is null)
             {
                 conf = conf.After(change)
-                    ?? throw new InvalidDataException($"log entry {entry.Index} changes the membership in a way that is impossible");
+                    ?? throw new InvalidDataException($"log entry {entry.Index} would result in an invalid membership");
             }
         }
 

@@ -4,8 +4,8 @@ using Kapell.Storage;
 namespace Kapell.Etcd.Replica.DataDirectory;
 
 /// <summary>
-/// The token a cluster was founded or restored with, beside the founder's log: cluster and member numbers are made of it, but it cannot be
-/// found out from them. With it a data directory of another cluster is told from one that is meant.
+/// Stores the <c>--initial-cluster-token</c> with which a cluster was founded or restored, to detect a data directory of another cluster.
+/// The cluster and member IDs are hashes of the token, so it cannot be recovered from them.
 /// </summary>
 internal static class FoundingToken
 {
@@ -24,10 +24,10 @@ internal static class FoundingToken
     }
 
     /// <summary>
-    /// Refuses a token that differs from the one here: another cluster would be founded over this member's directory. Etcd silently runs
-    /// the old cluster. Without a written token (joined members, older versions) nothing is said.
+    /// Refuses a token that differs from the stored one: the operator meant to found another cluster, and etcd would silently run the old
+    /// one. Checks nothing for the default token, or if no token is stored (joined members, older versions).
     /// </summary>
-    /// <exception cref="InvalidDataException">They differ.</exception>
+    /// <exception cref="InvalidDataException">The tokens differ.</exception>
     public static void Verify(IDisk disk, string dataDirectory, string token)
     {
         string path = PathOf(dataDirectory);

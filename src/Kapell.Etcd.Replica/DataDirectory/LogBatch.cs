@@ -4,10 +4,10 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Replica.DataDirectory;
 
-/// <summary>Writes several <see cref="Ready"/> in one go.</summary>
+/// <summary>Writes several <see cref="Ready"/> values to the write-ahead log in one append.</summary>
 internal static class LogBatch
 {
-    /// <summary>Whether it must be flushed before it counts as written, and the bytes of its entries.</summary>
+    /// <summary>Appends the batch; returns whether it needs an fsync, and the size of its entries in bytes.</summary>
     public static (bool MustSync, long Bytes) Append(WriteAheadLog log, LogHead head, IReadOnlyList<Ready> batch)
     {
         (int count, int size) = Measure(batch);
@@ -42,12 +42,13 @@ internal static class LogBatch
             sync |= ready.MustSync;
         }
 
-        // A segment that begins within this batch repeats the state before the entries that follow: their commit is not for its head.
+        // A segment that starts within this batch repeats head.State before the remaining entries, so that state must keep the old commit
+        // index: the new one could lie beyond the log after a crash.
         head.State = last with { Commit = written.Commit };
         log.Append(records);
         head.State = last;
 
-        // The log has copied all of it.
+        // Append has copied the payloads, so the buffer can be returned.
         ArrayPool<byte>.Shared.Return(payloads);
         return (sync, bytes);
     }

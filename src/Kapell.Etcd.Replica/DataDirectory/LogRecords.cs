@@ -5,10 +5,9 @@ using Kapell.Storage.Wal;
 namespace Kapell.Etcd.Replica.DataDirectory;
 
 /// <summary>
-/// The records of the write-ahead log, little-endian. Entry: tag is the index; term (8), kind
-/// (1), data. State: term, vote, commit (8 each).
-/// Identity: cluster, member (8 each). Checkpoint: index, term (8 each): the log before it is void, because a checkpoint of the leader
-/// replaced it.
+/// The record types of the write-ahead log, little-endian. Entry: the tag is the index; term (8), kind (1), data. State: term, vote, commit
+/// index (8 each). Identity: cluster ID, member ID (8 each). Checkpoint: index, term (8 each) of a snapshot from the leader, which replaces
+/// all earlier entries.
 /// </summary>
 internal static class LogRecords
 {
@@ -20,10 +19,10 @@ internal static class LogRecords
 
     public static WalRecord Of(Entry entry) => Of(entry, new byte[SizeOf(entry)]);
 
-    /// <summary>Bytes of the record's payload.</summary>
+    /// <summary>The size of an entry's record payload in bytes.</summary>
     public static int SizeOf(Entry entry) => checked(EntryPrefixBytes + entry.Data.Length);
 
-    /// <param name="payload">Memory of that size, which the record is in from then on.</param>
+    /// <param name="payload">A buffer of <see cref="SizeOf"/> bytes, which the returned record refers to.</param>
     public static WalRecord Of(Entry entry, Memory<byte> payload)
     {
         Span<byte> bytes = payload.Span;
@@ -37,7 +36,9 @@ internal static class LogRecords
 
     public static WalRecord Identity(ulong cluster, ulong member) => new(IdentityType, 0, Words(cluster, member));
 
-    /// <summary>Tagged with its index, so that the log keeps it as long as entries of that place.</summary>
+    /// <summary>
+    /// The record of an installed snapshot, tagged with its index so that it is released together with the entries up to there.
+    /// </summary>
     public static WalRecord Checkpoint(LogPosition position) => new(
         CheckpointType, position.Index.Value, Words(position.Index.Value, position.Term.Value));
 
@@ -67,8 +68,8 @@ internal static class LogRecords
         Demand(record, record.Payload.Length == 16);
         (ulong cluster, ulong member) = (Word(record.Payload.Span, 0), Word(record.Payload.Span, 1));
         return member != 0 ? (cluster, member) : throw new InvalidDataException(
-            $"the write-ahead log says that it is of member 0 of cluster {cluster:x}, and no member has that number: nothing that Kapell "
-                + $"writes");
+            $"the write-ahead log names member 0 of cluster {cluster:x}, which is not a valid member ID: the log is damaged or was not "
+                + $"written by Kapell");
     }
 
     private static void Demand(WalRecord record, bool condition)

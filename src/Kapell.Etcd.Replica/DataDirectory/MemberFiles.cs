@@ -8,17 +8,17 @@ using Kapell.Storage.Wal;
 namespace Kapell.Etcd.Replica.DataDirectory;
 
 /// <summary>
-/// Writes the files of a member that has not run here yet: a checkpoint of its first state, and a log with its identity and later entries.
-/// Restored snapshots and directories taken over from etcd begin so.
+/// Creates the data directory of a member from existing state: a checkpoint, and a log with its identity and later entries. Used to restore
+/// a snapshot and to take over etcd's data.
 /// </summary>
 internal static class MemberFiles
 {
     private const int BatchEntries = 4096;
     private const long BatchBytesMax = 8 << 20;
 
-    /// <param name="head">Index 0: the store is empty, and there is no checkpoint.</param>
-    /// <param name="directories">Places for the checkpoint and the log. The log must not exist yet.</param>
-    /// <exception cref="IOException">It cannot be written.</exception>
+    /// <param name="head">The checkpoint's metadata. With index 0 the store is empty and no checkpoint is written.</param>
+    /// <param name="directories">The directories for the checkpoint and the log. The log must not exist yet.</param>
+    /// <exception cref="IOException">The files cannot be written.</exception>
     public static void Write(
         IDisk disk, (string Checkpoints, string Log) directories, int segmentBytes, CheckpointHead head, MvccStore store, LogHead log,
         IReadOnlyList<Entry> entries)
@@ -45,7 +45,7 @@ internal static class MemberFiles
             }
         }
 
-        // The identity comes last: a log without it belongs to nobody.
+        // Write the identity last, so a log left by a crash is recognized as incomplete.
         file.Append([.. batch, .. log.Records()]);
         file.Sync();
     }

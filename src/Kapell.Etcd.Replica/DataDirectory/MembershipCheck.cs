@@ -4,16 +4,15 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Replica.DataDirectory;
 
 /// <summary>
-/// Compares two lists in a checkpoint: the members with their addresses, and the voters. Both come from the same entries of the log, so
-/// they must agree. etcd once had two such lists that parted, and members came back from the dead (etcd-io/etcd#20967).
+/// Checks that a checkpoint's member list agrees with its Raft configuration; both derive from the same log entries. In etcd two such lists
+/// once diverged and removed members reappeared (etcd-io/etcd#20967).
 /// </summary>
 internal static class MembershipCheck
 {
-    /// <exception cref="InvalidDataException">They do not; the message says which members.</exception>
+    /// <exception cref="InvalidDataException">The lists differ; the message names the members.</exception>
     public static void Verify(CheckpointHead head, string directory)
     {
-        // Between the halves of a joint configuration a member may be in one and not in the
-        // other; before the founders are all applied, too.
+        // The lists may differ in a joint configuration, and before all founding members are applied.
         if (head.VotersOutgoing.Count > 0 || head.Members.Count == 0)
         {
             return;

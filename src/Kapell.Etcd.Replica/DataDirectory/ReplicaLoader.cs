@@ -9,19 +9,19 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Replica.DataDirectory;
 
-/// <summary>The identity of a new member, and the members that it begins with.</summary>
-/// <param name="Members">The founding members of a new cluster, the same at each of them; empty when joining one that exists.</param>
+/// <summary>The IDs and initial membership with which a new member starts.</summary>
+/// <param name="Members">The founding members of a new cluster, identical on each of them; empty when joining an existing cluster.</param>
 public sealed record Founding(ulong ClusterId, ulong MemberId, IReadOnlyList<Member> Members);
 
-/// <summary>A member read from its disk, and its log, open for writing.</summary>
-/// <param name="HardState">As the log has it.</param>
+/// <summary>A member recovered from disk, with its write-ahead log open for writing.</summary>
+/// <param name="HardState">The recovered term, vote and commit index.</param>
 internal sealed record LoadedReplica(ReplicaMachine Replica, WriteAheadLog Log, HardState HardState, bool IsNew, string Story)
 {
     /// <summary>The first records of each new segment; the log's writer keeps them up to date.</summary>
     public required LogHead LogHead { get; init; }
 }
 
-/// <summary>The records at the head of every segment.</summary>
+/// <summary>The identity and hard state that are repeated at the start of every log segment.</summary>
 internal sealed class LogHead
 {
     public required (ulong Cluster, ulong Member) Identity { get; set; }
@@ -31,10 +31,10 @@ internal sealed class LogHead
     public IReadOnlyList<WalRecord> Records() => [LogRecords.Identity(Identity.Cluster, Identity.Member), LogRecords.Of(State)];
 }
 
-/// <summary>Start: the newest checkpoint that is whole, then the tail of the log; or a new member of a new cluster.</summary>
+/// <summary>Recovers a member from its newest intact checkpoint and the log after it, or initializes a new member.</summary>
 internal static class ReplicaLoader
 {
-    /// <summary>Whether a member began here before.</summary>
+    /// <summary>True if the log directory is not empty, so a member has been started here before.</summary>
     public static bool IsThere(IDisk disk, ReplicaSettings settings)
     {
         disk.CreateDirectory(settings.WalDirectory);
@@ -42,7 +42,7 @@ internal static class ReplicaLoader
     }
 
     /// <exception cref="IOException">The directory cannot be read or written; the message says which file and why.</exception>
-    /// <param name="adjust">For tests of settings that no flag gives.</param>
+    /// <param name="adjust">Lets tests change Raft settings that have no flag.</param>
     public static LoadedReplica Load(IDisk disk, ReplicaSettings settings, Prng prng, Func<RaftConfig, RaftConfig>? adjust = null)
     {
         ulong self = settings.Founding?.MemberId ?? 0;
@@ -62,7 +62,7 @@ internal static class ReplicaLoader
         WriteAheadLog log = WriteAheadLog.Open(disk, settings.WalDirectory, options, content.Take);
         if (content.Identity is { } identity)
         {
-            // The directory knows its own identity. Settings that changed since do not make it another member.
+            // The stored identity overrides the settings: changed flags do not turn the directory into another member.
             (cluster, self) = identity;
             logHead.Identity = identity;
         }
@@ -107,7 +107,8 @@ internal static class ReplicaLoader
             BeginLog(log, logHead, raft, settings.Founding!.Members);
         }
 
-        // At every start: the newest segment may have lost its head in a crash, and the older ones that still say this may be released.
+        // Repeat identity and hard state at every start: a crash may have cut them from the newest segment, and the older segments that
+        // hold them may be released.
         log.Append(logHead.Records());
         log.Sync();
 
@@ -130,7 +131,7 @@ internal static class ReplicaLoader
     }
 
     /// <summary>
-    /// Writes the founders, and this member's identity last: a crash on the way leaves a member with its whole beginning, or none.
+    /// Writes the founding members and then this member's identity, so after a crash the log is either complete or has no identity.
     /// </summary>
     private static void BeginLog(WriteAheadLog log, LogHead head, RaftNode raft, IReadOnlyList<Member> founders)
     {
@@ -148,10 +149,10 @@ internal static class ReplicaLoader
         log.Sync();
     }
 
-    /// <summary>The content of the log behind the checkpoint.</summary>
+    /// <summary>Accumulates the replayed log: the entries after the checkpoint, the hard state and the identity.</summary>
     internal sealed class LogContent(ulong checkpointIndex, ulong checkpointTerm)
     {
-        // Null: the log says nothing of it.
+        // The term of the log's entry at the checkpoint's index; null if the log has no such entry.
         private ulong? _termAtCheckpoint;
 
         public List<Entry> Entries { get; } = [];
@@ -160,19 +161,20 @@ internal static class ReplicaLoader
 
         public (ulong Cluster, ulong Member)? Identity { get; private set; }
 
-        /// <summary>Whether log and checkpoint belong to one member and make one history.</summary>
+        /// <summary>Verifies that log and checkpoint belong to the same cluster and form one history.</summary>
         /// <param name="damaged">Damaged checkpoints, which may have held the missing part.</param>
-        /// <returns>Whether a first start stopped before its end.</returns>
-        /// <exception cref="IOException">They do not, or something is missing.</exception>
+        /// <returns>True if the member is new: the log is empty, or its first start was interrupted.</returns>
+        /// <exception cref="IOException">Log and checkpoint disagree, or entries are missing.</exception>
         public bool Judge(CheckpointHead? head, IReadOnlyList<CorruptLogException> damaged, ReplicaSettings settings)
         {
             bool isNew = Identity is null;
             if (isNew)
             {
-                // A first start that did not come to its end promised nothing to anybody. One that goes beyond that has lost its beginning.
+                // An interrupted first start acknowledged nothing and can be discarded. With a checkpoint, a later term or a vote, a
+                // missing identity means that the log lost its beginning.
                 if (head is not null || State.Term.Value > 1 || !State.Vote.IsNone)
                 {
-                    throw new CorruptLogException(settings.WalDirectory, 0, "it does not say whose it is, and it is not of a first start");
+                    throw new CorruptLogException(settings.WalDirectory, 0, "the log is in use but has no member identity");
                 }
 
                 Entries.Clear();
@@ -183,16 +185,16 @@ internal static class ReplicaLoader
             if (isNew && settings.Founding is null)
             {
                 throw new InvalidDataException(
-                    $"{settings.WalDirectory} holds a log that was begun and never says whose it is; remove {settings.DataDirectory} and "
+                    $"{settings.WalDirectory} holds an unfinished log without a member identity; remove {settings.DataDirectory} and "
                         + $"start anew");
             }
 
             return head is null || Identity is not { } identity || head.ClusterId == identity.Cluster ? isNew
                 : throw new InvalidDataException(
-                $"{settings.CheckpointDirectory} is of cluster {head.ClusterId:x}, the log beside it of cluster {identity.Cluster:x}");
+                $"{settings.CheckpointDirectory} belongs to cluster {head.ClusterId:x}, but the log to cluster {identity.Cluster:x}");
         }
 
-        /// <summary>Adds what makes this member the only one, on the disk too, and counts all before it as committed.</summary>
+        /// <summary>Applies <c>--force-new-cluster</c>: appends and flushes the membership changes, and commits the whole log.</summary>
         public void BeAlone(MemberId self, CheckpointHead? head, WriteAheadLog log)
         {
             IReadOnlyList<Entry> changes = ForcedMembership.Changes(self, head, Entries, State);
@@ -234,7 +236,7 @@ internal static class ReplicaLoader
         {
             if (_termAtCheckpoint is { } term && term != checkpointTerm)
             {
-                // The checkpoint came from a leader and says otherwise: what the log has from there on was never committed (Raft §7).
+                // The checkpoint came from a leader and conflicts with the log, so the entries after it were never committed (Raft §7).
                 Entries.Clear();
             }
 
@@ -257,13 +259,13 @@ internal static class ReplicaLoader
             {
                 _termAtCheckpoint = entry.Index.Value == checkpointIndex ? entry.Term.Value : _termAtCheckpoint;
 
-                // As below: what was read before of a later index is void, also when the checkpoint has this one.
+                // A rewritten entry replaces all later ones, also when its own index is covered by the checkpoint.
                 Entries.Clear();
                 return;
             }
 
-            // Another entry at an index written before voids what stood there and after it; the same one, by index and term, nothing (Raft
-            // §5.3): the founders' are written twice, and the second time may be torn.
+            // An entry with a known index and another term replaces that entry and all later ones (Raft §5.3). One with the same term is a
+            // duplicate and truncates nothing: the founders' entries are written twice, and the second write may be torn.
             ulong first = Entries.Count == 0 ? entry.Index.Value : Entries[0].Index.Value;
             if (entry.Index.Value < first || entry.Index.Value - first > (ulong)Entries.Count)
             {

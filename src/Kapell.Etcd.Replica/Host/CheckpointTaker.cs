@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// Writes checkpoints beside everything else: the owner only marks the place, then a thread of the pool reads the store piece by piece.
-/// A checkpoint is due when enough entries and enough bytes have come since the last, so that its cost is in proportion to the writes.
+/// Writes checkpoints in the background: the replica's turn only pins the store, then a pool thread reads it piece by piece. A checkpoint
+/// is due after enough entries and enough bytes, so its cost stays proportional to the writes.
 /// </summary>
 internal sealed class CheckpointTaker(
     IDisk disk, string directory, ulong entriesBetween, SharedStore shared, MemberTimes times, LogWriter log, ILogger logger) : IDisposable
@@ -22,14 +22,14 @@ internal sealed class CheckpointTaker(
     private const long BytesBetweenOfSmallMax = 128 << 20;
     private const double BytesPerSecondMin = 24 << 20;
 
-    // More than the sixteen with which the next one would be due at the end of this.
+    // Write 20 times as fast as the log grows: at 16 times, the next checkpoint would be due just as this one ends.
     private const double LogRateFactor = 20;
     private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(100);
 
-    // Replaying an entry costs as much as this many bytes, beyond its own.
+    // The fixed cost of replaying one entry, expressed in bytes of payload.
     private const int BytesOfAnEntry = 256;
 
-    // A full disk is still full at the next entry, and each try reads the whole store.
+    // Back off after a failure: a full disk is still full at the next entry, and each attempt reads the whole store.
     private const long PauseAfterFailureMilliseconds = 30_000;
 
     private readonly CancellationTokenSource _stopping = new();
@@ -37,24 +37,27 @@ internal sealed class CheckpointTaker(
     private long _lastBytes;
     private long _begun;
     private long _pieceBegun;
-    private bool _isWanted; // The leader wants a checkpoint, for a member that is far behind.
-    private bool _isLate; // More is to be replayed at a start than should be: it ended too early, too often.
+    private bool _isWanted; // The leader needs a checkpoint for a lagging member, so throttle less.
+    // A restart would replay too many entries, for example after repeatedly interrupted checkpoints, so throttle less.
+    private bool _isLate;
     private long _pausedUntil;
     private Task _running = Task.CompletedTask;
 
     public LogIndex Last => _last;
 
-    /// <summary>The way to the other members. Set before the first turn.</summary>
+    /// <summary>The transport to the other members. Set it before the replica starts.</summary>
     public IPeerTransport Peers { get; set; } = new NoPeers();
 
-    /// <summary>On the owner's thread: the leader's checkpoint took the place of the store and lies on our disk.</summary>
+    /// <summary>
+    /// Records that a snapshot from the leader is installed, and releases the log before it. Call it within the replica's turn.
+    /// </summary>
     public void Installed(LogIndex index)
     {
         _last = index;
         log.ReleaseBelow(index.Value + 1);
     }
 
-    /// <summary>On the owner's thread, after entries were applied and now and then.</summary>
+    /// <summary>Starts a checkpoint if one is due. Called within the replica's turn, after each applied batch and each tick.</summary>
     public void Consider()
     {
         ulong entries = shared.Replica.AppliedPosition.Index - _last;
@@ -78,12 +81,11 @@ internal sealed class CheckpointTaker(
     }
 
     /// <summary>
-    /// A checkpoint costs as much as the store is large, and saves replaying the log at the next start. Half of the store, so that each
-    /// write is written down thrice in all; but no more than is replayed in a few seconds, or in a
-    /// quarter of the time that reading the checkpoint
-    /// takes: an entry costs seven times what a record does.
+    /// The log bytes after which a checkpoint is due. A checkpoint costs as much as the store is large, and shortens the replay at the next
+    /// start. Half the store's size gives a write amplification of three. That is capped at what replays in a few seconds or, for large
+    /// stores, in a quarter of the time to load the checkpoint (replaying an entry costs seven times loading a record).
     /// </summary>
-    /// <param name="live">Bytes of the store.</param>
+    /// <param name="live">The size of the store in bytes.</param>
     internal static long BytesBetween(long live) =>
         Math.Max(BytesBetweenMin, Math.Max(Math.Min(live / 2, BytesBetweenOfSmallMax), live / 16));
 
@@ -104,7 +106,7 @@ internal sealed class CheckpointTaker(
             await shared.OwnAsync(
                 r =>
                 {
-                    // One that came from the leader meanwhile is newer.
+                    // A snapshot installed from the leader in the meantime is newer.
                     _last = LogIndex.Max(_last, metadata.Index);
                     r.CheckpointTaken(metadata);
                     return true;
@@ -113,14 +115,15 @@ internal sealed class CheckpointTaker(
             log.ReleaseBelow(metadata.Index.Value + 1);
             ReplicaLog.CheckpointTaken(logger, head.Index, info.FileBytes);
 
-            // A file that is being sent may not become shorter; as a whole it goes when the sender closes it.
+            // Stepwise deletion truncates a file, which would break a transfer in progress. Unlinked at once, it stays readable for the
+            // sender.
             CheckpointFile.DeleteOld(disk, directory, Kept, Peers.IsSendingSnapshot ? null : RestWhileDeleting);
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
         {
-            // Stopping: the log has everything.
+            // The member is stopping. The checkpoint is not needed, because the log has all entries.
         }
-#pragma warning disable CA1031 // Whatever it was is logged, and the next checkpoint is not kept from being taken.
+#pragma warning disable CA1031 // Any failure is logged, and must not prevent the next checkpoint.
         catch (Exception e)
 #pragma warning restore CA1031
         {
@@ -131,9 +134,9 @@ internal sealed class CheckpointTaker(
     }
 
     /// <summary>
-    /// Rests as long as the piece took, because half of the disk and of one core is for others. It rests longer while there is time. With
-    /// few writes, each one notices that it waits for the disk. With many, the next checkpoint is
-    /// due when a sixteenth of the store is logged.
+    /// Throttles the checkpoint after each piece. It sleeps as long as the piece took, leaving half of the disk and of one core to
+    /// requests. Unless the checkpoint is urgent it slows down further, to a rate that follows the log's: under light load every write
+    /// would notice the disk contention, and under heavy load the next checkpoint is due once a sixteenth of the store is logged.
     /// </summary>
     private void Pause()
     {
@@ -154,7 +157,7 @@ internal sealed class CheckpointTaker(
 
     private void RestWhileDeleting()
     {
-        // The next checkpoint waits for the end of this.
+        // Do not pause if a checkpoint is needed: the next one cannot start until this deletion ends.
         if (!Volatile.Read(ref _isWanted))
         {
             _stopping.Token.WaitHandle.WaitOne(GentleDisk.RestOfDeletion);

@@ -4,31 +4,31 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// Room that a member keeps back for the time when its disk is full. Then it takes no new keys, and lives on the reserve: changes and
-/// deletions go on, with the checkpoints that shorten the log. When there is room again, it takes the reserve back.
+/// A file that reserves disk space for the time when the disk is full. The member then frees the reserve and refuses new keys, while
+/// updates, deletions and the checkpoints that shorten the log continue. When there is space again, the reserve is restored.
 /// </summary>
 public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time, ILogger logger)
 {
-    /// <summary>Two segments of the log: the one that is written, and the next.</summary>
+    /// <summary>Space for two log segments: the current one and the next.</summary>
     private const long LogBytes = 128L << 20;
 
-    /// <summary>Below this the disk counts as full, before a write fails.</summary>
+    /// <summary>With less free space than this the disk is treated as full, before any write fails.</summary>
     private const long FreeBytesMin = 64L << 20;
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
-    private readonly Lock _lock = new(); // around the file
+    private readonly Lock _lock = new(); // Guards the reserve file and _held.
     private readonly string _file = Path.Combine(directory, FileName);
     private long _held = HeldBefore(disk, directory);
-    // Given up before the last stop.
+    // An empty reserve file means that the disk was full before the last stop.
     private volatile bool _isFull = disk.List(directory).Contains(FileName) && HeldBefore(disk, directory) == 0;
 
-    /// <summary>The file's name in the data directory.</summary>
+    /// <summary>The name of the reserve file in the data directory.</summary>
     public const string FileName = "reserve";
 
-    /// <summary>New keys are refused.</summary>
+    /// <summary>True while the disk is treated as full and new keys are refused.</summary>
     public bool IsFull => _isFull;
 
-    /// <summary>Called when a write found no room, and before one does.</summary>
-    /// <returns>False when nothing was left to give up.</returns>
+    /// <summary>Marks the disk as full and releases the reserve. Called when a write finds no space, or free space is low.</summary>
+    /// <returns>False if no reserve was held.</returns>
     public bool GiveUp()
     {
         lock (_lock)
@@ -39,7 +39,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
                 return false;
             }
 
-            // An empty file tells the next start that the disk was full.
+            // Keep an empty file, which tells the next start that the disk was full.
             disk.Open(_file, DiskOpen.Create).Dispose();
             ReplicaLog.ReserveGivenUp(logger, directory, _held >> 20);
             _held = 0;
@@ -47,6 +47,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
         }
     }
 
+    /// <summary>Calls <see cref="Look"/> every second until cancelled; I/O errors are logged.</summary>
     public async Task RunAsync(Func<long> liveBytes, CancellationToken stopping)
     {
         while (!stopping.IsCancellationRequested)
@@ -60,11 +61,11 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
                 ReplicaLog.ReserveFailed(logger, directory, e.Message);
             }
 
-            await Task.WhenAny(Task.Delay(LookEvery, time, stopping)); // WhenAny: being stopped is no error
+            await Task.WhenAny(Task.Delay(LookEvery, time, stopping)); // WhenAny does not throw on cancellation.
         }
     }
 
-    /// <summary>A member that starts on a full disk may need what it kept back before.</summary>
+    /// <summary>The size of the reserve file from an earlier run, which a member that starts on a full disk may need.</summary>
     private static long HeldBefore(IDisk disk, string directory)
     {
         if (!disk.List(directory).Contains(FileName))
@@ -76,7 +77,8 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
         return file.Length;
     }
 
-    /// <param name="live">Bytes of the store: a checkpoint takes as many.</param>
+    /// <summary>Checks the free space once: releases the reserve if space is low, or restores or enlarges it if there is enough.</summary>
+    /// <param name="live">The size of the store in bytes; a checkpoint needs as much.</param>
     public void Look(long live)
     {
         long wanted = (LogBytes + live + FreeBytesMin - 1) / FreeBytesMin * FreeBytesMin;
@@ -85,7 +87,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
             long free = disk.FreeBytes(directory);
             if (free < FreeBytesMin)
             {
-                // A small disk never had room for a reserve, and is used to its end.
+                // A disk too small to have held a reserve is used until it is really full.
                 if (_held > 0)
                 {
                     GiveUp();
@@ -99,7 +101,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
                 return;
             }
 
-            // Twice what is needed, so that taking the reserve back does not fill the disk again.
+            // Require twice the minimum of free space afterwards, so restoring the reserve does not make the disk full again.
             if (free + _held - wanted >= 2 * FreeBytesMin)
             {
                 disk.Allocate(_file, wanted);

@@ -5,14 +5,15 @@ using Role = Kapell.Raft.Role;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>Makes another member lead.</summary>
+/// <summary>Transfers leadership to another member.</summary>
 internal static class Handover
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(ReplicaTurns.RequestMilliseconds);
     private static readonly TimeSpan PatienceAtTheEnd = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Look = TimeSpan.FromMilliseconds(25);
 
-    /// <summary>Asks the other member to lead; ends when it does. etcd: server.go moveLeader</summary>
+    /// <summary>Transfers leadership and waits until the successor leads; returns the error, or null.</summary>
+    /// <remarks>etcd: server/etcdserver/server.go MoveLeader</remarks>
     public static async Task<EtcdError?> ToAsync(SharedStore shared, MemberId successor, CancellationToken cancellation)
     {
         EtcdError? refusal = await shared.OwnAsync(
@@ -35,9 +36,10 @@ internal static class Handover
     }
 
     /// <summary>
-    /// Before a leader stops, hands over to the most advanced of the other connected voters, so that the others need not wait to find out.
-    /// Ends when another leads, when there is nobody to lead, or when it takes too long. etcd: server.go TryTransferLeadershipOnShutdown
+    /// Before a leader stops, transfers leadership to the most up-to-date connected voter, so the cluster need not wait for an election
+    /// timeout. Returns when that voter leads, if there is none, or after one second.
     /// </summary>
+    /// <remarks>etcd: server/etcdserver/server.go TryTransferLeadershipOnShutdown</remarks>
     public static async Task BeforeStoppingAsync(SharedStore shared, Func<ulong, bool> isConnected)
     {
         using CancellationTokenSource late = new(PatienceAtTheEnd, shared.Time);
@@ -55,7 +57,7 @@ internal static class Handover
         }
         catch (Exception e) when (e is OperationCanceledException or TimeoutException)
         {
-            // The others find out by themselves.
+            // The transfer timed out: the other members will hold an ordinary election.
             return;
         }
     }

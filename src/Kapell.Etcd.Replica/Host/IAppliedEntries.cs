@@ -2,7 +2,7 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>Hears of all entries that the replica has applied, in order. Called on the thread that has the turn.</summary>
+/// <summary>Observes every entry that the replica has applied, in order. Called within the replica's turn.</summary>
 internal interface IAppliedEntries
 {
     void Applied(IReadOnlyList<Entry> entries);

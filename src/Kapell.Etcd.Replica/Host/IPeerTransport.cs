@@ -5,45 +5,52 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>The way to the other members. Nothing here waits: what cannot be sent is dropped and reported, Raft repeats it.</summary>
+/// <summary>
+/// The transport to the other members. It never blocks: a message that cannot be sent is dropped and reported, and Raft retries.
+/// </summary>
 public interface IPeerTransport : IMessageSender
 {
-    /// <summary>A checkpoint's file is being read for a member that is far behind. From any thread.</summary>
+    /// <summary>True while a checkpoint file is being streamed to a lagging member. Thread-safe.</summary>
     bool IsSendingSnapshot { get; }
 
-    /// <summary>Tells the members of now, with addresses. Others are not spoken to any more.</summary>
+    /// <summary>Sets the current members and their addresses; the transport stops talking to all others.</summary>
     void Know(ulong self, IReadOnlyCollection<Member> members, IReadOnlyCollection<ulong> removed);
 }
 
-/// <summary>Hears of events from the other members. Called from any thread.</summary>
+/// <summary>Receives messages and events from the peer transport. Called from any thread.</summary>
 public interface IPeerEvents
 {
-    /// <summary>The caller holds back while the receiver is full.</summary>
+    /// <summary>Delivers a Raft message. The caller must apply backpressure while the replica's inbox is full.</summary>
     void Received(Message message);
 
-    /// <summary>A whole checkpoint of the leader lies on our disk and is read; the receiver owns the store.</summary>
+    /// <summary>Delivers a snapshot from the leader that is stored on disk and loaded. The receiver takes ownership of the store.</summary>
     void Received(InstallSnapshot message, CheckpointHead head, MvccStore store);
 
+    /// <summary>Reports that a message to the member could not be delivered.</summary>
     void Unreachable(MemberId member);
 
-    /// <summary>The connection to the member broke: if it leads, it may be gone.</summary>
+    /// <summary>Reports that the connection to the member broke; if it is the leader, it may have died.</summary>
     void Disconnected(MemberId member);
 
-    /// <summary>A member of the cluster says that this one was removed for good.</summary>
+    /// <summary>Reports that a peer says this member was permanently removed from the cluster.</summary>
     void RemovedHere();
 
+    /// <summary>Reports the end of a snapshot transfer to the member; <paramref name="whole"/> is false if it failed.</summary>
     void SnapshotSent(MemberId member, bool whole);
 }
 
-/// <summary>A single member has nobody to speak to.</summary>
+/// <summary>A transport that drops all messages, for a cluster of one member.</summary>
 public sealed class NoPeers : IPeerTransport
 {
+    /// <inheritdoc/>
     public bool IsSendingSnapshot => false;
 
+    /// <inheritdoc/>
     public void Send(IReadOnlyList<Message> messages)
     {
     }
 
+    /// <inheritdoc/>
     public void Know(ulong self, IReadOnlyCollection<Member> members, IReadOnlyCollection<ulong> removed)
     {
     }

@@ -5,22 +5,22 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>Work for the thread that has the turn, while nobody reads the store.</summary>
+/// <summary>Work to run within the replica's turn, under the store's write lock.</summary>
 internal sealed record OwnedWork(Action Run);
 
-/// <summary>The log is written up to here.</summary>
+/// <summary>The write-ahead log has persisted every Ready up to this number.</summary>
 internal sealed record Persisted(ulong Number);
 
-/// <summary>News about another member.</summary>
+/// <summary>A report from the transport about another member, to be passed to Raft.</summary>
 internal sealed record PeerReport(Action<RaftNode> Tell);
 
-/// <summary>The leader's checkpoint lies on our disk and has been read.</summary>
+/// <summary>A snapshot from the leader that is stored on disk and loaded.</summary>
 internal sealed record ReceivedCheckpoint(InstallSnapshot Message, CheckpointHead Head, MvccStore Store);
 
-/// <summary>Leases to renew, by the clock of the turn.</summary>
+/// <summary>A request to renew leases, which is handled within the replica's turn.</summary>
 internal sealed record Renewal(long[] Ids, IOutcome<LeaseRenewal> Outcome);
 
-/// <summary>Asks for a round, because the time of a tick has come.</summary>
+/// <summary>Triggers a round because a tick is due.</summary>
 internal sealed class ClockMark
 {
     public static readonly ClockMark Instance = new();

@@ -9,17 +9,16 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// Writes the write-ahead log and flushes it, everything that waits in one go, and reports the number of the last <see cref="Ready"/>.
-/// While the disk is quick the owner of the replica writes by himself: two changes of threads cost more than that, and what comes
-/// meanwhile is the next batch. When it is slow, a thread of its own does it, so that the member goes on hearing and saying that it lives.
-/// A failure is reported and nothing is written any more. The next segment is made ready beside it by a thread of the pool, which this
-/// object waits for at its end.
+/// Writes and flushes the write-ahead log with group commit, and reports the number of the last persisted <see cref="Ready"/>. While the
+/// disk is fast, the thread that holds the replica's turn writes inline, because two thread switches would cost more; requests that arrive
+/// meanwhile form the next batch. While the disk is slow, a dedicated thread writes, so heartbeats continue. After a failure, which is
+/// reported, nothing more is written. A pool thread prepares the next segment; disposal waits for it.
 /// </summary>
 internal sealed class LogWriter : IReadyLog, IDisposable
 {
-    private static readonly TimeSpan SlowWrite = TimeSpan.FromSeconds(1); // etcd: wal.go warnSyncDuration
+    private static readonly TimeSpan SlowWrite = TimeSpan.FromSeconds(1); // etcd: server/storage/wal/wal.go warnSyncDuration
 
-    // A fifth of the usual time between two heartbeats.
+    // Write inline while writes average less than this, a fifth of the default heartbeat interval.
     private static readonly TimeSpan QuickWrite = TimeSpan.FromMilliseconds(20);
 
     private static readonly TimeSpan RestMax = TimeSpan.FromMilliseconds(50);
@@ -39,13 +38,13 @@ internal sealed class LogWriter : IReadyLog, IDisposable
     private ulong _releaseBelow;
     private bool _stopping;
     private bool _isWriting;
-    private bool _isBroken; // A write failed, so there will be no other.
-    private TimeSpan _usual; // How long a write took lately.
+    private bool _isBroken; // A write failed; no further writes are attempted.
+    private TimeSpan _usual; // The moving average of the duration of a write.
     private long _bytes;
-    private readonly List<Ready> _here = []; // Of the owner of the replica.
-    private Task _preparing = Task.CompletedTask; // Of the thread that writes, as the field below.
+    private readonly List<Ready> _here = []; // The batch of an inline write; used only within the replica's turn.
+    private Task _preparing = Task.CompletedTask; // Used only by the thread that is writing, like _preparedFor.
     private int _preparedFor = -1;
-    private Task _deleting = Task.CompletedTask; // Of the thread of its own.
+    private Task _deleting = Task.CompletedTask; // Used only by the dedicated thread.
     private readonly ManualResetEventSlim _ending = new();
 
     public LogWriter(
@@ -59,12 +58,12 @@ internal sealed class LogWriter : IReadyLog, IDisposable
     /// <summary>Bytes of entries written since the start.</summary>
     public long BytesWritten => Interlocked.Read(ref _bytes);
 
-    /// <summary>Flushes made since the start.</summary>
+    /// <summary>The number of fsyncs since the start.</summary>
     public long Syncs { get; private set; }
 
     public void Start() => _thread.Start();
 
-    /// <summary>On the thread that has the replica's turn.</summary>
+    /// <summary>Persists a <see cref="Ready"/>, inline or on the dedicated thread. Call it within the replica's turn.</summary>
     public void Write(Ready ready)
     {
         bool here;
@@ -121,7 +120,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         }
     }
 
-    /// <summary>Segments whose entries all lie below the index may go.</summary>
+    /// <summary>Schedules the deletion of segments whose entries are all below the index.</summary>
     public void ReleaseBelow(ulong index)
     {
         lock (_lock)
@@ -132,7 +131,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         _wake.Set();
     }
 
-    /// <summary>Writes what waits, then ends the thread and closes the log.</summary>
+    /// <summary>Writes the pending batch, then stops the thread and closes the log.</summary>
     public void Dispose()
     {
         lock (_lock)
@@ -174,7 +173,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         }
     }
 
-    /// <summary>False when it is time to stop.</summary>
+    /// <summary>Writes pending batches and releases segments until idle; false if the thread must exit.</summary>
     private bool WriteWaiting(ref List<Ready> batch)
     {
         while (true)
@@ -185,7 +184,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
             {
                 if (_isWriting)
                 {
-                    // The owner is at it, and wakes us when there is something left.
+                    // An inline write is in progress; its thread wakes this one if work is left.
                     return true;
                 }
 
@@ -208,7 +207,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
             bool more = release > 0 && ReleaseOne(release);
             lock (_lock)
             {
-                // One at a time, so that writes can go on between.
+                // Release one segment per iteration, so writes can run in between.
                 _releaseBelow = more ? Math.Max(_releaseBelow, release) : _releaseBelow;
                 if (!_isWriting)
                 {
@@ -220,7 +219,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         }
     }
 
-    /// <summary>Returns the number of the last one.</summary>
+    /// <summary>Writes and clears a batch, and returns the number of its last <see cref="Ready"/>.</summary>
     private ulong WriteBatch(List<Ready> batch)
     {
         Write(batch);
@@ -230,7 +229,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         return last;
     }
 
-    /// <summary>False when no segment is left to release.</summary>
+    /// <summary>Releases the oldest segment and deletes it in the background; false if none can be released.</summary>
     private bool ReleaseOne(ulong below)
     {
         if (_log.ReleaseOne(below) is not { } path)
@@ -254,7 +253,9 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         return true;
     }
 
-    /// <summary>Waits, each time it is called, as long as the work since the last call took: half of the disk is for others.</summary>
+    /// <summary>
+    /// Returns a throttle that sleeps as long as the work since its last call took, leaving half of the disk's time to other I/O.
+    /// </summary>
     private Action Resting(TimeSpan least)
     {
         long begun = _time.GetTimestamp();
@@ -266,7 +267,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         };
     }
 
-    /// <summary>Once a segment: zeros for the next one, so that no write has to wait for them when this one is full.</summary>
+    /// <summary>Zeroes the next segment in the background once the current one is half full, so no write has to wait for that.</summary>
     private void PrepareNextSegment()
     {
         if (!_log.IsHalfFull || _preparedFor == _log.SegmentsBegun || !_preparing.IsCompleted)
@@ -283,7 +284,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
             }
             catch (IOException)
             {
-                // Not fatal yet: there may be space, or a working disk, when the segment is needed; if not, that write fails and says so.
+                // Not fatal yet: the disk may have recovered when the segment is needed. If not, that write fails and reports the error.
                 _log.ForgetSpare();
             }
         });

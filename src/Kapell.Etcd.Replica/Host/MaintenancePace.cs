@@ -1,12 +1,14 @@
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>How much of its time the one thread that serves gives to freeing what was compacted.</summary>
+/// <summary>Limits the share of the replica's time that is spent freeing compacted history.</summary>
 internal static class MaintenancePace
 {
-    /// <summary>Of a step. The clock is asked every few records: in a large store one may cost thirty times what another does.</summary>
+    /// <summary>
+    /// The time limit of one step. It is checked every few records, because in a large store their cost varies thirtyfold.
+    /// </summary>
     public static readonly TimeSpan StepTime = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>Between two steps at most, however slow the last was: a compaction must come to its end.</summary>
+    /// <summary>The longest pause between two steps, so that a compaction finishes even if its steps are slow.</summary>
     public static readonly TimeSpan RestMax = TimeSpan.FromMilliseconds(100);
 
     private const int RestPerSlowStep = 4;
@@ -14,11 +16,11 @@ internal static class MaintenancePace
     private static readonly TimeSpan TidyingPause = TimeSpan.FromMilliseconds(5);
 
     /// <summary>
-    /// How long to wait before the next step. A slow step means that the machine is slow just now: the host has taken memory, or others use
-    /// the processor. Writes wait for that as well, so freeing pauses until it is over.
+    /// The pause before the next step. A slow step indicates memory or CPU pressure on the machine, which also delays writes, so the pause
+    /// grows with it.
     /// </summary>
-    /// <param name="took">The length of the last step.</param>
-    /// <param name="tidying">Most of the memory is still in use, so there is time.</param>
+    /// <param name="took">The duration of the last step.</param>
+    /// <param name="tidying">True if the step only defragments mostly live pages, which is not urgent.</param>
     public static TimeSpan RestAfter(TimeSpan took, bool tidying)
     {
         TimeSpan pause = tidying ? TidyingPause : Pause;

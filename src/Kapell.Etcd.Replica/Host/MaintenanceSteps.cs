@@ -5,16 +5,16 @@ using Kapell.Mvcc;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// Frees what a compaction left behind, in steps between the turns. It takes a millisecond of every two at most, and less while the steps
-/// are slow; see <see cref="MaintenancePace"/>.
+/// Frees compacted history in short steps between the replica's other work: at most one millisecond in two, and less while steps are slow
+/// (<see cref="MaintenancePace"/>).
 /// </summary>
 internal sealed class MaintenanceSteps(ReplicaMachine replica, CompactionTimes times, TimeProvider time)
 {
     private const int RecordsAtOnce = 4;
     private const int RecordsMax = 2048;
 
-    private long _endedAt; // A timestamp.
-    private long _lastTook; // In the same units.
+    private long _endedAt; // The TimeProvider timestamp of the end of the last step.
+    private long _lastTook; // The duration of the last step, in timestamp units.
     private volatile bool _isAsked;
 
     private MvccStore Store => replica.Applier.Store;
@@ -32,11 +32,11 @@ internal sealed class MaintenanceSteps(ReplicaMachine replica, CompactionTimes t
     }
 
     /// <summary>
-    /// A step was asked for. There is never a second one: a thread that takes the turn would find it at the end of the first.
+    /// Records that a step is queued. Only one may be queued at a time, or a second would run right after the first, without a pause.
     /// </summary>
     public void Asked() => _isAsked = true;
 
-    /// <summary>On the thread that has the turn, while nobody reads the store.</summary>
+    /// <summary>Runs one step. Call it within the replica's turn, under the store's write lock.</summary>
     public void Step()
     {
         long began = time.GetTimestamp();
@@ -57,7 +57,7 @@ internal sealed class MaintenanceSteps(ReplicaMachine replica, CompactionTimes t
         _isAsked = false;
     }
 
-    /// <summary>Does work that may go on with a compaction, and notes for how long it held everybody up.</summary>
+    /// <summary>Runs work that may advance a compaction, and records how long it blocked the store.</summary>
     public void Measured(long began, Action work)
     {
         bool compacting = Store.IsCompacting && Store.Readers == 0;

@@ -4,12 +4,12 @@ using Kapell.Etcd.Rpc;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// Answers for callers that have little left to do. The owner of the turn gives them at its end, when it holds no lock. So a ready answer
-/// goes out with its batch, and no other thread is woken for it.
+/// Runs short continuations inline at the end of the replica's round, when no lock is held. Their responses then go out with the batch, and
+/// no other thread has to be woken.
 /// </summary>
 internal sealed class PromptAnswers
 {
-    private readonly List<IPrompt> _ready = []; // Of the owner's thread.
+    private readonly List<IPrompt> _ready = []; // Used only by the thread that holds the turn.
     private int _owner;
 
     private interface IPrompt
@@ -17,15 +17,15 @@ internal sealed class PromptAnswers
         void Tell();
     }
 
-    /// <summary>This thread takes the turn.</summary>
+    /// <summary>True if the current thread holds the replica's turn.</summary>
     public bool IsOwner => Environment.CurrentManagedThreadId == Volatile.Read(ref _owner);
 
-    /// <summary>This thread takes the turn from now on.</summary>
+    /// <summary>Marks the current thread as the holder of the replica's turn.</summary>
     public void BeginTurn() => Volatile.Write(ref _owner, Environment.CurrentManagedThreadId);
 
     public void EndTurn() => Volatile.Write(ref _owner, 0);
 
-    /// <summary>By the owner, at the end of its turn.</summary>
+    /// <summary>Completes the collected outcomes. The thread that holds the turn calls this after each round.</summary>
     public void Tell()
     {
         if (_ready.Count == 0)
@@ -46,7 +46,10 @@ internal sealed class PromptAnswers
         }
     }
 
-    /// <summary>Its task goes on in the owner's thread, or in the thread that sets it; without answers, in the pool.</summary>
+    /// <summary>
+    /// An outcome whose continuation runs inline: after the round if it is set within the turn, otherwise on the setting thread. If
+    /// <paramref name="answers"/> is null, it runs on the thread pool.
+    /// </summary>
     public sealed class Outcome<T>(PromptAnswers? answers)
         : TaskCompletionSource<T>(answers is null ? TaskCreationOptions.RunContinuationsAsynchronously : TaskCreationOptions.None),
             IOutcome<T>, IPrompt

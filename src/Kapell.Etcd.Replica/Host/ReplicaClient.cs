@@ -8,22 +8,23 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>Everything that services ask of a replica: to propose, to wait for a read barrier, to renew leases.</summary>
+/// <summary>The interface of a replica for the gRPC services: proposals, read barriers and lease renewals.</summary>
 public sealed class ReplicaClient
 {
     private readonly TurnTaker _turns;
     private ulong _nextRequest;
 
-    // The first number is random, so that requests in the log of an earlier life of this member are not taken for those of this one.
+    // Request IDs start at a random number, so entries proposed before a restart are not mistaken for new requests.
     internal ReplicaClient(TurnTaker turns, int learnersMax, Prng prng) =>
         (_turns, LearnersMax, _nextRequest) = (turns, learnersMax, prng.NextUInt64() | 1);
 
-    /// <summary>More learners are not taken in at a time. Goes into the log with each learner.</summary>
+    /// <summary>The maximum number of learners. It is written into the log entry that adds a learner.</summary>
     public int LearnersMax { get; }
 
-    /// <summary>Proposes a command and waits until it is applied here. The request must not change any more.</summary>
+    /// <summary>Proposes a command and waits until this member has applied it. The request must not be modified afterwards.</summary>
     /// <param name="prompt">
-    /// The caller only has an answer to send, and does so on the thread that has the turn: without a lock, a wait or a loop.
+    /// True to run the caller's continuation inline within the replica's turn. It must then only send the response, without locks, waits or
+    /// loops.
     /// </param>
     public Task<ApplyOutcome> ProposeAsync(
         CommandKind kind, IMessage request, CancellationToken cancellation, Caller caller = default, bool prompt = false)
@@ -45,8 +46,8 @@ public sealed class ReplicaClient
     }
 
     /// <summary>
-    /// Proposes a change of one member and waits until it is applied here. The outcome carries no reply; it has an error when the change
-    /// was refused or its fate is not known in time.
+    /// Proposes a membership change for one member and waits until this member has applied it. The outcome has no reply; it has an error if
+    /// the change was refused or timed out.
     /// </summary>
     public Task<ApplyOutcome> ChangeMembershipAsync(ConfChangeKind kind, ulong member, Member? entry, CancellationToken cancellation)
     {
@@ -60,9 +61,9 @@ public sealed class ReplicaClient
     }
 
     /// <summary>
-    /// Ends when the store here has everything that was acknowledged anywhere before the call; an error when that failed.
+    /// Waits until the local store has applied every write acknowledged anywhere before this call (ReadIndex). Returns the error, or null.
     /// </summary>
-    /// <param name="prompt">As for a proposal: what follows is short.</param>
+    /// <param name="prompt">True to run the caller's continuation inline within the replica's turn; it must be short.</param>
     public Task<EtcdError?> ReadBarrierAsync(CancellationToken cancellation, bool prompt = false)
     {
         if (cancellation.IsCancellationRequested)
@@ -81,7 +82,7 @@ public sealed class ReplicaClient
     }
 
     /// <summary>
-    /// Renews leases by the clock of now; see <see cref="ReplicaMachine.RenewLease"/>. The caller's next steps must be short.
+    /// Renews leases; see <see cref="ReplicaMachine.RenewLease"/>. The caller's continuation runs inline and must be short.
     /// </summary>
     internal Task<LeaseRenewal> RenewLeasesAsync(long[] ids, CancellationToken cancellation)
     {
@@ -100,7 +101,7 @@ public sealed class ReplicaClient
         return outcome.Task;
     }
 
-    // The replica ends it: when it is applied, when its time is up, or when the member stops.
+    // The replica completes the proposal's outcome when it is applied, when it times out, or when the member stops.
     private void Propose(Proposal proposal)
     {
         _turns.Post(proposal);

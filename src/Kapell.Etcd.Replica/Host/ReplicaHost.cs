@@ -13,9 +13,9 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// The shell around a <see cref="ReplicaMachine"/>. It puts the parts together, and does in each round what the inbox asks for.
-/// <see cref="TurnTaker"/> decides who has the turn, <see cref="Shared"/> lets others read the store, <see cref="Client"/> is what services
-/// use, and <see cref="MaintenanceSteps"/> frees what was compacted.
+/// Runs a <see cref="ReplicaMachine"/> with real threads, clock and disk, processing its inbox in rounds. <see cref="TurnTaker"/> decides
+/// which thread runs a round, <see cref="Shared"/> gives readers access to the store, <see cref="Client"/> is the services' entry point,
+/// and <see cref="MaintenanceSteps"/> frees compacted history.
 /// </summary>
 public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDisposable
 {
@@ -45,66 +45,74 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _log = new LogWriter(disk, loaded.Log, loaded.LogHead, number => _taker.Post(new Persisted(number)), _taker.Fail, time, Times,
             logger);
 
-        // Random, so that late answers to reads of an earlier life of this member are not taken for answers to this one's.
+        // The first ReadIndex context is random, so a late response from before a restart does not confirm a new read.
         _turns = new ReplicaTurns(_replica, _log, _transport, this, firstRead: prng.NextUInt64());
         Client = new ReplicaClient(_taker, settings.LearnersMax, prng);
         _checkpoints = new CheckpointTaker(disk, settings.CheckpointDirectory, checkpointEntries, Shared, Times, _log, logger);
         Hashes = new StoreHashes(Shared);
     }
 
+    /// <summary>The entry point for proposals and read barriers.</summary>
     public ReplicaClient Client { get; }
 
+    /// <summary>The store and the lock under which other threads read it.</summary>
     public SharedStore Shared { get; }
 
+    /// <summary>Computes hashes of the store, for HashKV and corruption checks.</summary>
     public StoreHashes Hashes { get; }
 
-    /// <summary>Ends with what stopped the host, or null after <see cref="DisposeAsync"/>.</summary>
+    /// <summary>Completes with the exception that stopped the host, or with null after <see cref="DisposeAsync"/>.</summary>
     public Task<Exception?> Ended => _taker.Ended;
 
-    /// <summary>Ends when a leader is known for the first time.</summary>
+    /// <summary>Completes when a leader is known for the first time.</summary>
     public Task Ready => _ready.Task;
 
-    /// <summary>More waits than a turn should take. Senders must hold back.</summary>
+    /// <summary>True if the inbox is over its limit; senders must apply backpressure.</summary>
     public bool IsFull => _taker.IsFull;
 
+    /// <summary>The number of fsyncs of the write-ahead log since the start.</summary>
     public long WalSyncs => _log.Syncs;
 
+    /// <summary>The bytes of entries written to the write-ahead log since the start.</summary>
     public long WalBytes => _log.BytesWritten;
 
+    /// <summary>The number of accepted proposals that are not applied yet.</summary>
     public int PendingProposals => _turns.PendingProposals;
 
-    /// <summary>This and the numbers below count since the start.</summary>
+    /// <summary>The number of leader changes seen since the start.</summary>
     public long LeaderChanges { get; private set; }
 
+    /// <summary>The number of proposals that timed out since the start.</summary>
     public long FailedProposals => _turns.FailedProposals;
 
+    /// <summary>The number of linearizable reads that timed out since the start.</summary>
     public long FailedReads => _turns.FailedReads;
 
-    /// <summary>Confirmations of reads that had to be asked for again.</summary>
+    /// <summary>The number of ReadIndex requests that had to be retried.</summary>
     public long SlowReads => _turns.SlowReads;
 
-    /// <summary>Batches of entries that took longer to apply than upstream's flag of 100 ms says.</summary>
+    /// <summary>The number of batches that took longer to apply than <see cref="ReplicaSettings.SlowApplyAfter"/>.</summary>
     public long SlowApplies { get; private set; }
 
-    /// <summary>Heartbeats that this member sent late, as leader, by more than the time between two.</summary>
+    /// <summary>The number of heartbeats that this member, as leader, sent more than one tick late.</summary>
     public long LateHeartbeats { get; private set; }
 
-    /// <summary>Learners that this member, as leader, made voters by itself.</summary>
+    /// <summary>The number of automatic learner promotions that this member proposed as leader.</summary>
     public long Promotions { get; private set; }
 
-    /// <summary>How long this member's work took.</summary>
+    /// <summary>The latency histograms of this member.</summary>
     internal MemberTimes Times { get; }
 
-    /// <summary>Hears of all applied entries. Set before <see cref="Start"/>; null for nobody.</summary>
+    /// <summary>An optional observer of all applied entries. Set it before <see cref="Start"/>.</summary>
     internal IAppliedEntries? Follower { get; set; }
 
-    /// <summary>Null for a member that keeps no room back.</summary>
+    /// <summary>The disk space reserved for a full disk; null if the member keeps none.</summary>
     public DiskReserve? Reserve { get; init; }
 
-    /// <summary>For tests: the thread of its own has nothing to do.</summary>
+    /// <summary>For tests: true if the replica's dedicated thread is idle.</summary>
     internal bool IsResting => _taker.IsResting;
 
-    /// <summary>Before <see cref="Start"/>: the way to the other members.</summary>
+    /// <summary>Sets the transport to the other members. Call it before <see cref="Start"/>.</summary>
     internal void Connect(IPeerTransport transport)
     {
         _transport = transport;
@@ -112,6 +120,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _checkpoints.Peers = transport;
     }
 
+    /// <summary>Starts the clock and the threads of the replica and the write-ahead log.</summary>
     public void Start()
     {
         TellMembers();
@@ -120,6 +129,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _taker.Start();
     }
 
+    /// <summary>Stops the member: fails pending requests, closes the log and frees the store.</summary>
     public async ValueTask DisposeAsync()
     {
         await _taker.StopAsync();
@@ -131,8 +141,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _taker.Dispose();
     }
 
+    /// <inheritdoc/>
     public void Received(Message message) => _taker.Post(message);
 
+    /// <inheritdoc/>
     public void Received(InstallSnapshot message, CheckpointHead head, MvccStore store) =>
         _taker.Post(new ReceivedCheckpoint(message, head, store));
 
@@ -273,14 +285,14 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         LeaseRenewal result = default;
         Shared.Change(() =>
         {
-            // The turn may have begun before the client asked, and its lease must not end earlier than the client was told.
+            // Refresh the time: the round may have begun before the request, and the lease must not expire earlier than the client expects.
             _replica.SetTime(Shared.NowMilliseconds);
             result = LeaseRenewal.Of(_replica, renewal.Ids);
         });
         renewal.Outcome.Set(result);
     }
 
-    // After everything that was heard: a leader's heartbeat that waits in the inbox counts before the time does.
+    // Tick after draining the inbox, so a queued heartbeat resets the election timer before that can expire.
     private void TickWhenDue()
     {
         if (!_clock.TryTick(out bool isLate))
@@ -300,7 +312,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _checkpoints.Consider();
     }
 
-    /// <summary>Tells the transport about the other members. Ends this member when it was removed.</summary>
+    /// <summary>Passes the current members to the transport, and throws to stop this member if it was removed.</summary>
     private void TellMembers()
     {
         MemberRegistry members = _replica.Applier.Members;

@@ -4,7 +4,7 @@ using Kapell.Mvcc;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
-/// The store between its one writer and its readers. Readers run while nobody changes it. Only the thread that has the turn changes it, for
+/// Guards the store with a reader-writer lock. Its only writer is the thread that holds the replica's turn, which takes the write lock for
 /// one batch of entries at a time.
 /// </summary>
 public sealed class SharedStore : IDisposable
@@ -16,21 +16,25 @@ public sealed class SharedStore : IDisposable
 
     internal SharedStore(ReplicaMachine replica, TurnTaker turns, TimeProvider time) => (Replica, _turns, Time) = (replica, turns, time);
 
+    /// <summary>The replica that owns the store.</summary>
     public ReplicaMachine Replica { get; }
 
+    /// <summary>The current store; read it only under the read lock. Installing a snapshot replaces it.</summary>
     public MvccStore Store => Replica.Applier.Store;
 
-    /// <summary>As of the last turn. Read it within <see cref="Reading"/> when it must belong to what is read.</summary>
+    /// <summary>The cluster ID, member ID and current term. Read it within <see cref="Reading"/> if it must match the data read.</summary>
     public ReplyHeader Header => Replica.Header;
 
+    /// <summary>The member's clock.</summary>
     public TimeProvider Time { get; }
 
+    /// <summary>The monotonic time in milliseconds.</summary>
     public long NowMilliseconds => Time.GetTimestamp() / (Time.TimestampFrequency / 1000);
 
-    /// <summary>The store is freed soon. Reading it piece by piece must not go on.</summary>
+    /// <summary>True once the member is stopping: the store is about to be freed, so incremental reads must stop.</summary>
     public bool IsStopping => _turns.IsStopping;
 
-    /// <summary>Runs while nobody changes the store. Must be short, and must not wait for anything.</summary>
+    /// <summary>Runs a function under the read lock. It must be short and must not block.</summary>
     public T Reading<T>(Func<T> read)
     {
         _gate.EnterReadLock();
@@ -44,7 +48,7 @@ public sealed class SharedStore : IDisposable
         }
     }
 
-    /// <summary>As <see cref="Reading"/>, for work without a result.</summary>
+    /// <summary>Runs an action under the read lock. It must be short and must not block.</summary>
     public void WhileUnchanged(Action work)
     {
         _gate.EnterReadLock();
@@ -58,14 +62,17 @@ public sealed class SharedStore : IDisposable
         }
     }
 
+    /// <summary>Acquires the read lock, which is not reentrant; release it with <see cref="ExitReading"/> on the same thread.</summary>
     public void EnterReading() => _gate.EnterReadLock();
 
+    /// <summary>Releases the read lock.</summary>
     public void ExitReading() => _gate.ExitReadLock();
 
-    /// <summary>Runs on the thread that has the turn, while nobody reads.</summary>
+    /// <summary>Runs a function within the replica's turn, under the write lock, and returns its result.</summary>
     public Task<T> OwnAsync<T>(Func<ReplicaMachine, T> work, CancellationToken cancellation) => OwnAsync(work, null, cancellation);
 
-    /// <param name="undo">Runs there too, with the result, when the caller gave up before the result was there.</param>
+    /// <summary>Runs a function within the replica's turn, under the write lock, and undoes it if the caller has stopped waiting.</summary>
+    /// <param name="undo">Receives the result, under the same lock, if the caller was cancelled or timed out before it was ready.</param>
     public async Task<T> OwnAsync<T>(Func<ReplicaMachine, T> work, Action<T>? undo, CancellationToken cancellation)
     {
         TaskCompletionSource<T> completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -95,15 +102,15 @@ public sealed class SharedStore : IDisposable
                 throw;
             }
 
-            // It was done just now.
+            // The work completed just as the wait ended: return its result, because undo will not run.
             return await completion.Task;
         }
     }
 
-    /// <summary>As <c>OwnAsync</c>, when nobody waits for it.</summary>
+    /// <summary>Queues work to run within the replica's turn, under the write lock, without waiting for it.</summary>
     internal void PostOwned(Action work) => _turns.Post(new OwnedWork(work));
 
-    /// <summary>By the thread that has the turn.</summary>
+    /// <summary>Runs an action under the write lock. Call it only within the replica's turn.</summary>
     internal void Change(Action work)
     {
         _gate.EnterWriteLock();
@@ -117,5 +124,6 @@ public sealed class SharedStore : IDisposable
         }
     }
 
+    /// <summary>Disposes the lock, but not the store.</summary>
     public void Dispose() => _gate.Dispose();
 }

@@ -4,28 +4,29 @@ using Kapell.Mvcc;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>A hash of the store, and of which part of its history it is.</summary>
-/// <param name="StoreRevision">When it was asked for.</param>
-/// <param name="CompactRevision">-1 before the first compaction, as etcd says it.</param>
+/// <summary>A hash of the store, and the range of revisions that it covers.</summary>
+/// <param name="StoreRevision">The store's current revision when the hash was requested.</param>
+/// <param name="CompactRevision">The compacted revision; -1 before the first compaction, as in etcd.</param>
 public readonly record struct HashedStore(long StoreRevision, long Revision, long CompactRevision, uint Hash);
 
 /// <summary>
-/// Hashes this member's store, one hash at a time, in pieces between the writes: a store of ten million keys takes seconds. It remembers
-/// the last few, because a compaction removes their revisions. etcd: mvcc/hash.go
+/// Computes hashes of this member's store, one at a time and incrementally between writes: ten million keys take seconds. Caches the last
+/// few, because a compaction makes them impossible to recompute.
 /// </summary>
+/// <remarks>etcd: server/storage/mvcc/hash.go</remarks>
 public sealed class StoreHashes(SharedStore shared) : IAsyncDisposable
 {
-    // etcd: hash.go hashStorageMaxSize
+    // etcd: server/storage/mvcc/hash.go hashStorageMaxSize
     private const int RememberedMax = 10;
     private const int PieceBytes = 512 * 1024;
 
     private readonly SemaphoreSlim _turn = new(1);
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Queue<HashedStore> _remembered = new(); // Locked for itself.
+    private readonly Queue<HashedStore> _remembered = new(); // Guarded by a lock on itself.
 
-    /// <param name="revision">0 for the newest.</param>
-    /// <param name="times">Is told how long it took.</param>
-    /// <exception cref="Grpc.Core.RpcException">The revision is not there.</exception>
+    /// <param name="revision">The revision to hash; 0 for the current one.</param>
+    /// <param name="times">Records the duration.</param>
+    /// <exception cref="Grpc.Core.RpcException">The revision is compacted or in the future.</exception>
     internal async Task<HashedStore> TakeAsync(long revision, Histogram times, CancellationToken cancellation)
     {
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _stopping.Token);
@@ -45,7 +46,7 @@ public sealed class StoreHashes(SharedStore shared) : IAsyncDisposable
         }
     }
 
-    /// <summary>Ends when nobody reads the store for a hash any more: it may be freed then.</summary>
+    /// <summary>Cancels a running hash and waits for it, so the store can be freed.</summary>
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
@@ -67,7 +68,7 @@ public sealed class StoreHashes(SharedStore shared) : IAsyncDisposable
         {
             foreach (HashedStore before in _remembered)
             {
-                // Nobody can make it again.
+                // The store has since been compacted to this revision, so the earlier hash cannot be recomputed: return the cached one.
                 if (before.Revision == known.Revision && known.Revision == known.CompactRevision
                     && before.CompactRevision < known.CompactRevision)
                 {

@@ -1,6 +1,6 @@
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>Says when the next tick is due. Only the thread that has the turn moves it on.</summary>
+/// <summary>Tracks when the next Raft tick is due. Only the thread that holds the replica's turn advances it.</summary>
 internal sealed class TickClock(TimeProvider time, int tickMilliseconds)
 {
     private readonly long _length = Math.Max(1, time.TimestampFrequency * tickMilliseconds / 1000);
@@ -8,9 +8,7 @@ internal sealed class TickClock(TimeProvider time, int tickMilliseconds)
 
     public void Start() => _next = time.GetTimestamp() + _length;
 
-    /// <summary>
-    /// Until the next tick, rounded up: a thread that wakes too early has to wait again. From any thread.
-    /// </summary>
+    /// <summary>The time until the next tick, rounded up so that a waiting thread does not wake early. Thread-safe.</summary>
     public TimeSpan Left()
     {
         long now = time.GetTimestamp();
@@ -19,10 +17,10 @@ internal sealed class TickClock(TimeProvider time, int tickMilliseconds)
     }
 
     /// <summary>
-    /// True when a tick is due; the next one follows about a tick later. There are never two at once: a member that could not hear for a
-    /// while must not count that time against its leader.
+    /// Consumes a tick if one is due. Missed ticks are not caught up: a member that was stalled must not count that time towards its
+    /// election timeout.
     /// </summary>
-    /// <param name="isLate">By more than the time between two ticks.</param>
+    /// <param name="isLate">True if the tick is more than one interval late.</param>
     public bool TryTick(out bool isLate)
     {
         long now = time.GetTimestamp();

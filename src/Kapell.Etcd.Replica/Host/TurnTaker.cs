@@ -3,20 +3,20 @@ using Kapell.Etcd.Rpc;
 
 namespace Kapell.Etcd.Replica.Host;
 
-/// <summary>One round of a replica's work; called by one thread at a time.</summary>
+/// <summary>The work of a replica, done in rounds by one thread at a time.</summary>
 internal interface IRounds
 {
-    /// <summary>Takes <paramref name="items"/> items at most from the inbox, and does what follows from them.</summary>
+    /// <summary>Takes up to <paramref name="items"/> items from the inbox and does the resulting work.</summary>
     void Round(int items);
 
-    /// <summary>The end: nobody takes a turn any more.</summary>
+    /// <summary>Called once after the last round, to fail the pending requests.</summary>
     void Stopped();
 }
 
 /// <summary>
-/// Decides who has the turn. Everything that a replica has to do goes into one inbox. The thread that heard of the work takes the turn
-/// itself (<see cref="WorkBatch"/>), because waking another thread costs more than most turns. A thread of its own takes the turns that are
-/// left, and sees to it that ticks come in time.
+/// Serializes a replica's work through one inbox. The "turn" is the exclusive right to process it. The thread that posted the work usually
+/// takes the turn itself (<see cref="WorkBatch"/>), because waking another thread costs more than most rounds. A dedicated thread handles
+/// the remaining work and the ticks.
 /// </summary>
 internal sealed class TurnTaker : IDeferred, IDisposable
 {
@@ -32,9 +32,9 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     private readonly AutoResetEvent _wake = new(false);
     private readonly TaskCompletionSource<Exception?> _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _queued;
-    private int _turn; // 1 while a thread takes turns.
+    private int _turn; // 1 while a thread holds the turn.
     private int _signaled;
-    private int _isLookDue; // 1 while a look at the clock is in the inbox.
+    private int _isLookDue; // 1 while a ClockMark is in the inbox.
     private volatile bool _abandoned;
     private volatile bool _stopping;
 
@@ -44,17 +44,17 @@ internal sealed class TurnTaker : IDeferred, IDisposable
         _thread = new Thread(Run) { Name = "kapell-replica", IsBackground = true };
     }
 
-    /// <summary>Ends with what stopped the replica, or null after <see cref="StopAsync"/>.</summary>
+    /// <summary>Completes with the exception that stopped the replica, or with null after <see cref="StopAsync"/>.</summary>
     public Task<Exception?> Ended => _ended.Task;
 
     public PromptAnswers Answers { get; } = new();
 
     public bool IsStopping => _stopping;
 
-    /// <summary>More waits than a turn should take.</summary>
+    /// <summary>True if the inbox is over its limit.</summary>
     public bool IsFull => Volatile.Read(ref _queued) > InboxMax;
 
-    /// <summary>The thread of its own waits until it is woken or a tick is due. For tests.</summary>
+    /// <summary>For tests: true if the inbox is empty and the dedicated thread is waiting.</summary>
     public bool IsResting => _thread.ThreadState.HasFlag(ThreadState.WaitSleepJoin) && _inbox.IsEmpty;
 
     public void Start() => _thread.Start();
@@ -70,7 +70,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
         }
     }
 
-    /// <summary>The replica cannot go on.</summary>
+    /// <summary>Stops the replica because of a fatal error.</summary>
     public void Fail(Exception cause)
     {
         _ended.TrySetResult(cause);
@@ -105,8 +105,8 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     }
 
     /// <summary>
-    /// The end of a batch on another thread. That thread takes the turn, unless another has it, which will find the new work. When many
-    /// wait after a round, the thread of its own goes on: a round waits for the disk, and the other thread has sockets to read.
+    /// Runs at the end of a posting thread's batch. That thread takes the turn unless another holds it and so will see the new work. A
+    /// backlog is left to the dedicated thread, because a round can block on the disk and the posting thread has sockets to read.
     /// </summary>
     void IDeferred.Run()
     {
@@ -120,7 +120,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
 
     private void WakeOwner()
     {
-        // A turn under way looks into the inbox once more before it ends.
+        // Signal only once per wake-up; a turn in progress checks the inbox again before it ends.
         if (Interlocked.Exchange(ref _signaled, 1) == 0)
         {
             _wake.Set();
@@ -137,7 +137,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
             Rest();
         }
 
-        // No thread takes a new turn once this is stopping. One that is under way is waited for, unless it failed and never ends.
+        // No new turn starts after _stopping is set. Wait for a turn in progress, unless it failed and will never be released.
         SpinWait wait = default;
         while (!_abandoned && Interlocked.CompareExchange(ref _turn, 1, 0) != 0)
         {
@@ -150,8 +150,8 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     }
 
     /// <summary>
-    /// Takes turns while there is work. A thread with other duties takes only a few rounds, and only while few items wait. False when
-    /// another thread has the turn.
+    /// Runs rounds while the inbox has work. A thread other than the dedicated one runs only a few, and only while the backlog is short.
+    /// False if another thread holds the turn or the replica is stopping.
     /// </summary>
     private bool TryTurns(bool isOwnThread)
     {
@@ -174,7 +174,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
             {
                 do
                 {
-                    // New items wait for the next round: those that are here must not wait for all that come after them.
+                    // Limit the round to the items queued now, so a steady stream of new ones cannot delay their results.
                     _work.Round(Math.Max(1, Volatile.Read(ref _queued)));
                     Answers.Tell();
                     rounds++;
@@ -183,7 +183,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
             }
             catch (Exception e)
             {
-                // Nobody takes a turn after this: the replica's state is unknown.
+                // Never release the turn after an exception: the replica's state is undefined.
                 _abandoned = true;
                 Answers.EndTurn();
                 Fail(e);

@@ -6,24 +6,25 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>The outcome of a command: a refusal, or a response.</summary>
+/// <summary>The outcome of applying a command: an error or a response.</summary>
 public readonly record struct ApplyOutcome(EtcdError? Error, Reply? Reply);
 
 /// <summary>
-/// Carries out the commands of the log, the same on every member. Beside the store it holds alarms, members, users and roles. A command
-/// passes the alarm of corruption, the alarm of space, the caller's rights, and then reaches the store. A response is only written when
-/// somebody waits for it.
+/// The replicated state machine: applies the log's commands, identically on every member, to the store, alarms, members, users and roles.
+/// Each command is first checked against the CORRUPT alarm, the NOSPACE alarm and the caller's permissions. A response is encoded only if a
+/// client on this member waits for it.
 /// </summary>
 public sealed class Applier : IDisposable
 {
     /// <summary>
-    /// Of the answer to one command. While it is written nobody is served, not even with heartbeats: some tenths of a second at most.
+    /// The maximum size of one command's response. Encoding it blocks the member, including heartbeats; this limits that to some tenths of
+    /// a second.
     /// </summary>
     internal const int ReplyBytesMax = 128 << 20;
 
     private const int ReplayedMaintenance = 64;
 
-    // etcd: lease/lessor.go MaxLeaseTTL
+    // etcd: server/lease/lessor.go MaxLeaseTTL
     private const long LeaseTtlSecondsMax = 9_000_000_000;
 
     private readonly AuthExecutor _auth;
@@ -31,6 +32,7 @@ public sealed class Applier : IDisposable
     private readonly long _leaseTtlSecondsMin;
     private readonly SortedSet<(ulong Member, AlarmType Alarm)> _alarms = [];
 
+    /// <summary>Creates the state machine and takes ownership of the store. Shorter lease TTLs are raised to the given minimum.</summary>
     public Applier(MvccStore store, long leaseTtlSecondsMin)
     {
         Store = store;
@@ -41,29 +43,36 @@ public sealed class Applier : IDisposable
         _leaseTtlSecondsMin = leaseTtlSecondsMin;
     }
 
+    /// <summary>The key-value store; <see cref="ReplaceBy"/> replaces it.</summary>
     public MvccStore Store { get; private set; }
 
+    /// <summary>The members of the cluster, with their names and addresses.</summary>
     public MemberRegistry Members { get; private set; }
 
+    /// <summary>The users, roles and permissions.</summary>
     public AuthTable Auth { get; } = new();
 
+    /// <summary>The simple auth tokens that have been issued.</summary>
     public SimpleTokens Tokens { get; } = new();
 
-    /// <summary>Of the log, being applied; a token's name ends in it.</summary>
+    /// <summary>The index of the log entry being applied; it is the suffix of a new simple token.</summary>
     public ulong EntryIndex { get; set; }
 
     internal AuthGate Gate { get; private set; }
 
-    /// <summary>Measures what commands cost; null for nobody.</summary>
+    /// <summary>Records the latency of commands; null to record none.</summary>
     internal IApplyTimes? Times { get; set; }
 
-    /// <summary>For the expiry of leases; told by the owner before it applies.</summary>
+    /// <summary>The monotonic time for lease expiry. The host sets it before it applies commands.</summary>
     public long NowMilliseconds { get; set; }
 
+    /// <summary>The active alarms and the member that each was raised for.</summary>
     public IReadOnlyCollection<(ulong Member, AlarmType Alarm)> Alarms => _alarms;
 
+    /// <summary>True if an alarm of this type is active for any member.</summary>
     public bool HasAlarm(AlarmType alarm) => _alarms.Count > 0 && _alarms.Any(a => a.Alarm == alarm);
 
+    /// <summary>Applies one committed command. The outcome has a reply only if <paramref name="wantsReply"/> is true.</summary>
     public ApplyOutcome Apply(in Command command, ReplyHeader header, bool wantsReply)
     {
         long began = Times?.Begin() ?? 0;
@@ -72,9 +81,7 @@ public sealed class Applier : IDisposable
         return outcome;
     }
 
-    /// <summary>
-    /// As <see cref="Apply"/>, when a log is read outside a member: nobody waits, and compactions free memory on the way.
-    /// </summary>
+    /// <summary>Applies a command during offline replay of a log: encodes no response, and frees compacted history along the way.</summary>
     public void Replay(in Command command, ulong index)
     {
         EntryIndex = index;
@@ -89,7 +96,8 @@ public sealed class Applier : IDisposable
             or LeaseRevokeRequest
             && HasAlarm(AlarmType.Corrupt))
         {
-            // Somebody must be able to end the alarm. etcd: apply/corrupt.go
+            // A CORRUPT alarm blocks only key and lease commands, so that the alarm can still be cleared.
+            // etcd: server/etcdserver/apply/corrupt.go
             return new ApplyOutcome(EtcdError.Corrupt, null);
         }
 
@@ -128,7 +136,7 @@ public sealed class Applier : IDisposable
     }
 
     /// <summary>
-    /// Takes the place of everything: a checkpoint that the leader sent. Watchers move along and miss nothing that is still there.
+    /// Replaces all state with a snapshot from the leader. Watchers move to the new store and miss no event that it still has.
     /// </summary>
     public void ReplaceBy(MvccStore store, CheckpointHead head)
     {
@@ -141,7 +149,7 @@ public sealed class Applier : IDisposable
         former.Retire();
     }
 
-    /// <summary>Members, alarms, users and roles as a checkpoint has them.</summary>
+    /// <summary>Restores members, alarms, users, roles and lease checkpoints from a checkpoint's metadata.</summary>
     public void Restore(CheckpointHead head)
     {
         Members = new MemberRegistry();
@@ -168,6 +176,7 @@ public sealed class Applier : IDisposable
         }
     }
 
+    /// <summary>Frees the store.</summary>
     public void Dispose() => Store.Dispose();
 
     private EtcdError? Put(PutRequest request, ReplyHeader header, ReplyWriter? writer)
@@ -231,7 +240,8 @@ public sealed class Applier : IDisposable
     {
         if (request.ID == 0)
         {
-            // Every proposer chooses an id, so no member made this command. etcd: lease/lessor.go Grant
+            // Every proposer assigns a lease ID, so no member can have proposed this command.
+            // etcd: server/lease/lessor.go Grant
             return EtcdError.LeaseNotFound;
         }
 
@@ -271,7 +281,7 @@ public sealed class Applier : IDisposable
         return null;
     }
 
-    /// <param name="own">The leader itself sees that the reason is gone, for whichever member it was; a client names a member.</param>
+    /// <param name="own">True if the leader issued the command, which clears the alarm for all members; a client names one member.</param>
     private EtcdError? ChangeAlarm(AlarmRequest request, bool own, ReplyHeader header, ReplyWriter? writer)
     {
         WriteHeader(header, writer);
@@ -309,7 +319,7 @@ public sealed class Applier : IDisposable
         WriteHeader(header, writer);
         return _auth.Apply(command.Request, EntryIndex, NowMilliseconds, writer) is { } refusal
             ? AuthErrors.Of(refusal)
-            : throw new InvalidDataException($"log entry holds a {command.Kind} that nobody applies");
+            : throw new InvalidDataException($"log entry holds a {command.Kind} that this version cannot apply");
     }
 
     private EtcdError? SetAttributes(Member attributes)

@@ -6,10 +6,11 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>Changes of users and roles, and tokens given out, as the log has them. etcd: auth/store.go, apply/backend.go</summary>
+/// <summary>Applies the log's auth commands: changes of users and roles, and token grants.</summary>
+/// <remarks>etcd: server/auth/store.go, server/etcdserver/apply/backend.go</remarks>
 internal sealed class AuthExecutor(AuthTable table, SimpleTokens tokens)
 {
-    /// <summary>Writes what follows the header of the response. Null when the request is not of this kind.</summary>
+    /// <summary>Applies the request and writes the response after its header; null if it is not an auth request.</summary>
     public AuthRefusal? Apply(IMessage request, ulong entry, long now, ReplyWriter? writer) => request switch
     {
         AuthEnableRequest => table.Enable(),
@@ -71,7 +72,7 @@ internal sealed class AuthExecutor(AuthTable table, SimpleTokens tokens)
         return AuthRefusal.None;
     }
 
-    // Base64, made by the member that took the request, or by a client that hashes by itself.
+    // The password hash is Base64, from the member that received the request or from a client that hashes passwords itself.
     private static bool TryHash(string text, out byte[] hash)
     {
         hash = new byte[text.Length];

@@ -7,10 +7,8 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>
-/// Judges what a caller may do, at the place of the log where it would be done: before it is carried out, and for reads before they are
-/// answered. etcd: etcdserver/apply/auth.go
-/// </summary>
+/// <summary>Authorizes requests: writes as their log entry is applied, reads before they are answered.</summary>
+/// <remarks>etcd: server/etcdserver/apply/auth.go</remarks>
 internal sealed class AuthGate(AuthTable table, MvccStore store)
 {
     public EtcdError? Judge(IMessage request, in Caller caller) => !table.Enabled ? null : AuthErrors.Of(request switch
@@ -26,10 +24,10 @@ internal sealed class AuthGate(AuthTable table, MvccStore store)
         _ => AuthRefusal.None,
     });
 
-    /// <summary>All keys of a lease may be read.</summary>
+    /// <summary>Checks that the caller may read all keys attached to the lease.</summary>
     public EtcdError? JudgeLeaseRead(long lease, in Caller caller) => AuthErrors.Of(Lease(lease, caller, writes: false));
 
-    /// <summary>All keys of a lease may be written. Without the right to revoke a lease nobody may prolong it either.</summary>
+    /// <summary>Checks that the caller may write all keys attached to the lease, which both revoking and renewing it require.</summary>
     public EtcdError? JudgeLeaseWrite(long lease, in Caller caller) => AuthErrors.Of(WriteLease(lease, caller));
 
     private AuthRefusal Put(PutRequest request, in Caller caller)
@@ -49,7 +47,7 @@ internal sealed class AuthGate(AuthTable table, MvccStore store)
         return refusal == AuthRefusal.None && request.PrevKv ? table.JudgeRead(caller, request.Key.Span, request.RangeEnd.Span) : refusal;
     }
 
-    /// <summary>Both branches, whichever will be taken; a comparison reads.</summary>
+    /// <summary>Checks a transaction: read permission for its comparisons, and the operations of both branches.</summary>
     private AuthRefusal Txn(TxnRequest request, in Caller caller)
     {
         foreach (Compare compare in request.Compare)
@@ -108,7 +106,7 @@ internal sealed class AuthGate(AuthTable table, MvccStore store)
     }
 }
 
-/// <summary>Refusals as the protocol says them.</summary>
+/// <summary>Maps auth refusals to etcd's gRPC errors.</summary>
 internal static class AuthErrors
 {
     public static EtcdError? Of(AuthRefusal refusal) => refusal switch

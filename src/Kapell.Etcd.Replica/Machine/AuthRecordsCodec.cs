@@ -4,7 +4,7 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>Users and roles as messages of the protocol: so they stand in checkpoints and in etcd's database.</summary>
+/// <summary>Converts users and roles to and from the protobuf messages stored in checkpoints and in etcd's database.</summary>
 internal static class AuthRecordsCodec
 {
     public static AuthTables Save(AuthTable table)
@@ -15,7 +15,7 @@ internal static class AuthRecordsCodec
         return tables;
     }
 
-    /// <param name="tables">Null: there were never any.</param>
+    /// <param name="tables">The stored tables; null if the checkpoint has none.</param>
     public static void Load(AuthTable table, AuthTables? tables) => table.Load(
         tables?.Enabled ?? false, tables?.Revision ?? 1, (tables?.Users ?? []).Select(ToUser), (tables?.Roles ?? []).Select(ToRole));
 

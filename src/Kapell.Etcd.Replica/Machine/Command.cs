@@ -6,45 +6,79 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>The kind of a command in the log. The numbers stand on disk.</summary>
+/// <summary>The type of a command in the log. The numbers are stored on disk and must not change.</summary>
 public enum CommandKind : byte
 {
+    /// <summary>Sets one key.</summary>
     Put = 1,
+
+    /// <summary>Deletes a key or a range of keys.</summary>
     DeleteRange = 2,
+
+    /// <summary>Runs a transaction.</summary>
     Txn = 3,
+
+    /// <summary>Compacts the history up to a revision.</summary>
     Compact = 4,
+
+    /// <summary>Creates a lease.</summary>
     LeaseGrant = 5,
+
+    /// <summary>Revokes a lease and deletes its keys.</summary>
     LeaseRevoke = 6,
+
+    /// <summary>Activates or deactivates an alarm.</summary>
     Alarm = 7,
 
-    /// <summary>A member says its name and client addresses: a <see cref="Member"/> message.</summary>
+    /// <summary>Publishes a member's name and client URLs, in a <see cref="Member"/> message.</summary>
     MemberAttributes = 8,
 
-    /// <summary>Other peer addresses of a member: a <see cref="Member"/> message.</summary>
+    /// <summary>Changes a member's peer URLs, in a <see cref="Member"/> message.</summary>
     MemberUpdate = 9,
+
+    /// <summary>Enables authentication.</summary>
     AuthEnable = 10,
+
+    /// <summary>Disables authentication.</summary>
     AuthDisable = 11,
+
+    /// <summary>Adds a user.</summary>
     UserAdd = 12,
+
+    /// <summary>Deletes a user.</summary>
     UserDelete = 13,
+
+    /// <summary>Changes a user's password.</summary>
     UserChangePassword = 14,
+
+    /// <summary>Grants a role to a user.</summary>
     UserGrantRole = 15,
+
+    /// <summary>Revokes a role from a user.</summary>
     UserRevokeRole = 16,
+
+    /// <summary>Adds a role.</summary>
     RoleAdd = 17,
+
+    /// <summary>Deletes a role.</summary>
     RoleDelete = 18,
+
+    /// <summary>Grants a permission to a role.</summary>
     RoleGrantPermission = 19,
+
+    /// <summary>Revokes a permission from a role.</summary>
     RoleRevokePermission = 20,
 
-    /// <summary>A <see cref="Protocol.TokenGrant"/> message.</summary>
+    /// <summary>Issues a simple auth token, in a <see cref="Protocol.TokenGrant"/> message.</summary>
     TokenGrant = 21,
 
-    /// <summary>How much time is left of leases, for the next leader.</summary>
+    /// <summary>Replicates the remaining TTLs of leases, for the next leader.</summary>
     LeaseCheckpoint = 22,
 }
 
 /// <summary>
-/// An entry's data. First the number of the request (8 bytes, little-endian), by which the proposer finds its caller. Then the kind (1
-/// byte). Its highest bit says that a caller follows: revision of the users (8 bytes), bytes of
-/// the name (4), name. Then the request as it came.
+/// The data of a log entry. Format: the request ID (8 bytes, little-endian), by which the proposing member finds the waiting client; the
+/// kind (1 byte); if its top bit is set, the caller: auth revision (8), name length (4), name; then the protobuf request.
 /// </summary>
 public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Request)
 {
@@ -52,9 +86,10 @@ public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Reque
     private const int CallerBytes = 12;
     private const byte CallerFlag = 0x80;
 
-    /// <summary>The user whose rights apply; nobody without users.</summary>
+    /// <summary>The user whose permissions apply; anonymous if authentication is disabled.</summary>
     public Caller Caller { get; init; }
 
+    /// <summary>Encodes the command as the data of a log entry.</summary>
     public byte[] Encode()
     {
         int nameBytes = Caller.IsNobody ? 0 : Encoding.UTF8.GetByteCount(Caller.Name!);
@@ -74,14 +109,16 @@ public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Reque
         return data;
     }
 
+    /// <summary>Reads the request ID of an encoded command without decoding the rest.</summary>
     public static ulong IdOf(ReadOnlySpan<byte> data) => BinaryPrimitives.ReadUInt64LittleEndian(data);
 
-    /// <exception cref="InvalidDataException">The data is not a command of this version.</exception>
+    /// <summary>Decodes the data of a log entry.</summary>
+    /// <exception cref="InvalidDataException">The data is malformed, or its kind is unknown to this version.</exception>
     public static Command Decode(ReadOnlySpan<byte> data)
     {
         if (data.Length < PrefixBytes)
         {
-            throw new InvalidDataException($"log entry of {data.Length} bytes is no command");
+            throw new InvalidDataException($"log entry of {data.Length} bytes is too short for a command");
         }
 
         CommandKind kind = (CommandKind)(data[8] & ~CallerFlag);

@@ -3,16 +3,17 @@ using Google.Protobuf;
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// Ranges of keys, joined where they meet, so that adding one and asking for a key take the logarithm of their number. An end counts as its
-/// bytes: a range without an end ("\0") holds no key, because no key lies before it. etcd: pkg/adt/interval_tree.go, as key.go uses it
+/// A set of key ranges, merged where they touch, with logarithmic insertion and lookup. An end is compared as plain bytes, so an unbounded
+/// range ("\0") is empty here, as in etcd's check for duplicate keys.
 /// </summary>
+/// <remarks>etcd: pkg/adt/interval_tree.go, as used by server/etcdserver/api/v3rpc/key.go</remarks>
 internal sealed class DisjointRanges
 {
     private static readonly Comparer<Span> ByBegin = Comparer<Span>.Create(static (a, b) => a.Begin.Span.SequenceCompareTo(b.Begin.Span));
 
     private readonly SortedSet<Span> _spans = new(ByBegin);
 
-    /// <summary>All of both, in one of them; the other is used up.</summary>
+    /// <summary>Merges the smaller set into the larger and returns that; neither argument may be used afterwards.</summary>
     public static DisjointRanges Union(DisjointRanges a, DisjointRanges b)
     {
         (DisjointRanges fewer, DisjointRanges more) = a._spans.Count < b._spans.Count ? (a, b) : (b, a);
@@ -24,7 +25,7 @@ internal sealed class DisjointRanges
         return more;
     }
 
-    /// <param name="end">Empty: the key alone.</param>
+    /// <param name="end">The exclusive end; empty for the single key.</param>
     public void Add(ByteString key, ByteString end) => Add(new Span(key, end.IsEmpty ? ByteString.CopyFrom([.. key.Span, 0]) : end));
 
     public bool Contains(ByteString key) => LastUpTo(key) is { } span && key.Span.SequenceCompareTo(span.End.Span) < 0;
@@ -36,7 +37,7 @@ internal sealed class DisjointRanges
             return;
         }
 
-        // From behind: whatever begins up to its end, and reaches to its begin, becomes one with it.
+        // Merge every range that overlaps or touches the new one, from right to left.
         while (LastUpTo(span.End) is { } other && other.End.Span.SequenceCompareTo(span.Begin.Span) >= 0)
         {
             _spans.Remove(other);

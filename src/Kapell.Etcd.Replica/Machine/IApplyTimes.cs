@@ -2,12 +2,12 @@ using Google.Protobuf;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>Measures what it costs to carry commands out. The commands themselves know no clock. Of the owner's thread.</summary>
+/// <summary>Measures the latency of applying commands, so the state machine needs no clock. Called within the replica's turn.</summary>
 internal interface IApplyTimes
 {
-    /// <summary>A mark of now, for <see cref="Applied"/>.</summary>
+    /// <summary>Returns the timestamp to pass to <see cref="Applied"/>.</summary>
     long Begin();
 
-    /// <summary>Since <paramref name="began"/> this request was carried out, or refused.</summary>
+    /// <summary>Records the time since <paramref name="began"/> for a request that was applied or refused.</summary>
     void Applied(IMessage request, bool success, long began);
 }

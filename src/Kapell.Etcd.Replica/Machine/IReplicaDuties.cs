@@ -3,43 +3,50 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>The way to the other members.</summary>
+/// <summary>Sends Raft messages to the other members.</summary>
 public interface IMessageSender
 {
-    /// <summary>In order to each member, except that large messages never hold up small ones. What cannot be sent is lost.</summary>
+    /// <summary>
+    /// Sends messages in order per member, except that small ones may overtake large ones. Undeliverable messages are dropped.
+    /// </summary>
     void Send(IReadOnlyList<Message> messages);
 }
 
-/// <summary>The write-ahead log.</summary>
+/// <summary>The write-ahead log, as <see cref="ReplicaTurns"/> uses it.</summary>
 public interface IReadyLog
 {
     /// <summary>
-    /// Writes this behind everything that was given earlier, and flushes it where it must be. Then its number goes to
-    /// <see cref="ReplicaTurns.Persisted"/>, in a later turn: what has come meanwhile is written before the answers go out, as one batch.
+    /// Persists a <see cref="Ready"/> after all earlier ones, with fsync if required. Its number must then reach
+    /// <see cref="ReplicaTurns.Persisted"/> in a later round, so requests that arrived meanwhile are written as one batch before the
+    /// responses go out.
     /// </summary>
     void Write(Ready ready);
 }
 
-/// <summary>The duties of the shell around a replica, on the thread that has the turn.</summary>
+/// <summary>The callbacks that a host provides to <see cref="ReplicaTurns"/>; all are called within the replica's turn.</summary>
 public interface IReplicaDuties
 {
-    /// <summary>Runs it at once, while nobody reads the store.</summary>
+    /// <summary>Runs an action immediately, under the store's write lock.</summary>
     void Own(Action work);
 
-    /// <summary><see cref="ReplicaMachine.Apply"/>, while nobody reads the store; then whatever follows from new content.</summary>
+    /// <summary>
+    /// Calls <see cref="ReplicaMachine.Apply"/> under the store's write lock, then does follow-up work such as starting a checkpoint.
+    /// </summary>
     void Apply(IReadOnlyList<Entry> entries);
 
+    /// <summary>Called when the known leader or this member's role has changed.</summary>
     void LeaderChanged(SoftState soft);
 
-    /// <summary>The leader's checkpoint has taken the place of the store and lies on our disk.</summary>
+    /// <summary>Called after a snapshot from the leader has been persisted and has replaced the store.</summary>
     void Installed(CheckpointHead head);
 
-    /// <summary>The members, or their addresses, may have changed; this member may have been removed.</summary>
+    /// <summary>Called when the members or their addresses may have changed; this member may have been removed.</summary>
     void MembersChanged();
 }
 
-/// <summary>Hears how something went, once.</summary>
+/// <summary>Receives the result of an asynchronous operation once.</summary>
 public interface IOutcome<in T>
 {
+    /// <summary>Delivers the result.</summary>
     void Set(T outcome);
 }

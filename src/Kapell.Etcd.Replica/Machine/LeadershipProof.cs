@@ -4,17 +4,20 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// Knows when this leader last led for certain: at the beginning of the newest round of heartbeats that a majority has answered. Another
-/// leader can only have been elected after that moment, because one of those members voted after it answered. This needs no clock but ours.
-/// etcd (v3_server.go ensureLeadership) assumes that a member whose own clock ticks still leads.
+/// Tracks the last moment at which this member was certainly the leader: the start of the newest heartbeat round that a majority
+/// acknowledged. A newer leader can only have been elected after that, because one of those members voted after it acknowledged. This needs
+/// only the local clock; etcd instead assumes that a leader whose own clock still ticks is still the leader.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/v3_server.go ensureLeadership</remarks>
 internal sealed class LeadershipProof
 {
     private readonly Queue<(Term Term, ulong Round, long At)> _begun = new();
     private (Term Term, long At)? _proven;
     private ulong _rounds;
 
-    /// <summary>After a tick of Raft that began at <paramref name="now"/>, in milliseconds.</summary>
+    /// <summary>
+    /// Records the start of a new heartbeat round, if any. Call it after each Raft tick, with the tick's time in milliseconds.
+    /// </summary>
     public void Ticked(RaftNode raft, long now)
     {
         if (raft.HeartbeatRounds != _rounds)
@@ -26,7 +29,7 @@ internal sealed class LeadershipProof
         TakeConfirmed(raft);
     }
 
-    /// <summary>Whether we led at some moment of the last <paramref name="milliseconds"/>.</summary>
+    /// <summary>True if this member's leadership is confirmed for some moment within the last <paramref name="milliseconds"/>.</summary>
     public bool Holds(RaftNode raft, long now, long milliseconds)
     {
         if (raft.Role != Role.Leader)

@@ -3,11 +3,11 @@ using Kapell.Raft;
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// Of the leader: which learner may vote now, because it has kept up without a break for some time. Counted in ticks. The cluster must
-/// be no worse off with it: a majority of the voters that there will be is heard from.
+/// Decides on the leader which learner to promote automatically: one that has stayed caught up for some time, provided that a majority of
+/// the resulting voters is responsive.
 /// </summary>
-/// <param name="steadyTicks">For how long; 0: never.</param>
-/// <param name="electionTicks">See <see cref="MemberHealth"/>.</param>
+/// <param name="steadyTicks">The ticks for which a learner must stay caught up; 0 disables promotion.</param>
+/// <param name="electionTicks">The election timeout in ticks; a member that is silent for twice as long is unresponsive.</param>
 public sealed class LearnerPromotion(int steadyTicks, int electionTicks)
 {
     private readonly MemberHealth _health = new(electionTicks);
@@ -27,7 +27,7 @@ public sealed class LearnerPromotion(int steadyTicks, int electionTicks)
         {
             if (_health.KeptUpFor(learner) >= (ulong)steadyTicks && _health.HearsMajority([.. status.ConfState.Voters, learner], raft.Id))
             {
-                // Asked once. If the change fails, its time begins again.
+                // Propose the promotion only once; if it fails, the learner has to wait the full time again.
                 _health.BeginAgain(learner);
                 return learner;
             }

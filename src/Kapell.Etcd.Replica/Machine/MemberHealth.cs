@@ -3,11 +3,12 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>How well the other members do, as the leader sees it. Counted in ticks since it began to lead.</summary>
-/// <param name="electionTicks">Silence for twice this long is a break: within one of them every member that lives is heard.</param>
+/// <summary>The leader's view of which members are responsive and which learners are caught up. Time is counted in ticks.</summary>
+/// <param name="electionTicks">The election timeout. A live member responds within one, so silence for two makes it unresponsive.</param>
 internal sealed class MemberHealth(int electionTicks)
 {
-    // etcd: server.go readyPercentThreshold. Of a long log a tenth is much, so no more may be missing than fits into a moment either.
+    // A learner is caught up at 90% of the log, as in etcd. A tenth of a long log is many entries, so the lag has an absolute limit too.
+    // etcd: server/etcdserver/server.go readyPercentThreshold
     private const double ReadyShare = 0.9;
     private const ulong EntriesBehindMax = 5000;
 
@@ -15,7 +16,7 @@ internal sealed class MemberHealth(int electionTicks)
     private readonly Dictionary<MemberId, ulong> _heard = [];
     private ulong _ticks;
 
-    /// <summary>The leader begins anew to count.</summary>
+    /// <summary>Discards all observations.</summary>
     public void Forget()
     {
         _readySince.Clear();
@@ -23,7 +24,7 @@ internal sealed class MemberHealth(int electionTicks)
         _ticks = 0;
     }
 
-    /// <summary>Called once a tick by the leader.</summary>
+    /// <summary>Updates the observations; the leader calls it once per tick.</summary>
     public void Look(RaftStatus status, MemberRegistry members)
     {
         _ticks++;
@@ -45,22 +46,22 @@ internal sealed class MemberHealth(int electionTicks)
         }
     }
 
-    /// <summary>For how long a learner has kept up without a break; null when it does not.</summary>
+    /// <summary>The ticks for which a learner has been continuously caught up; null if it is not caught up.</summary>
     public ulong? KeptUpFor(MemberId learner) => _readySince.TryGetValue(learner, out ulong since) ? _ticks - since : null;
 
-    /// <summary>The time of a learner begins again.</summary>
+    /// <summary>Restarts the time for which a learner has been caught up.</summary>
     public void BeginAgain(MemberId learner) => _readySince.Remove(learner);
 
     public bool IsHeard(MemberId member) => SilentFor(member) <= 2 * (ulong)electionTicks && _heard.ContainsKey(member);
 
-    /// <summary>Since it was last heard, or since this member began to lead.</summary>
+    /// <summary>The ticks since the member last responded, or since observation began.</summary>
     public ulong SilentFor(MemberId member) => _ticks - _heard.GetValueOrDefault(member);
 
-    /// <summary>More than half of them are heard, this member included.</summary>
+    /// <summary>True if a majority of these voters is responsive, counting this member.</summary>
     public bool HearsMajority(IReadOnlyCollection<MemberId> voters, MemberId self) =>
         voters.Count(v => v == self || IsHeard(v)) > voters.Count / 2;
 
-    // A member names itself when it runs for the first time.
+    // A member publishes its name when it first starts, so a learner without a name has never run.
     private bool IsReady(MemberProgress learner, RaftStatus status, Member? member) =>
         member is { Name.Length: > 0 } && IsHeard(learner.Id) && learner.State == ProgressState.Replicate
         && learner.Match.Value >= status.Last.Index.Value * ReadyShare && status.Last.Index - learner.Match <= EntriesBehindMax;

@@ -11,28 +11,34 @@ public sealed class MemberRegistry
 
     private readonly SortedSet<ulong> _removed = [];
 
-    /// <summary>Members of earlier; a number is never used again. etcd: membership/cluster.go removed</summary>
+    /// <summary>The IDs of removed members, which can never be used again.</summary>
+    /// <remarks>etcd: server/etcdserver/api/membership/cluster.go removed</remarks>
     public IReadOnlyCollection<ulong> Removed => _removed;
 
+    /// <summary>All current members, sorted by ID.</summary>
     public IReadOnlyCollection<Member> All => _members.Values;
 
+    /// <summary>The member with this ID, or null.</summary>
     public Member? Find(ulong id) => _members.GetValueOrDefault(id);
 
-    /// <summary>A membership change brought the peer addresses, or a checkpoint everything.</summary>
+    /// <summary>Adds or replaces a member, from a membership change or a checkpoint.</summary>
     public void Set(Member member) => _members[member.ID] = member;
 
+    /// <summary>Removes a member and bans its ID permanently.</summary>
     public void Remove(ulong id)
     {
         _members.Remove(id);
         _removed.Add(id);
     }
 
+    /// <summary>Restores the ID of a removed member from a checkpoint.</summary>
     public void RestoreRemoved(ulong id) => _removed.Add(id);
 
     /// <summary>
-    /// Why a change of the membership must not happen, or null. Judged again when it is applied, in the order of the log, so that every
-    /// member judges alike. etcd: membership/cluster.go ValidateConfigurationChange
+    /// Validates one step of a membership change; returns the error, or null. It runs again when the entry is applied, in log order, so
+    /// every member decides the same.
     /// </summary>
+    /// <remarks>etcd: server/etcdserver/api/membership/cluster.go ValidateConfigurationChange</remarks>
     /// <param name="context">The data that came with the change.</param>
     public EtcdError? Judge(ConfChangeStep step, MembershipContext context)
     {
@@ -69,8 +75,8 @@ public sealed class MemberRegistry
             ? EtcdError.TooManyLearners : null;
     }
 
-    /// <summary>Judges a change as it stands in the log, and takes it when nothing speaks against it; then null.</summary>
-    /// <param name="change">Of one member, or of several, which nobody refuses.</param>
+    /// <summary>Validates and applies a committed membership change; returns the error, or null if it was applied.</summary>
+    /// <param name="change">The change. One with several steps is applied without validation.</param>
     /// <param name="context">The data that came with the change.</param>
     public EtcdError? Apply(ConfChange change, MembershipContext context)
     {
@@ -99,7 +105,8 @@ public sealed class MemberRegistry
         Set(entry);
     }
 
-    /// <summary>Another address for a member. etcd: cluster.go, ConfChangeUpdateNode</summary>
+    /// <summary>Replaces a member's peer URLs; returns the error, or null.</summary>
+    /// <remarks>etcd: server/etcdserver/api/membership/cluster.go ConfChangeUpdateNode</remarks>
     public EtcdError? UpdatePeerUrls(Member update)
     {
         if (!_members.TryGetValue(update.ID, out Member? member))
@@ -119,7 +126,7 @@ public sealed class MemberRegistry
         return null;
     }
 
-    /// <summary>A member told its name and client addresses. Ignored when it has left the cluster.</summary>
+    /// <summary>Sets the name and client URLs that a member has published. Ignored if it is no longer a member.</summary>
     public void SetAttributes(Member attributes)
     {
         if (_members.TryGetValue(attributes.ID, out Member? member))

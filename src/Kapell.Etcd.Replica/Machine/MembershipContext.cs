@@ -5,21 +5,22 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// What goes with a change of the membership in the log: the number of the request (8 bytes, little-endian; 0: nobody waits), then the
-/// <see cref="Member"/> with its addresses, or nothing when it is known already, and behind it the bound of learners unless it is one.
+/// The context of a membership change in the log. Format: the request ID (8 bytes, little-endian; 0 if no client waits); the
+/// <see cref="Member"/> with its addresses, omitted if it is already known; then the limit on learners, omitted if it is 1.
 /// </summary>
 public readonly record struct MembershipContext(ulong RequestId, Member? Member)
 {
-    /// <summary>In the log, so that every member judges by that of the one that was asked.</summary>
+    /// <summary>The proposing member's limit on learners. It is in the log so that all members validate the change alike.</summary>
     public int LearnersMax { get; init; } = 1;
 
     private const int PrefixBytes = 8;
     private static readonly MessageParser<Member> Members = Member.Parser.WithDiscardUnknownFields(true);
     private static readonly MessageParser<LearnersBound> Bounds = LearnersBound.Parser.WithDiscardUnknownFields(true);
 
+    /// <summary>Encodes the context for <see cref="Raft.ConfChange.Context"/>.</summary>
     public byte[] Encode()
     {
-        // Two messages in a row are one message with the fields of both. Readers that do not know the second one skip it.
+        // Concatenated protobuf messages parse as one, so older versions skip the second as unknown fields.
         LearnersBound? bound = LearnersMax == 1 || Member is null ? null : new LearnersBound { Max = (uint)LearnersMax };
         int memberBytes = Member?.CalculateSize() ?? 0;
         byte[] bytes = new byte[PrefixBytes + memberBytes + (bound?.CalculateSize() ?? 0)];
@@ -29,7 +30,8 @@ public readonly record struct MembershipContext(ulong RequestId, Member? Member)
         return bytes;
     }
 
-    /// <exception cref="InvalidDataException">The bytes are neither empty nor what <see cref="Encode"/> made.</exception>
+    /// <summary>Decodes the context of a membership change; empty bytes give an empty context.</summary>
+    /// <exception cref="InvalidDataException">The bytes are too short to hold a request ID.</exception>
     public static MembershipContext Decode(ReadOnlyMemory<byte> bytes)
     {
         if (bytes.IsEmpty)
@@ -39,7 +41,7 @@ public readonly record struct MembershipContext(ulong RequestId, Member? Member)
 
         if (bytes.Length < PrefixBytes)
         {
-            throw new InvalidDataException($"a change of the membership carries {bytes.Length} bytes that say nothing");
+            throw new InvalidDataException($"the context of a membership change is too short: {bytes.Length} bytes");
         }
 
         ReadOnlySpan<byte> member = bytes.Span[PrefixBytes..];

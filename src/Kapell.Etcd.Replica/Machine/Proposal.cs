@@ -2,30 +2,32 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>A command or change of the membership on its way through the log, and the caller that waits for it.</summary>
+/// <summary>A pending command or membership change, and the outcome that its caller awaits.</summary>
 public sealed class Proposal(ulong id, byte[] data, IOutcome<ApplyOutcome> outcome)
 {
     private long _firstSeen;
 
+    /// <summary>The request ID, by which the applied entry is matched with this proposal.</summary>
     public ulong Id { get; } = id;
 
+    /// <summary>The encoded data of the log entry.</summary>
     public byte[] Data { get; } = data;
 
     /// <summary>
-    /// The command that the data was made of, so that nobody need read the data again; null when it is not known. Its request must not
-    /// change.
+    /// The command that <see cref="Data"/> encodes, which saves decoding it again; null if unknown. Its request must not be modified.
     /// </summary>
     public Command? Command { get; init; }
 
-    /// <summary>Set when this is a change of the membership.</summary>
+    /// <summary>The membership change; null for a command.</summary>
     public ConfChange? Change { get; init; }
 
+    /// <summary>Receives the result when the entry is applied, refused or timed out.</summary>
     public IOutcome<ApplyOutcome> Outcome { get; } = outcome;
 
-    /// <summary>Cancelled when the client has given up.</summary>
+    /// <summary>Cancelled when the client no longer waits for the result.</summary>
     public CancellationToken Client { get; init; }
 
-    /// <summary>Milliseconds since this was asked first.</summary>
+    /// <summary>The milliseconds since the first call of this method, for the timeout.</summary>
     public long Age(long now)
     {
         _firstSeen = _firstSeen == 0 ? now : _firstSeen;

@@ -7,35 +7,38 @@ using Role = Kapell.Raft.Role;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>Knows the callers that wait for requests; called while the replica applies.</summary>
+/// <summary>The local requests that wait for their log entries; called while the replica applies entries.</summary>
 public interface IReplicaWaiters
 {
-    /// <summary>Whether the response of a request is wanted here; it then gets an outcome.</summary>
+    /// <summary>True if a caller on this member waits for the request; its outcome is then passed to <see cref="Complete"/>.</summary>
     bool IsWaiting(ulong requestId);
 
-    /// <summary>The command that this data was made of, where it was made here; null when it must be read from the data.</summary>
+    /// <summary>The original command if this member encoded the data; null if the data must be decoded.</summary>
     Command? Remembered(ulong requestId, ReadOnlyMemory<byte> data) => null;
 
+    /// <summary>Delivers the outcome of an applied request to its caller.</summary>
     void Complete(ulong requestId, ApplyOutcome outcome);
 }
 
-/// <summary>
-/// How much of the applied log stays in memory, so that a member that was away for a moment gets entries instead of everything.
-/// </summary>
+/// <summary>How much of the applied log stays in memory, so a member that was briefly offline can catch up without a snapshot.</summary>
 public sealed record LogRetention
 {
-    // etcd: SnapshotCatchUpEntries
+    /// <summary>The maximum number of applied entries to keep.</summary>
+    /// <remarks>etcd: server/etcdserver/server.go DefaultSnapshotCatchUpEntries</remarks>
     public int Entries { get; init; } = 5000;
 
     /// <summary>
-    /// At most this many while there is no other member: nobody needs more. The collector frees young objects at the least cost.
+    /// The maximum number of applied entries to keep in a cluster of one member. It is small so that entries die young, which is cheapest
+    /// for the garbage collector.
     /// </summary>
     public int EntriesAlone { get; init; } = 256;
 
+    /// <summary>The maximum payload of applied entries to keep, in bytes.</summary>
     public long Bytes { get; init; } = 16 << 20;
 
     /// <summary>
-    /// While a follower lacks them: a quarter of the store when that is more, because a checkpoint would cost more. 0: none.
+    /// The payload to keep while a follower still lacks it, raised to a quarter of the store's size because a snapshot would cost more. 0
+    /// keeps nothing extra.
     /// </summary>
     public long BytesForLagging { get; init; } = 64 << 20;
 
@@ -43,26 +46,27 @@ public sealed record LogRetention
 }
 
 /// <summary>
-/// One member as a deterministic machine: Raft, what it applies, and the clock of the leases. Inputs are ticks with the time,
-/// proposals, messages and "written up to"; outputs are the <see cref="Ready"/> of Raft, and outcomes told to the waiters. It has no
-/// thread, lock or file: the server is a shell around it, the simulator another. Only <see cref="Apply"/> and <see cref="Tick"/>
-/// change the store.
+/// One member as a deterministic state machine: Raft, the applied state and lease expiry. Inputs are ticks with the time, proposals,
+/// messages and persistence reports; outputs are Raft's <see cref="Ready"/> and the outcomes of requests. It has no thread, lock or file,
+/// so both the server and the simulator can host it. Only <see cref="Apply"/>, <see cref="Tick"/>, <see cref="Maintain"/> and
+/// <see cref="Install"/> change the store.
 /// </summary>
 public sealed class ReplicaMachine : IDisposable
 {
-    // etcd: lease/lessor.go leaseRevokeRate 1000 a second, looked at twice a second.
+    // The limit on revocations of expired leases per tick. etcd allows 1000 per second and checks twice a second.
+    // etcd: server/lease/lessor.go leaseRevokeRate
     private const int RevocationsPerTick = 200;
     private const int MaintenancePerTick = 64;
 
-    // etcd: lessor.go maxLeaseCheckpointBatchSize
+    // etcd: server/lease/lessor.go maxLeaseCheckpointBatchSize
     private const int LeaseCheckpointsPerTick = 1000;
 
-    // The alarm goes by itself once the content has shrunk by this share of the quota since it was raised and as much is free, or is far
-    // below the quota, so that one large request does not make it flap.
+    // Hysteresis, so one large request cannot make the NOSPACE alarm flap: it is cleared automatically once the store has shrunk by 5% of
+    // the quota since it was raised and 5% is free, or once the store is below 75% of the quota.
     private const double QuotaFreeShare = 0.05;
     private const double QuotaRoomyShare = 0.75;
 
-    // Operators make space and then end the alarm, as etcd wants it. Until then the alarm must be there to be ended.
+    // With etcd, operators free space and then disarm the alarm. Delay clearing it, so that their disarm still finds it.
     private const long ClearAlarmAfterMilliseconds = 10_000;
 
     private readonly RaftNode _raft;
@@ -75,7 +79,7 @@ public sealed class ReplicaMachine : IDisposable
     private LogIndex? _beingWritten;
     private long _trimAtEntries;
 
-    // Compaction frees memory from the second tick on. Until then watchers may still read the changes that they were just told of.
+    // A compaction frees memory only from the second tick after it, so watchers can still read changes they were just notified of.
     private long _compactedAtTick;
     private long _freeUpTo;
     private long _trimAtBytes;
@@ -83,6 +87,9 @@ public sealed class ReplicaMachine : IDisposable
     private bool _wasLeader;
     private readonly LeadershipProof _proof = new();
 
+    /// <summary>
+    /// Combines a recovered Raft node with its state machine, which has applied the log up to <paramref name="applied"/>.
+    /// </summary>
     public ReplicaMachine(RaftNode raft, Applier applier, ulong clusterId, LogPosition applied, long quotaBytes)
     {
         _raft = raft;
@@ -92,63 +99,71 @@ public sealed class ReplicaMachine : IDisposable
         AppliedPosition = applied;
     }
 
+    /// <summary>The ID of the cluster.</summary>
     public ulong ClusterId { get; }
 
-    /// <summary>The part of the log that stays in memory.</summary>
+    /// <summary>How much of the applied log stays in memory.</summary>
     public LogRetention Retention { get; init; } = new();
 
     /// <summary>
-    /// How old the proof that this member leads may be when it renews a lease, in milliseconds. A new leader keeps leases alive for at
-    /// least that much longer (<see cref="LeaseGraceMilliseconds"/>).
+    /// The maximum age in milliseconds of the majority's confirmation with which the leader renews a lease. It must not exceed
+    /// <see cref="LeaseGraceMilliseconds"/>, by which a new leader extends all leases.
     /// </summary>
     public long LeadershipProofMilliseconds { get; init; } = 300;
 
     /// <summary>
-    /// A new leader adds this to the time of each lease, because its predecessor may have renewed some after it was deposed and before it
-    /// noticed. etcd: server.go Promote(ElectionTimeout)
+    /// The time that a new leader adds to every lease, because its predecessor may have renewed leases before it noticed that it was
+    /// deposed.
     /// </summary>
+    /// <remarks>etcd: server/lease/lessor.go Promote</remarks>
     public long LeaseGraceMilliseconds { get; init; } = 1000;
 
-    /// <summary>Tell the others how much time is left of leases.</summary>
+    /// <summary>True to replicate the remaining TTL of long leases, so leader changes do not extend them.</summary>
     public bool LeaseCheckpoints { get; init; }
 
-    /// <summary>Lets learners vote by itself; never unless set.</summary>
+    /// <summary>The policy for promoting learners automatically; disabled by default.</summary>
     public LearnerPromotion Promotion { get; init; } = new(0, 1);
 
-    /// <summary>Decides how many members vote; never unless set.</summary>
+    /// <summary>The policy for maintaining the number of voters; disabled by default.</summary>
     public VoterKeeper Voters { get; init; } = new(default, 1);
 
-    /// <summary>Changes of the voters that this member, leading, proposed by itself.</summary>
+    /// <summary>The number of changes of voters that this member proposed automatically as leader.</summary>
     public long VoterChanges { get; private set; }
 
-    /// <summary>The learner that this member, leading, promoted last by itself.</summary>
+    /// <summary>The last learner whose promotion this member proposed automatically as leader.</summary>
     public MemberId LastPromoted { get; private set; }
 
-    /// <summary>The last entry that the store has.</summary>
+    /// <summary>The position of the last applied entry.</summary>
     public LogPosition AppliedPosition { get; private set; }
 
+    /// <summary>The Raft node of this member.</summary>
     public RaftNode Raft => _raft;
 
-    /// <summary>This member takes part without a vote. From any thread.</summary>
+    /// <summary>True if this member is a learner. Thread-safe.</summary>
     public bool IsLearner => _raft.ConfState.Learners is { IsEmpty: false } learners && learners.Contains(_raft.Id);
 
-    /// <summary>Goes up whenever the members or their addresses may have changed.</summary>
+    /// <summary>Incremented whenever the members or their addresses may have changed.</summary>
     public ulong MembershipVersion { get; private set; }
 
+    /// <summary>The replicated state machine that holds the store.</summary>
     public Applier Applier => _applier;
 
-    /// <summary>The cluster's own commands have all rights.</summary>
+    /// <summary>The caller of internal commands: root if authentication is enabled, otherwise anonymous.</summary>
     public Caller Self => _applier.Auth.Enabled ? new Caller(AuthTable.Root, _applier.Auth.Revision) : default;
 
+    /// <summary>The cluster ID, member ID and current term, for response headers.</summary>
     public ReplyHeader Header => new(ClusterId, _raft.Id.Value, _raft.Term.Value);
 
     /// <summary>
-    /// Tells the time without a tick. Needed before the first work: a member alone leads before its first tick, and would count the
-    /// time of its leases from zero.
+    /// Sets the time without a tick. Call it before any other work: a single member becomes leader before its first tick, and would
+    /// otherwise count its leases' TTLs from time zero.
     /// </summary>
     public void SetTime(long nowMilliseconds) => _applier.NowMilliseconds = nowMilliseconds;
 
-    /// <summary>Raft's time goes on by one, the leases' to <paramref name="nowMilliseconds"/>.</summary>
+    /// <summary>
+    /// Advances Raft by one tick and the lease clock to <paramref name="nowMilliseconds"/>; on the leader, also expires leases and runs the
+    /// membership policies.
+    /// </summary>
     public void Tick(long nowMilliseconds)
     {
         _applier.NowMilliseconds = nowMilliseconds;
@@ -168,7 +183,7 @@ public sealed class ReplicaMachine : IDisposable
         _applier.Store.Leases.CollectExpired(nowMilliseconds, RevocationsPerTick, _expired);
         foreach (long id in _expired)
         {
-            // A refused proposal does no harm: the lease comes up again after a while.
+            // Ignore a refused proposal: CollectExpired returns the lease again later.
             ExpiredLeases++;
             _raft.Propose(new Command(0, CommandKind.LeaseRevoke, new LeaseRevokeRequest { ID = id }) { Caller = Self }.Encode());
         }
@@ -186,16 +201,18 @@ public sealed class ReplicaMachine : IDisposable
         }
     }
 
-    /// <summary>Leases that ended while this member led.</summary>
+    /// <summary>The number of revocations of expired leases that this member has proposed as leader.</summary>
     public long ExpiredLeases { get; private set; }
 
-    /// <summary>The store still has to free what a compaction made unreachable.</summary>
+    /// <summary>True while the store has compacted history left to free.</summary>
     public bool IsMaintaining { get; private set; }
 
-    /// <summary>A step of that, about so many records.</summary>
+    /// <summary>Frees about <paramref name="budget"/> records of compacted history.</summary>
     public void Maintain(int budget) => IsMaintaining = _applier.Store.Maintain(budget, _freeUpTo);
 
-    /// <summary>Takes the work; follows a change of leadership with the clock of the leases.</summary>
+    /// <summary>
+    /// Takes Raft's next <see cref="Ready"/>, and starts or stops lease expiry if this member has gained or lost leadership.
+    /// </summary>
     public Ready TakeReady()
     {
         Ready ready = _raft.TakeReady();
@@ -218,11 +235,13 @@ public sealed class ReplicaMachine : IDisposable
     }
 
     /// <summary>
-    /// Restarts the time of the lease and returns its TTL, 0 for an unknown lease. Null when this member does not lead, or has not applied
-    /// an entry of its own term yet: until then its log may hold the end of the lease, proposed by its predecessor.
+    /// Renews a lease and returns its TTL, or 0 for an unknown lease. Null if this member is not the leader, or has not yet applied an
+    /// entry of its own term: until then its log may hold a revocation proposed by its predecessor.
     /// </summary>
-    /// <param name="proven">False when another member may already lead, and may have let the lease end. Then answer only after a read
-    /// barrier has shown that we lead in the same term.</param>
+    /// <param name="proven">
+    /// False if another leader may exist and may have expired the lease. The caller must then respond only after a read barrier has
+    /// confirmed leadership in the same term.
+    /// </param>
     public long? RenewLease(long id, out bool proven)
     {
         Check.That(LeadershipProofMilliseconds <= LeaseGraceMilliseconds);
@@ -232,7 +251,8 @@ public sealed class ReplicaMachine : IDisposable
             return null;
         }
 
-        // etcd: lease.go: a lease that is not there is answered with TTL 0, not with an error.
+        // An unknown lease is answered with TTL 0, not with an error.
+        // etcd: server/etcdserver/api/v3rpc/lease.go
         long ttl = Math.Max(0, _applier.Store.Leases.Renew(id, _applier.NowMilliseconds));
         if (ttl > 0 && _applier.Store.Leases.IsRemembered(id))
         {
@@ -242,7 +262,7 @@ public sealed class ReplicaMachine : IDisposable
         return ttl;
     }
 
-    /// <summary>Carries out entries that <see cref="Ready.Committed"/> gave, in order.</summary>
+    /// <summary>Applies the entries of <see cref="Ready.Committed"/>, in order.</summary>
     public void Apply(IReadOnlyList<Entry> entries, IReplicaWaiters waiters)
     {
         foreach (Entry entry in entries)
@@ -267,9 +287,7 @@ public sealed class ReplicaMachine : IDisposable
         }
     }
 
-    /// <summary>
-    /// A checkpoint that Raft has accepted (<see cref="Ready.Snapshot"/>) and that is on the disk takes the place of the store.
-    /// </summary>
+    /// <summary>Replaces the store with a snapshot that Raft has accepted (<see cref="Ready.Snapshot"/>) and that is on disk.</summary>
     public void Install(CheckpointHead head, Mvcc.MvccStore store)
     {
         Check.That(head.ClusterId == ClusterId);
@@ -280,12 +298,16 @@ public sealed class ReplicaMachine : IDisposable
         MembershipVersion++;
     }
 
-    /// <summary>A checkpoint of now is being written; ends with <see cref="CheckpointTaken"/> or <see cref="CheckpointFailed"/>.</summary>
+    /// <summary>
+    /// Records that a checkpoint of the current state is being written, until <see cref="CheckpointTaken"/> or
+    /// <see cref="CheckpointFailed"/>.
+    /// </summary>
     public void CheckpointBegun() => _beingWritten = AppliedPosition.Index;
 
+    /// <summary>Records that the checkpoint being written was abandoned.</summary>
     public void CheckpointFailed() => _beingWritten = null;
 
-    /// <summary>A checkpoint of ours is on the disk.</summary>
+    /// <summary>Records that a local checkpoint is durable, so Raft can send it to lagging followers.</summary>
     public void CheckpointTaken(SnapshotMetadata checkpoint)
     {
         _beingWritten = null;
@@ -293,8 +315,8 @@ public sealed class ReplicaMachine : IDisposable
     }
 
     /// <summary>
-    /// The entries in memory are there for followers that lag a little, not for this member: they go by number and bytes, whether or not
-    /// a checkpoint has them yet, since the log on disk does.
+    /// Trims the in-memory log by count and size. Its applied entries serve only lagging followers, so they can be dropped before a
+    /// checkpoint covers them: the log on disk has them.
     /// </summary>
     private void TrimLog()
     {
@@ -306,11 +328,12 @@ public sealed class ReplicaMachine : IDisposable
         int entries = _raft.ConfState.IsAlone ? Math.Min(Retention.Entries, Retention.EntriesAlone) : Retention.Entries;
         _raft.Trim(entries, Retention.Bytes, Retention.ForLagging(_applier.Store.LiveBytes), AppliedPosition.Index, _beingWritten);
 
-        // Entries that had to stay this time are not looked at again for the next entry.
+        // Raise the thresholds, so entries that had to stay are not rescanned after every applied entry.
         _trimAtEntries = _raft.AppliedEntriesHeld + entries;
         _trimAtBytes = _raft.AppliedBytesHeld + Retention.Bytes;
     }
 
+    /// <summary>Frees the store.</summary>
     public void Dispose() => _applier.Dispose();
 
     private void ApplyCommand(Entry entry, IReplicaWaiters waiters)
@@ -335,7 +358,7 @@ public sealed class ReplicaMachine : IDisposable
     {
         if (!ConfChange.TryDecode(entry.Data, out ConfChange change))
         {
-            throw new InvalidDataException($"log entry {entry.Index} is no change of membership");
+            throw new InvalidDataException($"log entry {entry.Index} is not a valid membership change");
         }
 
         MembershipContext context = MembershipContext.Decode(change.Context);
@@ -352,7 +375,7 @@ public sealed class ReplicaMachine : IDisposable
         }
     }
 
-    /// <summary>A lease was renewed that the others think has less time left.</summary>
+    /// <summary>Proposes clearing a lease's checkpointed remaining TTL, after the lease was renewed.</summary>
     public void ForgetTimeLeft(long lease)
     {
         LeaseCheckpointRequest request = new();
@@ -366,7 +389,7 @@ public sealed class ReplicaMachine : IDisposable
         _applier.Store.Leases.CollectToRemember(now, LeaseCheckpointsPerTick, left);
         if (left.Count > 0)
         {
-            // A refused command is repeated in five minutes. Until then a new leader gives too much time, never too little.
+            // A refused lease checkpoint is repeated in five minutes. Until then a new leader grants too much time, never too little.
             LeaseCheckpointRequest request = new();
             request.Checkpoints.AddRange(left.Select(static l => new LeaseCheckpoint { ID = l.Id, RemainingTTL = l.Remaining }));
             _raft.Propose(new Command(0, CommandKind.LeaseCheckpoint, request).Encode());
@@ -388,7 +411,7 @@ public sealed class ReplicaMachine : IDisposable
         }
     }
 
-    // Every member holds the same content, so the leader judges for all of them.
+    // Every member holds the same data, so the leader can clear the NOSPACE alarm for all of them.
     private void ClearAlarmWhenThereIsSpace()
     {
         if (!_applier.HasAlarm(AlarmType.Nospace))
@@ -400,7 +423,7 @@ public sealed class ReplicaMachine : IDisposable
         long live = _applier.Store.LiveBytes;
         _bytesAtAlarm = Math.Max(_bytesAtAlarm, live);
 
-        // An alarm from before this member led says nothing of its quota, which may have been raised since.
+        // An alarm from before this member became leader needs no shrinking: the quota may have been raised since.
         bool shrunk = (!_ledWithoutAlarm || live <= _bytesAtAlarm - (_quotaBytes * QuotaFreeShare))
             && live <= _quotaBytes * (1 - QuotaFreeShare);
         if (_clearingAlarm || _quotaBytes <= 0 || !(shrunk || live <= _quotaBytes * QuotaRoomyShare))

@@ -8,12 +8,13 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// Orders a member's work, without thread or clock. Inputs go to the replica. Its requests go to <see cref="IReplicaDuties"/> in the order
-/// that Raft demands. Callers hear their outcome. After any number of inputs call <see cref="Work"/>.
+/// Drives a <see cref="ReplicaMachine"/> without thread or clock: passes inputs to it, performs each <see cref="Ready"/> in the order that
+/// Raft requires, and completes proposals and reads. Call <see cref="Work"/> after any number of inputs.
 /// </summary>
 public sealed class ReplicaTurns : IReplicaWaiters
 {
-    public const long RequestMilliseconds = 7000; // etcd: config.go ReqTimeout with its defaults
+    /// <summary>The timeout of proposals and linearizable reads, in milliseconds.</summary>
+    public const long RequestMilliseconds = 7000; // etcd: server/config/config.go ReqTimeout, with default settings
     private const int ReadRetryTicks = 5;
     private const int LateCheckTicks = 5;
 
@@ -33,25 +34,34 @@ public sealed class ReplicaTurns : IReplicaWaiters
     private long _failedProposals;
     private long _failedReads;
 
-    /// <param name="firstRead">The number of the first read, counted on from there. Random: a late answer to an earlier life of this member
-    /// must not answer this one.</param>
+    /// <summary>Connects a replica to its log, transport and host.</summary>
+    /// <param name="firstRead">
+    /// The first ReadIndex context. Pass a random number, so a late response from before a restart cannot confirm a new read.
+    /// </param>
     public ReplicaTurns(ReplicaMachine replica, IReadyLog log, IMessageSender peers, IReplicaDuties duties, ulong firstRead) =>
         (_replica, _log, Peers, _duties, _nextRead, _knownMembership) = (replica, log, peers, duties, firstRead, replica.MembershipVersion);
 
-    /// <summary>The way to the other members. Set before the first turn.</summary>
+    /// <summary>The transport to the other members. Set it before the first call of <see cref="Work"/>.</summary>
     public IMessageSender Peers { get; set; }
 
+    /// <summary>The number of accepted proposals that are not applied yet.</summary>
     public int PendingProposals => _proposals.Count;
 
+    /// <summary>The number of batches of linearizable reads that wait for confirmation or for entries to be applied.</summary>
     public int PendingReads => _reads.Count + _confirmedReads.Count;
 
+    /// <summary>The number of proposals that timed out.</summary>
     public long FailedProposals => Interlocked.Read(ref _failedProposals);
 
+    /// <summary>The number of linearizable reads that timed out.</summary>
     public long FailedReads => Interlocked.Read(ref _failedReads);
 
-    /// <summary>Confirmations of reads that had to be asked for again.</summary>
+    /// <summary>The number of ReadIndex requests that had to be retried.</summary>
     public long SlowReads { get; private set; }
 
+    /// <summary>
+    /// Proposes an entry. Without a leader, or during a leadership transfer, it is held until a new leader is known or it times out.
+    /// </summary>
     public void Propose(Proposal proposal)
     {
         ProposeResult result = proposal.Change is { } change
@@ -74,13 +84,17 @@ public sealed class ReplicaTurns : IReplicaWaiters
         }
     }
 
-    /// <summary>Tells them when the store has everything that was acknowledged anywhere before now: one confirmation for all.</summary>
+    /// <summary>
+    /// Completes the waiters once the store has applied every write acknowledged before now. One ReadIndex serves them all.
+    /// </summary>
     public void Read(List<IOutcome<EtcdError?>> waiters) => StartRead(new ReadBatch(waiters));
 
+    /// <summary>Passes a message from another member to Raft.</summary>
     public StepResult Step(Message message) => _replica.Raft.Step(message);
 
     /// <summary>
-    /// A whole checkpoint of the leader lies on our disk. Raft decides whether it wants it; the next <see cref="Ready"/> says so.
+    /// Offers Raft a snapshot from the leader that is stored on disk, and takes ownership of the store. The next <see cref="Ready"/> shows
+    /// whether Raft has accepted it.
     /// </summary>
     public void Offer(InstallSnapshot message, CheckpointHead head, MvccStore store)
     {
@@ -97,7 +111,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
         }
     }
 
-    /// <summary>This <see cref="Ready"/> and all before it are written.</summary>
+    /// <summary>Reports that the <see cref="Ready"/> with this number and all earlier ones are persisted.</summary>
     public void Persisted(ulong number)
     {
         if (_installing is { } install && install.Number <= number)
@@ -115,7 +129,8 @@ public sealed class ReplicaTurns : IReplicaWaiters
         }
     }
 
-    /// <param name="now">Milliseconds, as in <see cref="ReplicaMachine.Tick"/>.</param>
+    /// <summary>Advances the replica by one tick, times out old requests and retries unanswered reads.</summary>
+    /// <param name="now">The monotonic time in milliseconds.</param>
     public void Tick(long now)
     {
         _ticks++;
@@ -127,14 +142,15 @@ public sealed class ReplicaTurns : IReplicaWaiters
 
         foreach (ReadBatch late in _reads.Values.Where(b => _ticks - b.AskedAt >= ReadRetryTicks).ToArray())
         {
-            // The answer was lost, or there was none: ask again. etcd: v3_server.go readIndexRetryTime
+            // The ReadIndex request or its response was lost, or there was no leader: retry.
+            // etcd: server/etcdserver/read/read.go readIndexRetryTime
             SlowReads++;
             _reads.Remove(late.Context);
             StartRead(late);
         }
     }
 
-    /// <summary>Everything that has come up.</summary>
+    /// <summary>Processes every pending <see cref="Ready"/>: sends, persists, applies and completes requests.</summary>
     public void Work()
     {
         CampaignIfAlone();
@@ -144,7 +160,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
         }
     }
 
-    /// <summary>The end: nobody waits any more.</summary>
+    /// <summary>Fails all pending proposals and reads with this error, when the member stops.</summary>
     public void RefuseAll(EtcdError error)
     {
         foreach (Proposal proposal in _proposals.Values.Concat(_withoutLeader))
@@ -161,7 +177,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
 
     bool IReplicaWaiters.IsWaiting(ulong requestId) => _proposals.ContainsKey(requestId);
 
-    // The very bytes: what came back through another member is read as the others read it.
+    // Reuse the command only if the entry has the same buffer; an entry that came back through the leader is decoded as on any member.
     Command? IReplicaWaiters.Remembered(ulong requestId, ReadOnlyMemory<byte> data) =>
         _proposals.TryGetValue(requestId, out Proposal? proposal) && data.Equals(proposal.Data) ? proposal.Command : null;
 
@@ -257,7 +273,8 @@ public sealed class ReplicaTurns : IReplicaWaiters
         {
             if (proposal.Client.IsCancellationRequested)
             {
-                // The client was told that the write failed, and may have made another one since. etcd: raft/node.go stepWithWaitOption
+                // Drop the proposal: the client already saw it fail and may have sent a newer write.
+                // etcd-io/raft: node.go stepWithWaitOption
                 proposal.Outcome.Set(new ApplyOutcome(EtcdError.Timeout, null));
             }
             else
@@ -267,7 +284,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
         }
     }
 
-    // One look now and then instead of a timer for each request.
+    // One periodic scan for timeouts is cheaper than a timer per request.
     private void EndLate(long now)
     {
         foreach (Proposal late in _proposals.Values.Concat(_withoutLeader).Where(p => p.Age(now) > RequestMilliseconds).ToArray())
@@ -292,13 +309,13 @@ public sealed class ReplicaTurns : IReplicaWaiters
         batch.AskedAt = _ticks;
         _reads.Add(batch.Context, batch);
 
-        // False without a leader: the next try comes with the ticks.
+        // ReadIndex returns false without a leader; Tick retries the read.
         _replica.Raft.ReadIndex(batch.Context);
     }
 
     private void CampaignIfAlone()
     {
-        // etcd: a single member campaigns at once instead of waiting for its timeout.
+        // As in etcd, a single voter campaigns immediately instead of waiting for its election timeout.
         bool alone = _replica.Raft.ConfState.IsSingleVoter && _replica.Raft.ConfState.Voters[0] == _replica.Raft.Id;
         if (alone && _replica.Raft.Role == Role.Follower && _replica.Raft.Committed == _replica.AppliedPosition.Index)
         {
@@ -316,7 +333,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
 
         public ulong AskedAt { get; set; }
 
-        /// <summary>Milliseconds since this was asked first.</summary>
+        /// <summary>The milliseconds since the first call of this method, for the timeout.</summary>
         public long Age(long now)
         {
             _firstSeen = _firstSeen == 0 ? now : _firstSeen;

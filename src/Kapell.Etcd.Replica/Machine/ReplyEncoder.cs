@@ -5,9 +5,10 @@ using Kapell.Mvcc;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>Identifies the member that answers, in the header of each response.</summary>
+/// <summary>The fields of a response header that identify the responding member.</summary>
 public readonly record struct ReplyHeader(ulong ClusterId, ulong MemberId, ulong RaftTerm)
 {
+    /// <summary>Writes the header with this revision as field 1 of a response.</summary>
     public void Write(ReplyWriter writer, long revision)
     {
         int mark = writer.Begin(1);
@@ -18,10 +19,12 @@ public readonly record struct ReplyHeader(ulong ClusterId, ulong MemberId, ulong
         writer.End(mark);
     }
 
+    /// <summary>Creates the header with this revision as a protobuf message.</summary>
     public ResponseHeader ToMessage(long revision) =>
         new() { ClusterId = ClusterId, MemberId = MemberId, Revision = revision, RaftTerm = RaftTerm };
 
-    /// <summary>Inside a transaction only the revision is told. etcd: txn.go</summary>
+    /// <summary>Writes the header of a response inside a transaction, which has only the revision.</summary>
+    /// <remarks>etcd: server/etcdserver/txn/txn.go</remarks>
     public static void WriteInner(ReplyWriter writer, long revision)
     {
         int mark = writer.Begin(1);
@@ -30,7 +33,7 @@ public readonly record struct ReplyHeader(ulong ClusterId, ulong MemberId, ulong
     }
 }
 
-/// <summary>The bodies of the KV responses, by the field numbers of etcdserverpb.</summary>
+/// <summary>Encodes the bodies of KV responses directly, with the field numbers of etcdserverpb.</summary>
 internal static class ReplyEncoder
 {
     public static RangeQuery ToQuery(RangeRequest request) => new()
@@ -67,11 +70,11 @@ internal static class ReplyEncoder
         writer.Number(4, result.Count);
     }
 
-    /// <summary>Without values their bytes are not even read: a record says where its value is.</summary>
+    /// <summary>Writes the records of a range. With keys_only, the values are skipped without being read.</summary>
     public static void RangeRecords(ReplyWriter writer, MvccStore store, RangeResult result, bool keysOnly) =>
         RangeRecords(writer, store, result, keysOnly, 0, result.Records.Count);
 
-    /// <summary>Of them those from <paramref name="first"/> up to <paramref name="end"/>.</summary>
+    /// <summary>Writes the records of a range from index <paramref name="first"/> up to, but excluding, <paramref name="end"/>.</summary>
     public static void RangeRecords(ReplyWriter writer, MvccStore store, RangeResult result, bool keysOnly, int first, int end)
     {
         for (int i = first; i < end; i++)

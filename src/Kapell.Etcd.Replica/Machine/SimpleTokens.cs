@@ -1,20 +1,22 @@
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// Tokens that mean nothing by themselves. Each member hears of every token through the log and keeps it for as long as it is used here;
-/// they are in no checkpoint. etcd: auth/simple_token.go
+/// Opaque auth tokens. Every member learns each token from the log and keeps it while clients use it on that member. Tokens are not stored
+/// in checkpoints.
 /// </summary>
+/// <remarks>etcd: server/auth/simple_token.go</remarks>
 public sealed class SimpleTokens
 {
     private const long SweepMilliseconds = 1000;
 
-    private readonly Lock _lock = new(); // Guards all below.
+    private readonly Lock _lock = new(); // Guards the fields below.
     private readonly Dictionary<string, (string User, long UsedAt)> _tokens = new(StringComparer.Ordinal);
     private long _sweptAt;
 
-    /// <summary>How long a token is good after its last use.</summary>
+    /// <summary>How long a token stays valid after its last use.</summary>
     public TimeSpan Lifetime { get; set; } = TimeSpan.FromSeconds(300);
 
+    /// <summary>Registers a token for a user and drops expired ones; <paramref name="now"/> is in milliseconds.</summary>
     public void Grant(string token, string user, long now)
     {
         lock (_lock)
@@ -29,7 +31,7 @@ public sealed class SimpleTokens
         }
     }
 
-    /// <summary>The token's user, or null. Counts as a use.</summary>
+    /// <summary>Returns the token's user and restarts its lifetime; null if the token is unknown or expired.</summary>
     public string? Find(string token, long now)
     {
         lock (_lock)
@@ -44,6 +46,7 @@ public sealed class SimpleTokens
         }
     }
 
+    /// <summary>Invalidates all tokens of a user.</summary>
     public void Forget(string user)
     {
         lock (_lock)
@@ -52,6 +55,7 @@ public sealed class SimpleTokens
         }
     }
 
+    /// <summary>Invalidates all tokens.</summary>
     public void Clear()
     {
         lock (_lock)

@@ -8,9 +8,10 @@ using Kapell.Mvcc;
 namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
-/// Transactions and the single writes, against the store. First the comparisons of all levels choose the path, then everything on it
-/// is checked, then it is carried out and cannot fail any more. etcd: etcdserver/txn/txn.go, put.go, delete.go
+/// Executes transactions and single writes against the store. The comparisons of all nesting levels first select the branches; then all
+/// selected operations are validated; then they run and can no longer fail.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/txn/txn.go, put.go, delete.go</remarks>
 internal sealed class TxnExecutor(MvccStore store)
 {
     private readonly RangeResult _range = new();
@@ -26,7 +27,7 @@ internal sealed class TxnExecutor(MvccStore store)
         return needsPrevious && !store.TryGet(request.Key.Span, 0, out _) ? EtcdError.KeyNotFound : null;
     }
 
-    /// <summary>Fills in everything of the response but the header. Inside a write.</summary>
+    /// <summary>Executes a put within an open write, and encodes its response except for the header.</summary>
     public void Put(PutRequest request, ReplyWriter? writer)
     {
         bool had = store.TryGet(request.Key.Span, 0, out RecordAddress previous);
@@ -61,7 +62,7 @@ internal sealed class TxnExecutor(MvccStore store)
         }
     }
 
-    /// <summary>The path that the comparisons choose now.</summary>
+    /// <summary>Evaluates the comparisons and selects the branch at every nesting level.</summary>
     public Plan Choose(TxnRequest request)
     {
         bool succeeded = true;
@@ -89,7 +90,7 @@ internal sealed class TxnExecutor(MvccStore store)
 
     public EtcdError? CheckPlan(Plan plan) => CheckPlan(plan, []);
 
-    /// <param name="deletes">On the path before this.</param>
+    /// <param name="deletes">The deletes that precede this plan in the transaction.</param>
     private EtcdError? CheckPlan(Plan plan, List<DeleteRangeRequest> deletes)
     {
         int nested = 0;
@@ -116,21 +117,22 @@ internal sealed class TxnExecutor(MvccStore store)
         return null;
     }
 
-    // A range without an end may lie before a put of one of its keys (RequestChecks), which then
-    // finds no value or lease to keep. etcd panics.
+    // RequestChecks allows an unbounded delete before a put of one of its keys. With ignore_value or ignore_lease that put then has no
+    // value or lease to keep; etcd panics.
     private static EtcdError? CheckPutAfter(PutRequest request, List<DeleteRangeRequest> deletes) =>
         (request.IgnoreValue || request.IgnoreLease)
             && deletes.Exists(d => KeyRange.Contains(d.Key.Span, d.RangeEnd.Span, request.Key.Span))
             ? EtcdError.KeyNotFound
             : null;
 
-    // Alone, a negative revision asks for the newest; in a transaction it is one that is
-    // compacted, once there was a compaction. etcd: range.go
+    // In a plain range a negative revision means the current one; in a transaction it is refused as compacted once any compaction has
+    // happened.
+    // etcd: server/etcdserver/txn/range.go
     private EtcdError? CheckRange(RangeRequest request) => request.Revision < 0 && store.CompactRevision > 0
         ? EtcdError.Compacted
         : ReplyEncoder.ToError(store.CheckRevision(request.Revision));
 
-    /// <summary>Everything of the response but the header.</summary>
+    /// <summary>Executes a validated plan and encodes its response except for the header.</summary>
     public void Run(Plan plan, ReplyWriter? writer)
     {
         writer?.Flag(2, plan.Succeeded);
@@ -168,7 +170,8 @@ internal sealed class TxnExecutor(MvccStore store)
         Compare.Types.CompareResult.Greater => order > 0,
         Compare.Types.CompareResult.Less => order < 0,
 
-        // etcd: compareKV lets an unknown comparison hold.
+        // An unknown comparison is true, as in etcd.
+        // etcd: server/etcdserver/txn/txn.go compareKV
         _ => true,
     };
 
@@ -177,7 +180,7 @@ internal sealed class TxnExecutor(MvccStore store)
         int mark = writer?.Begin(2) ?? 0;
         if (writer is not null)
         {
-            // The revision that this write makes. Put itself comes later, because its previous value stands behind the header.
+            // Write the header first, with the revision that this write will create, because Put encodes prev_kv, which follows it.
             ReplyHeader.WriteInner(writer, store.Revision + 1);
         }
 
@@ -201,7 +204,8 @@ internal sealed class TxnExecutor(MvccStore store)
         int mark = writer?.Begin(4) ?? 0;
         if (writer is not null)
         {
-            // There, and empty. etcd: txn.go newTxnResp
+            // A nested transaction's header is present but empty.
+            // etcd: server/etcdserver/txn/txn.go newTxnResp
             writer.End(writer.Begin(1));
         }
 
@@ -231,7 +235,8 @@ internal sealed class TxnExecutor(MvccStore store)
         Check.That(status == RevisionStatus.Ok);
         if (_range.Records.Count == 0)
         {
-            // A key that is not there has zeros, but no value to compare with. etcd: txn.go applyCompare
+            // A missing key compares as zero revisions, version and lease, but any comparison of its value fails.
+            // etcd: server/etcdserver/txn/txn.go applyCompare
             return compare.Target != Compare.Types.CompareTarget.Value && Holds(compare, default);
         }
 

@@ -2,19 +2,19 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Machine;
 
-/// <summary>How many members vote, and when a dead one gives its place away. Times in ticks.</summary>
-/// <param name="Wanted">An odd number; 0: the operator decides who votes.</param>
-/// <param name="SteadyTicks">For how long a learner must have kept up before it may vote.</param>
-/// <param name="ReplaceTicks">For how long a voter must have been silent before a learner takes its place.</param>
+/// <summary>The rules by which <see cref="VoterKeeper"/> maintains the voters. Times are in ticks.</summary>
+/// <param name="Wanted">The odd number of voters to maintain; 0 leaves that to the operator.</param>
+/// <param name="SteadyTicks">How long a learner must stay caught up before it is promoted.</param>
+/// <param name="ReplaceTicks">How long a voter must be silent before a learner replaces it.</param>
 public readonly record struct VoterRules(int Wanted, int SteadyTicks, int ReplaceTicks);
 
 /// <summary>
-/// Of the leader: keeps the right number of voters. A cluster of one or two members has one voter, so that the loss of the other one stops
-/// nothing; three members have three, five have five if so many are wanted. The other members learn, and the one that keeps up takes the
-/// place of a voter that has been silent for long. Each step is one change, joint where it concerns more than one voter, and is proposed
-/// only while majorities of the present and of the new voters are heard.
+/// Maintains an odd number of voters, on the leader. A cluster of one or two members has one voter, so losing the other member stops
+/// nothing; three members have three, and five have five if the rules allow. The other members are learners, and a caught-up learner
+/// replaces a voter that has long been silent. Each step is one membership change, joint if it affects several voters, and is proposed only
+/// while majorities of both the current and the new voters are responsive.
 /// </summary>
-/// <param name="electionTicks">See <see cref="MemberHealth"/>.</param>
+/// <param name="electionTicks">The election timeout in ticks; a member that is silent for twice as long is unresponsive.</param>
 public sealed class VoterKeeper(VoterRules rules, int electionTicks)
 {
     private readonly MemberHealth _health = new(electionTicks);
@@ -43,7 +43,8 @@ public sealed class VoterKeeper(VoterRules rules, int electionTicks)
             return null;
         }
 
-        // A lone step that takes a vote away would be refused as the adding of a member that is there. With two steps the change is joint.
+        // MemberRegistry would refuse a single demotion as adding an existing member. A second, no-op step makes it a joint change, which
+        // is not validated.
         ConfChangeStep[] all = steps is [{ Kind: ConfChangeKind.AddLearner }]
             ? [.. steps, new ConfChangeStep(ConfChangeKind.AddVoter, raft.Id)] : steps;
         ConfChange change = new(all, ConfChangeTransition.Auto, new MembershipContext(0, null).Encode());
@@ -58,7 +59,7 @@ public sealed class VoterKeeper(VoterRules rules, int electionTicks)
         int missing = wanted - now.Voters.Length;
         if (missing > 0)
         {
-            // All at once: on the way from one voter to three there is never a moment with two, of which each could stop the cluster.
+            // Promote all at once: going from one voter to three must not pass through two, where either failure stops the cluster.
             return ready.Length >= missing ? [.. ready.Take(missing).Select(static l => new ConfChangeStep(ConfChangeKind.AddVoter, l))]
                 : [];
         }

@@ -7,7 +7,8 @@ using Kapell.Etcd.Rpc.Metrics;
 
 namespace Kapell.Etcd.Replica.Times;
 
-/// <summary>How long each kind of command took to be carried out. etcd: txn/metrics.go, apply/uber_applier.go</summary>
+/// <summary>Histograms of the apply latency per type of command.</summary>
+/// <remarks>etcd: server/etcdserver/txn/metrics.go, apply/uber_applier.go</remarks>
 internal sealed class ApplyTimes(TimeProvider time) : IApplyTimes
 {
     private readonly ConcurrentDictionary<Type, OutcomeTimes> _times = new();
@@ -27,7 +28,7 @@ internal sealed class ApplyTimes(TimeProvider time) : IApplyTimes
         .OrderBy(static t => t.Name, StringComparer.Ordinal)
         .SelectMany(static t => t.Value.Show($"version=\"v3\",op=\"{t.Name}\","));
 
-    // The request's own name, unless upstream has no such request.
+    // The op label is the request's type name, except for Kapell's own commands, which use the label of etcd's equivalent.
     private static string NameOf(Type request) =>
         request == typeof(Member) ? "ClusterMemberAttrSet"
         : request == typeof(TokenGrant) ? "Authenticate"

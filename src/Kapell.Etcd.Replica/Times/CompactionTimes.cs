@@ -2,25 +2,25 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Replica.Times;
 
-/// <summary>
-/// How long compactions took, and for how long each of their steps held everybody up. Steps are told by the owner's thread.
-/// </summary>
+/// <summary>Histograms of the duration of compactions, and of the pause that each step causes. Updated within the replica's turn.</summary>
 internal sealed class CompactionTimes(TimeProvider time)
 {
     private long _began;
     private bool _isUnderWay;
     private long _lastSeconds;
 
-    /// <summary>Milliseconds of each step.</summary>
+    /// <summary>The duration of each step, in milliseconds.</summary>
     public Histogram Pauses { get; } = Histogram.Exponential(1, 2, 13);
 
-    /// <summary>Milliseconds from the first step to the last.</summary>
+    /// <summary>The time from a compaction's first step to its last, in milliseconds.</summary>
     public Histogram Totals { get; } = Histogram.Exponential(100, 2, 14);
 
-    /// <summary>When the last one ended, since unix epoch; 0 for none.</summary>
+    /// <summary>The Unix time in seconds at which the last compaction ended; 0 for none.</summary>
     public long LastSeconds => Interlocked.Read(ref _lastSeconds);
 
-    /// <summary>A step from <paramref name="began"/> until now; <paramref name="ended"/> when nothing is left to do.</summary>
+    /// <summary>
+    /// Records a step from <paramref name="began"/> until now; <paramref name="ended"/> is true for a compaction's last step.
+    /// </summary>
     public void Step(long began, bool ended)
     {
         Pauses.Observe(time.GetElapsedTime(began).TotalMilliseconds);

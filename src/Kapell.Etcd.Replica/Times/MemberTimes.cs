@@ -4,34 +4,34 @@ using Kapell.Etcd.Rpc.Metrics;
 namespace Kapell.Etcd.Replica.Times;
 
 /// <summary>
-/// How long a member's work took, in seconds if nothing else is said, in upstream's buckets. Upstream's database is our store in memory
-/// with its checkpoints: what is measured of one is measured of the other where there is such a thing at all.
-/// etcd: wal/metrics.go, backend/metrics.go, snap/metrics.go, mvcc/metrics.go, txn/metrics.go
+/// A member's latency histograms, in seconds unless stated otherwise, with etcd's buckets. Metrics of etcd's bbolt backend measure the
+/// nearest equivalent in the in-memory store and its checkpoints, where there is one.
 /// </summary>
+/// <remarks>etcd: server/storage/wal/metrics.go, backend/metrics.go, snap/metrics.go, mvcc/metrics.go, txn/metrics.go</remarks>
 internal sealed class MemberTimes(TimeProvider time)
 {
     public Histogram LogWrites { get; } = Histogram.Exponential(0.001, 2, 14);
 
     public Histogram LogFlushes { get; } = Histogram.Exponential(0.001, 2, 14);
 
-    /// <summary>Each piece of a checkpoint, read from the store and written to the disk.</summary>
+    /// <summary>The time to read one piece of a checkpoint from the store and write it to disk.</summary>
     public Histogram CheckpointPieces { get; } = Histogram.Exponential(0.001, 2, 14);
 
-    /// <summary>Whole checkpoints.</summary>
+    /// <summary>The time to write a whole checkpoint.</summary>
     public Histogram Checkpoints { get; } = Histogram.Exponential(0.001, 2, 14);
 
-    /// <summary>The end of each: it is certain then.</summary>
+    /// <summary>The time of a checkpoint's final fsync and rename.</summary>
     public Histogram CheckpointFlushes { get; } = Histogram.Exponential(0.001, 2, 14);
 
-    /// <summary>Checkpoints that came from the leader, until they lie on the disk.</summary>
+    /// <summary>The time to receive a snapshot from the leader and store it on disk.</summary>
     public Histogram ReceivedCheckpoints { get; } = Histogram.Exponential(0.1, 2, 10);
 
     public Histogram ReceivedFlushes { get; } = Histogram.Exponential(0.001, 2, 14);
 
-    /// <summary>Snapshots for clients, from the question to the last piece.</summary>
+    /// <summary>The time to stream a snapshot to a client, from the request to the last chunk.</summary>
     public Histogram Snapshots { get; } = Histogram.Exponential(0.01, 2, 17);
 
-    /// <summary>Answers to requests for a defragmentation, which does nothing.</summary>
+    /// <summary>The time to answer a defragmentation request, which is a no-op.</summary>
     public Histogram Defragmentations { get; } = Histogram.Exponential(0.1, 2, 13);
 
     public Histogram Hashes { get; } = Histogram.Exponential(0.01, 2, 15);
