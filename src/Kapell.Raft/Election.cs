@@ -53,7 +53,7 @@ internal sealed class Election(RaftCore core, Action onWon)
         {
             if (!response.PreVote && !response.Granted && core.Config.PreVote)
             {
-                // Another candidate got this vote. If that one wins, our next pre-vote is rejected; if the vote is split, waiting a whole
+                // The vote went to a rival. If the rival wins, our next pre-vote is rejected; if the vote is split, waiting a whole
                 // election timeout only prolongs the outage. So retry early (Raft §5.2 leaves the timing open).
                 core.CampaignSoon(core.Config.ElectionTicks / 2);
             }

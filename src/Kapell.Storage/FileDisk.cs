@@ -90,7 +90,7 @@ public sealed class FileDisk : IDisk
 
     /// <inheritdoc/>
     public long FreeBytes(string directory) =>
-        Do(directory, "look at", () => new DriveInfo(Path.GetFullPath(directory)).AvailableFreeSpace);
+        Do(directory, "free space check", () => new DriveInfo(Path.GetFullPath(directory)).AvailableFreeSpace);
 
     private static IOException Failure(string path, string operation, int error) =>
         DiskError.IsFull(error)

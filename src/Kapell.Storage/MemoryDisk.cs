@@ -47,7 +47,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     /// <inheritdoc/>
     public void CreateDirectory(string path)
     {
-        // This disk has no directories: they exist only as prefixes of file paths.
+        // Directories exist only as prefixes of file paths.
     }
 
     /// <inheritdoc/>

@@ -46,6 +46,6 @@ public sealed class UnknownFormatException(string file, uint version, uint known
     public uint Version { get; } = version;
 }
 
-/// <summary>Another process holds the lock on the data directory.</summary>
+/// <summary>The data directory is locked by another process.</summary>
 public sealed class DirectoryLockedException(string directory, string holder)
     : IOException($"the data directory {directory} is in use by {holder}: stop that first, or choose another directory");

@@ -10,7 +10,7 @@ public sealed class UnsyncedDisk(IDisk disk) : PassThroughDisk(disk)
     /// <inheritdoc/>
     public override void SyncDirectory(string path)
     {
-        // This disk never flushes directories.
+        // Skipped on purpose: directories are never flushed.
     }
 
     /// <inheritdoc/>
@@ -25,12 +25,12 @@ public sealed class UnsyncedDisk(IDisk disk) : PassThroughDisk(disk)
 
         public override void Flush()
         {
-            // This disk never flushes files.
+            // Skipped on purpose: files are never flushed.
         }
 
         public override void FlushContent(long offset, long length)
         {
-            // This disk never flushes files.
+            // Skipped on purpose: files are never flushed.
         }
     }
 }

@@ -24,12 +24,12 @@ public sealed class BoltReader
     {
         (_file, _path) = (file, path);
         _meta = FindMeta(length)
-            ?? throw new CorruptDatabaseException(path, 0, "neither of the two first pages is a valid head of a bbolt database");
+            ?? throw new CorruptDatabaseException(path, 0, "neither of the first two pages is a valid bbolt meta page");
         if (_meta.PageCount > (ulong)(length / _meta.PageBytes))
         {
             throw new CorruptDatabaseException(
-                path, 0, $"the head says {_meta.PageCount} pages of {_meta.PageBytes} bytes, but there are {length} bytes: the file is cut "
-                    + $"off");
+                path, 0, $"the meta page says {_meta.PageCount} pages of {_meta.PageBytes} bytes, but there are {length} bytes: "
+                    + $"the file is cut off");
         }
 
         new Walk(this, AddBucket).Page(_meta.Root);
@@ -75,7 +75,7 @@ public sealed class BoltReader
         string name = System.Text.Encoding.Latin1.GetString(key);
         if ((flags & BoltFormat.BucketElement) == 0 || value.Length < BoltFormat.BucketHeadBytes)
         {
-            throw new CorruptDatabaseException(_path, 0, $"\"{name}\" at the top is no bucket");
+            throw new CorruptDatabaseException(_path, 0, $"\"{name}\" at the top level is not a bucket");
         }
 
         ulong root = BinaryPrimitives.ReadUInt64LittleEndian(value);
@@ -128,7 +128,7 @@ public sealed class BoltReader
         {
             if (value.Length < BoltFormat.PageHeadBytes || BinaryPrimitives.ReadUInt16LittleEndian(value.AsSpan(8)) != BoltFormat.LeafPage)
             {
-                throw Corrupt(0, "an inline bucket is no leaf");
+                throw Corrupt(0, "an inline bucket is not a leaf page");
             }
 
             Elements(value, 0);
@@ -139,7 +139,7 @@ public sealed class BoltReader
             int pageBytes = reader._meta.PageBytes;
             if (id < 2 || id >= reader._meta.PageCount)
             {
-                throw Corrupt(id, $"page {id} is not one of the {reader._meta.PageCount}");
+                throw Corrupt(id, $"page {id} is out of range: the database has {reader._meta.PageCount} pages");
             }
 
             byte[] head = new byte[BoltFormat.PageHeadBytes];
@@ -148,12 +148,12 @@ public sealed class BoltReader
                 : ulong.MaxValue;
             if (BinaryPrimitives.ReadUInt64LittleEndian(head) != id)
             {
-                throw Corrupt(id, "the page says it is another");
+                throw Corrupt(id, "the page header has another page ID");
             }
 
             if (overflow >= reader._meta.PageCount - id || (overflow + 1) * (ulong)pageBytes > (ulong)Array.MaxLength)
             {
-                throw Corrupt(id, $"it goes on for {overflow} pages, beyond the end");
+                throw Corrupt(id, $"its {overflow} overflow pages extend beyond the end of the database");
             }
 
             if (overflow + 1 > _pagesLeft)
@@ -163,7 +163,7 @@ public sealed class BoltReader
 
             _pagesLeft -= overflow + 1;
             byte[] page = new byte[(int)(overflow + 1) * pageBytes];
-            return reader._file.Read(offset, page) == page.Length ? page : throw Corrupt(id, "the file ends in it");
+            return reader._file.Read(offset, page) == page.Length ? page : throw Corrupt(id, "the file ends within this page");
         }
 
         private void Elements(byte[] page, ulong id)
@@ -172,12 +172,12 @@ public sealed class BoltReader
             int count = BinaryPrimitives.ReadUInt16LittleEndian(page.AsSpan(10));
             if (flags is not (BoltFormat.BranchPage or BoltFormat.LeafPage))
             {
-                throw Corrupt(id, $"a page of kind {flags:x} stands in the tree");
+                throw Corrupt(id, $"a page with flags {flags:x} is neither a branch nor a leaf");
             }
 
             if (BoltFormat.PageHeadBytes + ((long)count * BoltFormat.ElementBytes) > page.Length)
             {
-                throw Corrupt(id, $"{count} elements do not fit into it");
+                throw Corrupt(id, $"{count} elements do not fit into the page");
             }
 
             if (flags == BoltFormat.BranchPage && count == 0)
@@ -211,7 +211,7 @@ public sealed class BoltReader
             ReadOnlySpan<byte> key = both[..(int)keyBytes];
             if (_lastKeyBytes >= 0 && key.SequenceCompareTo(_lastKey.AsSpan(0, _lastKeyBytes)) <= 0)
             {
-                throw Corrupt(id, "its keys do not rise");
+                throw Corrupt(id, "its keys are not in ascending order");
             }
 
             Remember(key);
@@ -223,7 +223,7 @@ public sealed class BoltReader
             ulong start = (ulong)at + position;
             return start + length <= (ulong)page.Length
                 ? page.AsSpan((int)start, (int)length)
-                : throw Corrupt(id, "an element lies beyond its end");
+                : throw Corrupt(id, "an element extends beyond the end of the page");
         }
 
         private void Remember(ReadOnlySpan<byte> key)

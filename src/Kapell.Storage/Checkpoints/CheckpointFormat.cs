@@ -31,12 +31,12 @@ internal static class CheckpointFormat
     {
         if (head.Length < HeadBytes || !head[..8].SequenceEqual(Magic))
         {
-            throw new CorruptLogException(path, 0, "this is no checkpoint");
+            throw new CorruptLogException(path, 0, "this is not a checkpoint file");
         }
 
         if (BinaryPrimitives.ReadUInt32LittleEndian(head[CrcOffset..]) != Crc32C.Compute(head[..CrcOffset]))
         {
-            throw new CorruptLogException(path, CrcOffset, "the checksum of the head does not match");
+            throw new CorruptLogException(path, CrcOffset, "the checksum of the header does not match");
         }
 
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(head[8..]);

@@ -121,7 +121,7 @@ public sealed class CheckpointReadStream : Stream
         bool plausible = length is > 0 and <= CheckpointFormat.BlockBytes;
         if (!plausible || _file.Read(_offset + head.Length, _block.AsSpan(0, length)) < length)
         {
-            throw new CorruptLogException(_path, _offset, "the length of the block is impossible or the file is cut off");
+            throw new CorruptLogException(_path, _offset, "the length of the block is invalid or the file is cut off");
         }
 
         _crc = CheckpointFormat.BlockCrc(_crc, _block.AsSpan(0, length));

@@ -46,12 +46,12 @@ internal static class Segment
     {
         if (bytes.Length < HeadBytes || !bytes[..8].SequenceEqual(Magic))
         {
-            throw new CorruptLogException(file, 0, "this is no segment of a write-ahead log");
+            throw new CorruptLogException(file, 0, "this is not a segment of a write-ahead log");
         }
 
         if (BinaryPrimitives.ReadUInt32LittleEndian(bytes[CrcOffset..]) != Crc32C.Compute(bytes[..CrcOffset]))
         {
-            throw new CorruptLogException(file, CrcOffset, "the checksum of the head does not match");
+            throw new CorruptLogException(file, CrcOffset, "the checksum of the header does not match");
         }
 
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]);
@@ -63,7 +63,7 @@ internal static class Segment
         ulong written = BinaryPrimitives.ReadUInt64LittleEndian(bytes[16..]);
         if (written != number)
         {
-            throw new CorruptLogException(file, 16, $"the head says segment {written:x}: the file was renamed");
+            throw new CorruptLogException(file, 16, $"the header names segment {written:x}: the file was renamed");
         }
     }
 

@@ -87,7 +87,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
     private void RefuseUnlessTorn(
         string file, ReadOnlySpan<byte> bytes, long offset, ulong number, bool isLast, RecordState state, RecordView record)
     {
-        string what = state == RecordState.BadPayload ? "the checksum of the record does not match" : "this is no head of a record";
+        string what = state == RecordState.BadPayload ? "the checksum of the record does not match" : "the header of the record is invalid";
         if (!isLast)
         {
             // A segment is flushed before the next one is created, so only the last can be torn.
@@ -106,7 +106,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         long length = state == RecordState.BadPayload ? record.TotalBytes : RecordFormat.HeaderBytes;
         if (state != RecordState.None && !RecordFormat.LooksTorn(bytes, offset, length))
         {
-            throw new CorruptLogException(file, offset, what + ", and it is not a write that was cut short");
+            throw new CorruptLogException(file, offset, what + ", and it does not look like a torn write");
         }
     }
 
