@@ -2,12 +2,12 @@ using System.Buffers.Binary;
 
 namespace Kapell.Storage.Bolt;
 
-/// <summary>Takes one pair of a bucket; the spans are valid during the call only.</summary>
+/// <summary>Receives one key-value pair of a bucket; the spans are valid only during the call.</summary>
 public delegate void BoltVisitor(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
 /// <summary>
-/// Reads a bbolt database, trusting nothing in it: every position is checked before use, keys must rise, and no page is visited twice
-/// in one walk. Holds the pages on the path from the top to where it reads.
+/// Reads an untrusted bbolt database: every offset is bounds-checked, keys must ascend, and a traversal loads no more pages than the file
+/// has. Only the pages on the path from the root to the current leaf are held in memory.
 /// </summary>
 public sealed class BoltReader
 {
@@ -17,31 +17,32 @@ public sealed class BoltReader
     private readonly BoltMeta _meta;
     private readonly SortedList<string, BucketPlace> _buckets = new(StringComparer.Ordinal);
 
-    /// <param name="length">Of the database in the file: something else may follow it.</param>
-    /// <exception cref="CorruptDatabaseException">It is no such database, or damaged.</exception>
+    /// <summary>Reads the meta pages and the list of buckets.</summary>
+    /// <param name="length">The length of the database in bytes; other data may follow it in the file.</param>
+    /// <exception cref="CorruptDatabaseException">The file is not a bbolt database, or is damaged.</exception>
     public BoltReader(IDiskFile file, string path, long length)
     {
         (_file, _path) = (file, path);
         _meta = FindMeta(length)
-            ?? throw new CorruptDatabaseException(path, 0, "neither of the two first pages is a valid head of a bbolt database");
+            ?? throw new CorruptDatabaseException(path, 0, "neither of the first two pages is a valid bbolt meta page");
         if (_meta.PageCount > (ulong)(length / _meta.PageBytes))
         {
             throw new CorruptDatabaseException(
-                path, 0, $"the head says {_meta.PageCount} pages of {_meta.PageBytes} bytes, but there are {length} bytes: the file is cut "
-                    + $"off");
+                path, 0, $"the meta page says {_meta.PageCount} pages of {_meta.PageBytes} bytes, but there are {length} bytes: "
+                    + $"the file is cut off");
         }
 
         new Walk(this, AddBucket).Page(_meta.Root);
     }
 
-    /// <summary>The names of the buckets at the top, in order; nested ones are not read.</summary>
+    /// <summary>The names of the top-level buckets, in order; nested buckets are not read.</summary>
     public IReadOnlyList<string> Buckets => [.. _buckets.Keys];
 
-    /// <summary>Bytes of the database by its head.</summary>
+    /// <summary>The size of the database in bytes, according to its meta page.</summary>
     public long Bytes => (long)_meta.PageCount * _meta.PageBytes;
 
-    /// <summary>Visits every pair in the order of keys; false when the bucket does not exist.</summary>
-    /// <exception cref="CorruptDatabaseException">From anywhere in the bucket; what was visited before stays visited.</exception>
+    /// <summary>Visits every key-value pair of a bucket in key order; false if the bucket does not exist.</summary>
+    /// <exception cref="CorruptDatabaseException">The bucket is damaged; earlier pairs may already have been visited.</exception>
     public bool Visit(string bucket, BoltVisitor visitor)
     {
         if (!_buckets.TryGetValue(bucket, out BucketPlace? place))
@@ -70,11 +71,11 @@ public sealed class BoltReader
 
     private void AddBucket(uint flags, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
-        // Latin-1 keeps every byte apart from every other.
+        // Latin-1 maps each byte to its own character, so distinct names stay distinct.
         string name = System.Text.Encoding.Latin1.GetString(key);
         if ((flags & BoltFormat.BucketElement) == 0 || value.Length < BoltFormat.BucketHeadBytes)
         {
-            throw new CorruptDatabaseException(_path, 0, $"\"{name}\" at the top is no bucket");
+            throw new CorruptDatabaseException(_path, 0, $"\"{name}\" at the top level is not a bucket");
         }
 
         ulong root = BinaryPrimitives.ReadUInt64LittleEndian(value);
@@ -88,7 +89,8 @@ public sealed class BoltReader
         BoltMeta? first = MetaAt(0);
         BoltMeta? second = first is null ? null : MetaAt(first.PageBytes);
 
-        // The size of the pages stands in the first meta; without it, all sizes are tried. bbolt: db.go getPageSize
+        // The page size is in the first meta page; if that is damaged, try all sizes.
+        // bbolt: db.go getPageSize
         for (int size = BoltFormat.PageBytesMin; first is null && second is null && size <= BoltFormat.PageBytesMax; size *= 2)
         {
             second = MetaAt(size) is { } found && found.PageBytes == size ? found : null;
@@ -101,7 +103,7 @@ public sealed class BoltReader
 
     private delegate void ElementVisitor(uint flags, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
-    /// <summary>One pass through a tree in order.</summary>
+    /// <summary>One in-order traversal of a B+tree.</summary>
     private sealed class Walk(BoltReader reader, ElementVisitor visitor)
     {
         private ulong _pagesLeft = reader._meta.PageCount;
@@ -121,12 +123,12 @@ public sealed class BoltReader
             _depth--;
         }
 
-        /// <summary>A small bucket: its only page lies in the value that stands for it.</summary>
+        /// <summary>Visits an inline bucket, whose only page is stored in the bucket's value.</summary>
         public void InlinePage(byte[] value)
         {
             if (value.Length < BoltFormat.PageHeadBytes || BinaryPrimitives.ReadUInt16LittleEndian(value.AsSpan(8)) != BoltFormat.LeafPage)
             {
-                throw Corrupt(0, "an inline bucket is no leaf");
+                throw Corrupt(0, "an inline bucket is not a leaf page");
             }
 
             Elements(value, 0);
@@ -137,7 +139,7 @@ public sealed class BoltReader
             int pageBytes = reader._meta.PageBytes;
             if (id < 2 || id >= reader._meta.PageCount)
             {
-                throw Corrupt(id, $"page {id} is not one of the {reader._meta.PageCount}");
+                throw Corrupt(id, $"page {id} is out of range: the database has {reader._meta.PageCount} pages");
             }
 
             byte[] head = new byte[BoltFormat.PageHeadBytes];
@@ -146,12 +148,12 @@ public sealed class BoltReader
                 : ulong.MaxValue;
             if (BinaryPrimitives.ReadUInt64LittleEndian(head) != id)
             {
-                throw Corrupt(id, "the page says it is another");
+                throw Corrupt(id, "the page header has another page ID");
             }
 
             if (overflow >= reader._meta.PageCount - id || (overflow + 1) * (ulong)pageBytes > (ulong)Array.MaxLength)
             {
-                throw Corrupt(id, $"it goes on for {overflow} pages, beyond the end");
+                throw Corrupt(id, $"its {overflow} overflow pages extend beyond the end of the database");
             }
 
             if (overflow + 1 > _pagesLeft)
@@ -161,7 +163,7 @@ public sealed class BoltReader
 
             _pagesLeft -= overflow + 1;
             byte[] page = new byte[(int)(overflow + 1) * pageBytes];
-            return reader._file.Read(offset, page) == page.Length ? page : throw Corrupt(id, "the file ends in it");
+            return reader._file.Read(offset, page) == page.Length ? page : throw Corrupt(id, "the file ends within this page");
         }
 
         private void Elements(byte[] page, ulong id)
@@ -170,12 +172,12 @@ public sealed class BoltReader
             int count = BinaryPrimitives.ReadUInt16LittleEndian(page.AsSpan(10));
             if (flags is not (BoltFormat.BranchPage or BoltFormat.LeafPage))
             {
-                throw Corrupt(id, $"a page of kind {flags:x} stands in the tree");
+                throw Corrupt(id, $"a page with flags {flags:x} is neither a branch nor a leaf");
             }
 
             if (BoltFormat.PageHeadBytes + ((long)count * BoltFormat.ElementBytes) > page.Length)
             {
-                throw Corrupt(id, $"{count} elements do not fit into it");
+                throw Corrupt(id, $"{count} elements do not fit into the page");
             }
 
             if (flags == BoltFormat.BranchPage && count == 0)
@@ -195,7 +197,7 @@ public sealed class BoltReader
             ReadOnlySpan<byte> element = page.AsSpan(at, BoltFormat.ElementBytes);
             if (pageFlags == BoltFormat.BranchPage)
             {
-                // The key only says what the child begins with; whether keys rise is seen in the leaves.
+                // A branch key only repeats the child's first key: check its bounds here, and the order of keys in the leaves.
                 Data(page, id, at, BinaryPrimitives.ReadUInt32LittleEndian(element), BinaryPrimitives.ReadUInt32LittleEndian(element[4..]));
                 Page(BinaryPrimitives.ReadUInt64LittleEndian(element[8..]));
                 return;
@@ -209,7 +211,7 @@ public sealed class BoltReader
             ReadOnlySpan<byte> key = both[..(int)keyBytes];
             if (_lastKeyBytes >= 0 && key.SequenceCompareTo(_lastKey.AsSpan(0, _lastKeyBytes)) <= 0)
             {
-                throw Corrupt(id, "its keys do not rise");
+                throw Corrupt(id, "its keys are not in ascending order");
             }
 
             Remember(key);
@@ -221,7 +223,7 @@ public sealed class BoltReader
             ulong start = (ulong)at + position;
             return start + length <= (ulong)page.Length
                 ? page.AsSpan((int)start, (int)length)
-                : throw Corrupt(id, "an element lies beyond its end");
+                : throw Corrupt(id, "an element extends beyond the end of the page");
         }
 
         private void Remember(ReadOnlySpan<byte> key)

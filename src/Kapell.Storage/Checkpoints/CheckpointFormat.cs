@@ -3,9 +3,9 @@ using System.Buffers.Binary;
 namespace Kapell.Storage.Checkpoints;
 
 /// <summary>
-/// Little-endian. Head of 32 bytes: "KAPELCKP", version (4), zero (4), tag (8), zero (4), CRC of these (4). Then blocks: length (4),
-/// CRC (4) chained over all blocks so far with this length, bytes. A block of length zero ends the file: its CRC covers the total length,
-/// which follows it (8).
+/// The format of a checkpoint file, little-endian. Header of 32 bytes: "KAPELCKP", version (4), zero (4), tag (8), zero (4), CRC of these
+/// (4). Then blocks: length (4), CRC (4) chained over the lengths and data of all blocks so far, data. A block of length zero ends the
+/// file: it is followed by the total length (8), which its CRC covers.
 /// </summary>
 internal static class CheckpointFormat
 {
@@ -31,12 +31,12 @@ internal static class CheckpointFormat
     {
         if (head.Length < HeadBytes || !head[..8].SequenceEqual(Magic))
         {
-            throw new CorruptLogException(path, 0, "this is no checkpoint");
+            throw new CorruptLogException(path, 0, "this is not a checkpoint file");
         }
 
         if (BinaryPrimitives.ReadUInt32LittleEndian(head[CrcOffset..]) != Crc32C.Compute(head[..CrcOffset]))
         {
-            throw new CorruptLogException(path, CrcOffset, "the checksum of the head does not match");
+            throw new CorruptLogException(path, CrcOffset, "the checksum of the header does not match");
         }
 
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(head[8..]);
