@@ -5,16 +5,16 @@ using Kapell.Cluster.Objects;
 
 namespace Kapell.Cluster;
 
-/// <summary>Waits for this machine's API server, and for nodes that register with it.</summary>
-/// <param name="throwIfEnded">Throws when a component has ended, so that nobody waits for it.</param>
+/// <summary>Waits for this machine's API server, and for nodes to register with it.</summary>
+/// <param name="throwIfEnded">Throws if a component has exited, which ends the wait early.</param>
 internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout, Action throwIfEnded, TimeProvider time)
 {
-    /// <summary>Clusters of tests are looked at more often.</summary>
+    /// <summary>The polling interval, which is shorter for test clusters.</summary>
     public static TimeSpan LookEvery(ClusterOptions options) => TimeSpan.FromMilliseconds(options.Durable ? 25 : 5);
 
-    /// <summary>Asks until the answer is good.</summary>
+    /// <summary>Polls the API server until <paramref name="ask"/> reports success.</summary>
     /// <returns>The URL of the API server.</returns>
-    /// <exception cref="UpException">It is not within <see cref="ClusterOptions.ReadyTimeout"/>, or a component has ended.</exception>
+    /// <exception cref="UpException"><see cref="ClusterOptions.ReadyTimeout"/> has passed, or a component has exited.</exception>
     public async Task<string> UntilAsync(Func<ClusterClient, Task<(bool Good, string Text)>> ask, CancellationToken stopping)
     {
         using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);
@@ -38,8 +38,8 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
         }
     }
 
-    /// <summary>Writes objects that the cluster needs, until the API server takes them.</summary>
-    /// <param name="ensure">Returns the reason of a refusal; null when the objects are there.</param>
+    /// <summary>Writes objects that the cluster needs, and retries until the API server accepts them.</summary>
+    /// <param name="ensure">Returns the error text, or null once the objects exist.</param>
     public Task EnsureAsync(Func<ClusterClient, Task<string?>> ensure, CancellationToken stopping) => UntilAsync(async c =>
     {
         string? refusal = await ensure(c);
@@ -54,7 +54,7 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
         {
             JsonNode? found = await client.TryReadAsync("/api/v1/nodes/" + node, stopping);
             JsonNode? ready = found?["status"]?["conditions"]?.AsArray().FirstOrDefault(c => (string?)c?["type"] == "Ready");
-            // A first pod needs its service account too, which a controller makes a moment after the namespace.
+            // The first pod also needs the default service account, which a controller creates shortly after the namespace.
             if ((string?)ready?["status"] == "True"
                 && await client.TryReadAsync("/api/v1/namespaces/default/serviceaccounts/default", stopping) is not null)
             {
@@ -75,7 +75,9 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
         }
     }
 
-    /// <summary>Waits as long as more nodes come: thousands take minutes.</summary>
+    /// <summary>
+    /// Waits for the wanted number of nodes. Each new node resets the timeout, because thousands take minutes to register.
+    /// </summary>
     public async Task NodesAsync(int wanted, CancellationToken stopping)
     {
         using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);

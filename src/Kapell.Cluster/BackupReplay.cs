@@ -7,14 +7,14 @@ using Kapell.Etcd.Client.Members;
 
 namespace Kapell.Cluster;
 
-/// <summary>Applies the changes of a <see cref="BackupLog"/> to a snapshot, in a temporary store with an authority of its own.</summary>
+/// <summary>Applies the changes of a <see cref="BackupLog"/> to a snapshot, in a temporary etcd with its own CA.</summary>
 internal static class BackupReplay
 {
     private const string Name = "replay";
     private const int OperationsMax = 128; // --max-txn-ops
     private const int BytesMax = 1 << 20; // below --max-request-bytes
 
-    /// <param name="snapshot">Replaced by a snapshot with the changes.</param>
+    /// <param name="snapshot">The snapshot file, which is replaced by one that includes the changes.</param>
     /// <param name="changes">See <see cref="BackupLogRecord.Changes"/>.</param>
     /// <exception cref="UpException">The temporary store does not start, or refuses a change.</exception>
     public static async Task RunAsync(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, TimeProvider time)
@@ -27,7 +27,7 @@ internal static class BackupReplay
         ClusterLayout layout = new(snapshot + ".replay");
         if (Directory.Exists(layout.DataDir))
         {
-            Directory.Delete(layout.DataDir, recursive: true); // of a restore that was cut off
+            Directory.Delete(layout.DataDir, recursive: true); // left by an interrupted restore
         }
 
         try

@@ -2,7 +2,7 @@ using System.Reflection;
 
 namespace Kapell.Cluster;
 
-/// <summary>What this build is.</summary>
+/// <summary>The version of this build.</summary>
 internal static class BuildFacts
 {
     public static string Version { get; } =

@@ -5,8 +5,8 @@ using Kapell.Cluster.Pki;
 
 namespace Kapell.Cluster;
 
-/// <summary>Starts the components beside the control plane on a server, each after its rights and objects exist.</summary>
-/// <param name="plan">The flags of the components as of now.</param>
+/// <summary>Starts a server's add-ons (network, storage, simulated nodes), each after its RBAC rules and objects exist.</summary>
+/// <param name="plan">Returns the components' current flags.</param>
 internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout, RunningParts parts, ApiServerWait server,
     Func<ComponentPlan> plan)
 {
@@ -82,6 +82,6 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         return "for the pods of namespace simulated, which only seem to run";
     }
 
-    /// <summary>The name of a part of one of this machine's nodes.</summary>
+    /// <summary>The name of a per-node component. All nodes but the first have the node's name as a suffix.</summary>
     public string PartOf(NodeSeat node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
 }

@@ -3,7 +3,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster;
 
-/// <summary>What pods may ask for where no label of their namespace says it, and how many events there may be.</summary>
+/// <summary>The default admission configuration: Pod Security levels for unlabelled namespaces, and event rate limits.</summary>
 internal static class ClusterAdmission
 {
     private const string Settings = """

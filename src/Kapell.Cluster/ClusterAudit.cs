@@ -3,7 +3,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster;
 
-/// <summary>Which requests the cluster writes down: what people and their programs change, and what secrets they see.</summary>
+/// <summary>The default audit policy: logs writes by users and their programs, and their reads of secrets.</summary>
 internal static class ClusterAudit
 {
     private const string Policy = """

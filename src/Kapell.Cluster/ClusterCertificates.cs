@@ -5,14 +5,14 @@ using Kapell.Cluster.Pki;
 
 namespace Kapell.Cluster;
 
-/// <summary>Makes and renews the certificates of a running cluster, and the kubeconfigs that hold some of them.</summary>
+/// <summary>Issues and renews the certificates of a running cluster, and writes the kubeconfigs that embed them.</summary>
 internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout layout, string nodeAddress, IReadOnlyList<string> moreNodes,
     TimeProvider time)
 {
     private readonly ClusterPki _pki = new(layout, time, options.Durable) { VirtualIp = options.VirtualIp };
     private readonly string _server = $"https://127.0.0.1:{options.SecurePort}";
 
-    /// <returns>What was made, each with the reason where it is more than a first start.</returns>
+    /// <returns>The names of the certificates and keys that were issued; renewals have their reason in parentheses.</returns>
     public IReadOnlyList<string> Ensure()
     {
         IReadOnlyList<string> made = _pki.Ensure(options.NodeName, nodeAddress, Cidr.Address(options.ServiceCidr, 1), moreNodes);
@@ -36,7 +36,7 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
         return made;
     }
 
-    /// <summary>A kubeconfig for a user who is new to the cluster.</summary>
+    /// <summary>Issues a client certificate for any user and groups, and returns a kubeconfig with it.</summary>
     public string KubeconfigOf(string user, IReadOnlyList<string> groups) => _pki.KubeconfigOf(user, groups, _server);
 
     private void Write(string path, string user, string certificate) =>

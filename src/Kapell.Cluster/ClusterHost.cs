@@ -60,7 +60,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         await _parts.StepAsync("certificates", () =>
         {
             IReadOnlyList<string> made = _certificates.Ensure();
-            BackupPhrase.Ensure(_layout); // before others join, because all servers share it
+            BackupPhrase.Ensure(_layout); // before other servers join, because all share one phrase
             string[] why = [.. made.Where(m => m.Contains('('))];
             return Task.FromResult(made.Count == 0 ? "kept" : $"{made.Count} made{(why.Length > 0 ? ": " + string.Join(", ", why) : "")}");
         });
@@ -148,7 +148,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
 
         if (nodes.Later is { } later)
         {
-            // Or the first pod finds no image, and waits out a back-off of ten seconds.
+            // Wait for the images, or the first pod's pull fails and backs off for ten seconds.
             await _parts.StepAsync("images", () => later);
         }
 
@@ -163,13 +163,15 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         output.WriteLine($"  export KUBECONFIG={ShellText.Quote(_layout.Kubeconfig)}");
         output.WriteLine("  kubectl run web --image=nginx && kubectl get pods -o wide");
         await output.FlushAsync(stopping);
-        PrivateFile.WritePublic(_layout.ReadyFile, ReadyFacts()); // the last: who waits for it then shows these lines, and ends
+        PrivateFile.WritePublic(_layout.ReadyFile, ReadyFacts()); // write it last: --detach prints the output so far when it appears
     }
 
-    /// <summary>The program to start in the place of this one, once this host is disposed of; null without an upgrade.</summary>
+    /// <summary>The program that replaces this process after the host is disposed; null unless an upgrade is under way.</summary>
     public NextProgram? NextProgram { get; private set; }
 
-    /// <summary>See <see cref="RunningParts.WaitAsync"/>. Also ends when another program is to take over.</summary>
+    /// <summary>
+    /// Supervises the components (see <see cref="RunningParts.WaitAsync"/>). Also returns when an upgrade replaces this program.
+    /// </summary>
     public async Task WaitAsync(CancellationToken stopping)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, _leaving.Token);
@@ -184,7 +186,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
                 throw;
             }
 
-            await nodes.StopPodsAsync(); // they run elsewhere by now
+            await nodes.StopPodsAsync(); // the pods have been rescheduled
             throw Removed();
         }
     }
@@ -193,7 +195,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         "kapell invite --control-plane, on another server, prints the command that takes this machine in again; it needs an empty "
             + "--data-dir");
 
-    /// <summary>A kubeconfig for a user who is new to the cluster, once it has started.</summary>
+    /// <summary>Issues a kubeconfig for any user and groups. The cluster must have started.</summary>
     public string KubeconfigOf(string user, IReadOnlyList<string> groups) => _certificates!.KubeconfigOf(user, groups);
 
     public async ValueTask DisposeAsync()
@@ -209,7 +211,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         await nodes.DisposeAsync();
         if (_lock is not null)
         {
-            File.Delete(_layout.ReadyFile); // Without the lock it is another process's.
+            File.Delete(_layout.ReadyFile); // without the lock, the file would belong to another process
             _lock.Dispose();
         }
     }
@@ -227,7 +229,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         return await FollowKeysAsync();
     }
 
-    /// <summary>In an upgrade, when it is this server's turn.</summary>
+    /// <summary>Stops this server for the new program when a rolling upgrade reaches it.</summary>
     private async Task FollowProgramAsync()
     {
         try
@@ -248,11 +250,11 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
         {
-            // The API server is away, and asked again soon.
+            // The API server is unreachable; the next periodic check retries.
         }
     }
 
-    /// <summary>Takes this server's next step when the cluster exchanges its keys.</summary>
+    /// <summary>Performs this server's next step of a key rotation.</summary>
     private async Task<bool> FollowKeysAsync()
     {
         if (await _keys.FollowAsync(CancellationToken.None) is not (KeyExchange exchange, KeyStep step))
@@ -260,14 +262,16 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
             return _keys.IsActive;
         }
 
-        _certificates!.Ensure(); // made by StartAsync
+        _certificates!.Ensure(); // set by StartAsync
         await _parts.RestartAsync(part => KeyFollower.Concerns(step, part));
         await _keys.DoneAsync(exchange, step, CancellationToken.None);
         await _parts.SayAsync($"the cluster exchanges its keys ({exchange.Id}): step {step} is done here");
         return true;
     }
 
-    /// <summary>From the second server on, pods here go on when this machine's API server does not serve.</summary>
+    /// <summary>
+    /// Starts the API server balancer once there is a second server, so that local pods can fail over to another API server.
+    /// </summary>
     private async Task BalanceAsync()
     {
         if (_plan!.BalancerPort == 0 && options.Runs("proxy") && nodes.Gateway(_plan.PodRange) is not null
@@ -281,8 +285,8 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     }
 
     /// <summary>
-    /// After a power failure the servers come back one by one. Each waits for the others as long as it takes, and says so: whoever started
-    /// it in the background can go on and start the next.
+    /// Waits until etcd has a quorum. After a power failure the servers come back one by one, so a server with peers waits without a
+    /// timeout. It writes the waiting file, which lets <c>kapell up --detach</c> return so that the user can start the next server.
     /// </summary>
     private async Task<string> UntilMajorityAsync(CancellationToken stopping)
     {
@@ -305,7 +309,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
             {
                 await _parts.ReplaceAsync(static part => part == "etcd",
                     async () => output.WriteLine("  " + await _identity.ReplaceOlderCopyAsync(_plan!, stopping)));
-                hasOthers = false; // once is enough
+                hasOthers = false; // rejoin only once
             }
             catch (UpException) when (hasOthers)
             {
@@ -334,22 +338,21 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         }
     }
 
-    // An exception filter cannot wait.
     private StoreMembers Members => new(_layout, options.EtcdPort, time);
 
     private ApiServerWait Server => new(options, _layout, _parts.ThrowIfEnded, time);
 
-    /// <summary>Another server has taken this one's part, or the cluster was recovered without it.</summary>
+    /// <summary>Stops if another machine has taken over this server, and rejoins if the cluster was recovered without it.</summary>
     private async Task FollowOthersAsync()
     {
         bool isOutdated;
         try
         {
-            isOutdated = await _identity.IsOutdatedAsync(_plan!, CancellationToken.None); // StartAsync made the plan
+            isOutdated = await _identity.IsOutdatedAsync(_plan!, CancellationToken.None); // set by StartAsync
         }
         catch (UpException)
         {
-            await nodes.StopPodsAsync(); // they run on the other machine
+            await nodes.StopPodsAsync(); // the other machine runs the pods now
             throw;
         }
 
@@ -389,13 +392,13 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         }
     }
 
-    /// <summary>The node, its certificates and all parts get the machine's new address.</summary>
+    /// <summary>Moves the node, its certificates and all components to the machine's new IP address, if that has changed.</summary>
     private async Task FollowAddressAsync()
     {
-        string address = nodes.Address(_plan!.PodRange); // StartAsync made it
-        bool isSettled = address == _newAddress; // seen twice: a network that comes and goes is no move
+        string address = nodes.Address(_plan!.PodRange); // set by StartAsync
+        bool isSettled = address == _newAddress; // seen twice in a row, to ignore a flapping network
         _newAddress = address;
-        // The gateway stands for no address at all.
+        // The address falls back to the pods' gateway when the machine has none; that is not a move.
         if (!isSettled || address == _plan.NodeAddress || address == nodes.Gateway(_plan.PodRange))
         {
             return;
@@ -409,13 +412,13 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         await _parts.RestartOutdatedAsync();
     }
 
-    /// <summary>Renews certificates while the cluster runs. Who holds one in memory is started again; containers do not notice.</summary>
+    /// <summary>Renews certificates while the cluster runs, and restarts the components that cache them. Containers keep running.</summary>
     private async Task RenewAsync()
     {
         IReadOnlyList<string> made;
         try
         {
-            made = _certificates!.Ensure(); // made by StartAsync
+            made = _certificates!.Ensure(); // set by StartAsync
         }
         catch (Exception e) when (e is UpException or IOException or UnauthorizedAccessException)
         {
@@ -427,12 +430,12 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         if (made.Count > 0)
         {
             await _parts.SayAsync($"certificates renewed: {string.Join(", ", made)}");
-            // The store reads its own certificates again by itself, but not its authority.
+            // etcd reloads its own certificates, so it restarts only for a new CA.
             await _parts.RestartAsync(part => part != "etcd" || made.Any(m => m.StartsWith("etcd-ca", StringComparison.Ordinal)));
         }
     }
 
-    /// <summary>The range of this node's pods, and that of the cluster's, as the stored nodes have them.</summary>
+    /// <summary>Determines the cluster CIDR and this node's pod CIDR from the stored Node objects.</summary>
     private async Task<(string Network, string Range)> NodeRangeAsync(bool isNetworkKnown, string network, string assumed,
         CancellationToken stopping)
     {

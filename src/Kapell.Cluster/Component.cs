@@ -8,7 +8,7 @@ namespace Kapell.Cluster;
 internal delegate Task<int> ComponentMain(
     IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping);
 
-/// <summary>One component running inside this process, with its own log file and its own stop.</summary>
+/// <summary>One component running inside this process, with its own log file and cancellation token.</summary>
 internal sealed partial class Component(
     string name, ComponentMain main, Func<IReadOnlyList<string>> args, ClusterLayout layout, LogLevel level, TimeProvider time,
     bool startsAgain, ILoggerFactory? copies = null) : IDisposable
@@ -22,18 +22,20 @@ internal sealed partial class Component(
 
     public string Name => name;
 
-    /// <summary>Its end is no end of the cluster: see <see cref="ClusterHost.WaitAsync"/>.</summary>
+    /// <summary>
+    /// True if the component is restarted when it exits; otherwise its exit stops the cluster. See <see cref="ClusterHost.WaitAsync"/>.
+    /// </summary>
     public bool StartsAgain => startsAgain;
 
     public string LogFile => Path.Combine(layout.Logs, name + ".log");
 
-    /// <summary>Ends when the component does.</summary>
+    /// <summary>Completes with the exit code when the component ends.</summary>
     public Task<int> Completion => _running!;
 
-    /// <summary>The time since its start.</summary>
+    /// <summary>The time since the component started.</summary>
     public TimeSpan Age => time.GetElapsedTime(_began);
 
-    /// <summary>It would get other flags by now.</summary>
+    /// <summary>True if the component's flags have changed since it started.</summary>
     public bool IsOutdated => !_args.SequenceEqual(args());
 
     public void Start(ulong seed)
@@ -44,7 +46,7 @@ internal sealed partial class Component(
         _running = Task.Run(() => main(_args, time, seed, _logs, TextWriter.Synchronized(_said), _stopping.Token));
     }
 
-    /// <summary>The same component, not started.</summary>
+    /// <summary>Creates a new, unstarted instance of this component.</summary>
     public Component Again() => new(name, main, args, layout, level, time, startsAgain, copies);
 
     public async Task StopAsync()
@@ -71,7 +73,7 @@ internal sealed partial class Component(
         _logs?.Dispose();
     }
 
-    /// <summary>Why it ended, for people.</summary>
+    /// <summary>An exception that tells the user why the component exited.</summary>
     public UpException Failure()
     {
         string said = _said.ToString().Trim();

@@ -7,27 +7,34 @@ using Kapell.Cluster.Servers;
 
 namespace Kapell.Cluster;
 
-/// <summary>The command line of each component of one cluster: the same flags that somebody would write by hand.</summary>
+/// <summary>The command line of each component of one cluster, with the same flags that the standalone programs accept.</summary>
 internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout, string nodeAddress, string podNetwork, string podRange)
 {
-    /// <summary>A fourth of 32,768, which is what many machines have for all: no pod can leave the others without processes.</summary>
+    /// <summary>
+    /// The PID limit per pod: a quarter of 32,768, the pid_max of many machines, so that one pod cannot starve the others.
+    /// </summary>
     private const int PodPidsMax = 8192;
 
-    /// <summary>The data folder's lock lets one instance run, so after a crash it may take its own lease again at once.</summary>
+    /// <summary>
+    /// A stable leader election identity, so that a restart after a crash reacquires its lease at once. The data folder's lock ensures that
+    /// only one instance uses it.
+    /// </summary>
     private string Identity => $"--leader-elect-identity={options.NodeName}_{layout.Id}";
 
-    /// <summary>More servers than any cluster has.</summary>
+    /// <summary>The limit of etcd learners, higher than any cluster's number of servers.</summary>
     private const int LearnersMax = 32;
 
     private MemberFiles Members { get; } = new(layout);
 
-    /// <summary>Where the other servers reach this one. A cluster that listens on the loopback alone has no others.</summary>
+    /// <summary>
+    /// The address at which other servers reach this one: the node's address, unless the cluster is bound to a specific one.
+    /// </summary>
     private string Advertised => options.BindAddress == "0.0.0.0" ? nodeAddress : options.BindAddress;
 
-    /// <summary>Where the store's other members reach this one.</summary>
+    /// <summary>The peer URL of this server's etcd member.</summary>
     public string PeerUrl => $"https://{Advertised}:{options.EtcdPeerPort}";
 
-    /// <summary>Where the API servers of other machines reach this one's store.</summary>
+    /// <summary>The client URL of this server's etcd member, for the API servers of other machines.</summary>
     public string ClientUrl => $"https://{Advertised}:{options.EtcdPort}";
 
     private string Pki(string name) => layout.PkiFile(name);
@@ -58,8 +65,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> ApiServer() =>
     [
         $"--etcd-servers={string.Join(',', Members.Known.Prepend($"https://127.0.0.1:{options.EtcdPort}"))}", "--etcd-follow-members",
-        // Only lists that are read page by page need old revisions. Upstream's five minutes would
-        // hold the memory of deleted pods for up to ten.
+        // Only paginated lists need old revisions. With upstream's five minutes, deleted pods would stay in memory for up to ten.
         "--etcd-compaction-interval=1m",
         $"--etcd-cafile={Pki("etcd-ca.crt")}", $"--etcd-certfile={Pki("apiserver-etcd-client.crt")}",
         $"--etcd-keyfile={Pki("apiserver-etcd-client.key")}",
@@ -79,7 +85,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--proxy-client-cert-file={Pki("front-proxy-client.crt")}", $"--proxy-client-key-file={Pki("front-proxy-client.key")}",
         "--authorization-mode=Node,RBAC", "--enable-bootstrap-token-auth", // tokens exist only where kapell invite made them
         $"--enable-admission-plugins={string.Join(',', Plugins())}",
-        // Nobody makes the accounts that it demands.
+        // The plugin requires service accounts, which are never created without controllers.
         .. options.ApiServerOnly ? (string[])["--disable-admission-plugins=ServiceAccount"] : [],
         $"--runtime-config={string.Join(',', options.RuntimeConfig)}",
         $"--admission-control-config-file={ClusterAdmission.SettingsFile(layout)}",
@@ -89,7 +95,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         "--kubelet-preferred-address-types=InternalIP,Hostname", // a node's name need not resolve
     ];
 
-    // The last two lead the pods of a namespace to simulated nodes.
+    // PodNodeSelector and PodTolerationRestriction steer the pods of a namespace to simulated nodes.
     private IEnumerable<string> Plugins() => options.AdmissionPlugins.Prepend("NodeRestriction")
         .Concat(options.SimulatedNodes + options.SimulatedNodesMax > 0 ? ["PodNodeSelector", "PodTolerationRestriction"] : []).Distinct();
 
@@ -101,7 +107,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--cluster-signing-cert-file={Pki("ca.crt")}", $"--cluster-signing-key-file={Pki("ca.key")}",
         .. MetricsPort(10257),
         "--use-service-account-credentials=true",
-        // For machines that join; kapell invite makes what they act on.
+        // The three extra controllers serve joining machines, and are idle until kapell invite runs.
         "--controllers=*,bootstrap-signer-controller,token-cleaner-controller,kubelet-serving-approver",
     ];
 
@@ -138,10 +144,10 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     private string[] BalancerAddresses(bool isServer) => [isServer ? "" : $"127.0.0.1:{BalancerPort}", BalancerForPods];
 
-    /// <summary>Where pods reach the balancer; empty before the node has a range for them.</summary>
+    /// <summary>The address at which pods reach the balancer; empty until the node has a pod CIDR.</summary>
     private string BalancerForPods => podRange.Length == 0 ? "" : $"{Cidr.Address(podRange, 1)}:{BalancerPort}";
 
-    /// <param name="isServer">An API server runs on this machine, on the loopback's usual port.</param>
+    /// <param name="isServer">True if this machine runs an API server, which occupies the port on the loopback.</param>
     public IReadOnlyList<string> ApiServerBalancer(bool isServer) =>
     [
         $"--servers-file={layout.ApiServersFile}", $"--certificate-authority={Pki("ca.crt")}",
@@ -169,12 +175,12 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--masquerade={(options.Offline ? "false" : "true")}",
     ];
 
-    /// <summary>Each node has a server of its own, on its address in the pods' network.</summary>
-    /// <param name="user">Whose kubeconfig it has.</param>
+    /// <summary>The flags of a node's own DNS server, which listens on the node's address in the pod network.</summary>
+    /// <param name="user">The name of the kubeconfig to use.</param>
     public IReadOnlyList<string> Dns(string user) =>
         [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={Cidr.Address(podRange, 1)}:9153", .. StandbyDns()];
 
-    /// <summary>The server that takes over while this process is away.</summary>
+    /// <summary>The flags of the standby DNS server, which answers while this process is down.</summary>
     public IReadOnlyList<string> StandbyDns() =>
     [
         $"--bind-address={Cidr.Address(podRange, 1)}", "--cluster-domain=cluster.local", $"--state-file={layout.NamesFile}",
@@ -202,7 +208,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             ? (string[])[$"--max-nodes={options.SimulatedNodesMax}", $"--provider-address={layout.MachinesAddress}"] : [],
     ];
 
-    /// <summary>Nodes that cost nothing come and go faster than upstream's ten minutes: who tries them out wants to see it.</summary>
+    /// <summary>The autoscaler's flags. Simulated nodes are free, so scale-down takes one minute instead of upstream's ten.</summary>
     public IReadOnlyList<string> Autoscaler() =>
     [
         $"--kubeconfig={Kubeconfig("cluster-autoscaler")}", $"--cloud-config={layout.ConfFile("machines.yaml")}", "--address=",
@@ -210,15 +216,15 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         "--scan-interval=5s", "--scale-down-unneeded-time=1m", "--scale-down-delay-after-add=1m", "--node-delete-delay-after-taint=1s",
     ];
 
-    /// <summary>The pods' range of this node, as written into the CNI configuration.</summary>
+    /// <summary>The node's pod CIDR, as written into the CNI configuration.</summary>
     public string PodRange => podRange;
 
-    /// <summary>Where other nodes reach this one.</summary>
+    /// <summary>The IP address at which other nodes reach this one.</summary>
     public string NodeAddress => nodeAddress;
 
-    /// <summary>The same on a machine whose address has changed.</summary>
+    /// <summary>Copies this plan with another node address.</summary>
     public ComponentPlan At(string address) => new(options, layout, address, podNetwork, podRange) { BalancerPort = BalancerPort };
 
-    /// <summary>The same with a balancer of API servers on this node.</summary>
+    /// <summary>Copies this plan with the port of an API server balancer on this node.</summary>
     public ComponentPlan With(int balancerPort) => new(options, layout, nodeAddress, podNetwork, podRange) { BalancerPort = balancerPort };
 }

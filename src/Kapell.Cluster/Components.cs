@@ -1,6 +1,6 @@
 namespace Kapell.Cluster;
 
-/// <summary>The components by the names they are known under: subcommand and upstream program.</summary>
+/// <summary>The entry points of all components.</summary>
 internal static class Components
 {
     public static ComponentMain Etcd { get; } = Kapell.Etcd.Server.EtcdCommand.RunAsync;
@@ -35,7 +35,7 @@ internal static class Components
 
     public static ComponentMain Story { get; } = Kapell.Story.StoryCommand.RunAsync;
 
-    /// <summary>Null when the name is none of a component's.</summary>
+    /// <summary>Finds a component by its subcommand or its upstream program name; null for other names.</summary>
     public static ComponentMain? Find(string name) => name switch
     {
         "etcd" => Etcd,

@@ -7,7 +7,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster;
 
-/// <summary>What this machine is like.</summary>
+/// <summary>Queries this machine's capabilities, network addresses and processes.</summary>
 internal static class HostFacts
 {
     private static readonly string[] OfContainers = [ClusterLayout.BridgePrefix, ClusterLayout.TunnelPrefix, "veth", "cni", "docker",
@@ -20,8 +20,8 @@ internal static class HostFacts
         return line is not null && (Convert.ToUInt64(line["CapEff:".Length..].Trim(), 16) >> 24 & 1) == 1;
     }
 
-    /// <summary>The first IPv4 address of an interface that is up and no bridge of containers; the fallback when there is none.</summary>
-    /// <param name="except">An address that this machine has only for a while.</param>
+    /// <summary>The first IPv4 address of an interface that is up and not a container device, or else the fallback.</summary>
+    /// <param name="except">An address to skip, such as the virtual IP.</param>
     public static string NodeAddress(string fallback, string except = "")
     {
         foreach (NetworkInterface card in CardsToOthers())
@@ -52,14 +52,14 @@ internal static class HostFacts
         n.OperationalStatus == OperationalStatus.Up && n.NetworkInterfaceType != NetworkInterfaceType.Loopback
         && !Array.Exists(OfContainers, prefix => n.Name.StartsWith(prefix, StringComparison.Ordinal)));
 
-    /// <summary>The address of this machine that packets to a server come from.</summary>
-    /// <exception cref="UpException">There is no way to the server.</exception>
+    /// <summary>The source address that this machine uses to reach a server.</summary>
+    /// <exception cref="UpException">This machine has no route to the server.</exception>
     public static string AddressTowards(Uri server)
     {
         using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
         try
         {
-            socket.Connect(server.DnsSafeHost, server.Port); // sends nothing
+            socket.Connect(server.DnsSafeHost, server.Port); // a UDP connect only selects the route
         }
         catch (SocketException e)
         {
@@ -67,13 +67,15 @@ internal static class HostFacts
                 "is its network up, and the cluster's address right?");
         }
 
-        return ((IPEndPoint)socket.LocalEndPoint!).Address.ToString(); // connected
+        return ((IPEndPoint)socket.LocalEndPoint!).Address.ToString(); // a connected socket has a local endpoint
     }
 
-    /// <summary>Asks the kernel, not <c>/sys</c>: that one may show the devices of another network namespace.</summary>
+    /// <summary>
+    /// True if the network interface exists. Does not read <c>/sys</c>, which may show the devices of another network namespace.
+    /// </summary>
     public static bool HasInterface(string name) => NetworkInterface.GetAllNetworkInterfaces().Any(n => n.Name == name);
 
-    /// <summary>Resident memory of a process in bytes, 0 when it is gone.</summary>
+    /// <summary>Resident memory of a process in bytes; 0 if it has exited.</summary>
     public static long ResidentBytes(int pid)
     {
         try
@@ -93,7 +95,7 @@ internal static class HostFacts
         }
     }
 
-    /// <summary>Who listens on a TCP port, as "process 123 (nginx)"; empty when it cannot be seen.</summary>
+    /// <summary>The process that listens on a TCP port, as "process 123 (nginx)"; empty if it cannot be determined.</summary>
     public static string HolderOf(int port)
     {
         if (!Platform.IsLinux)
@@ -126,7 +128,7 @@ internal static class HostFacts
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                // Gone meanwhile, or not ours to see.
+                // The process has exited, or belongs to another user.
             }
         }
 

@@ -2,62 +2,62 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster;
 
-/// <summary>What the cluster's nodes stand on: this machine with its containers, or simulated ones.</summary>
+/// <summary>The runtime below the cluster's nodes: this machine's containerd and network, or a simulation.</summary>
 internal interface IClusterNodes : IAsyncDisposable
 {
-    /// <summary>The first has the name and the port of the options. There may be none.</summary>
+    /// <summary>The nodes that run in this process, possibly none. The first has the name and the kubelet port of the options.</summary>
     IReadOnlyList<NodeSeat> Seats { get; }
 
     /// <summary>The port of the local image registry; 0 without one.</summary>
     int MirrorPort { get; }
 
-    /// <summary>The range for the cluster's pods, given what was asked for (empty leaves the choice).</summary>
+    /// <summary>Chooses the cluster CIDR. An empty <paramref name="wanted"/> leaves the choice to the implementation.</summary>
     Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping);
 
-    /// <summary>The nodes' own address.</summary>
+    /// <summary>The IP address of the nodes.</summary>
     string Address(string podRange);
 
-    /// <summary>The address that packets to a server come from, for a machine that joined.</summary>
+    /// <summary>The source address that a worker node uses to reach a server.</summary>
     string AddressTowards(Uri server) => HostFacts.AddressTowards(server);
 
-    /// <summary>The first node's address in the pods' network, or null when pods have no network, and so no use for services.</summary>
+    /// <summary>The first node's address in the pod network; null if pods have no network, and so need no service proxy or DNS.</summary>
     string? Gateway(string podRange);
 
-    /// <summary>Brings up what the kubelets need.</summary>
-    /// <returns>What there is to say about it.</returns>
+    /// <summary>Starts what the kubelets depend on: the container runtime and the image registry.</summary>
+    /// <returns>A status text for the start's output.</returns>
     Task<string> StartAsync(string podRange, CancellationToken stopping);
 
     /// <summary>
-    /// Gives the pods addresses of another range, after <see cref="StartAsync"/> and before the first
-    /// kubelet runs. Running pods are stopped, and get new ones.
+    /// Switches the node to another pod CIDR, after <see cref="StartAsync"/> and before the first kubelet runs. Running pods are stopped
+    /// and get new addresses.
     /// </summary>
     Task MoveAsync(string podRange, CancellationToken stopping) => Task.CompletedTask; // simulated pods have addresses of their own
 
-    /// <summary>Stops the pods of a node that this machine has lost to another one.</summary>
+    /// <summary>Stops the local pods, after the node was removed or another machine has taken it over.</summary>
     Task StopPodsAsync() => Task.CompletedTask; // simulated pods end with their process
 
-    /// <summary>The room that is left for the store.</summary>
+    /// <summary>The free space on etcd's disk.</summary>
     StoreRoom RoomOf(ClusterLayout layout) => StoreRoom.Of(layout);
 
-    /// <summary>Waits for what may take until the first pod comes; null when there is nothing to wait for.</summary>
+    /// <summary>Background work that must finish before the first pod, such as preparing images; null if there is none.</summary>
     Task<string>? Later { get; }
 
-    /// <summary>From now on names are answered on this machine also while this process is not there.</summary>
-    /// <param name="flags">Those of <c>kapell dns</c>.</param>
+    /// <summary>Starts a standby DNS server, which answers on this machine while this process is down.</summary>
+    /// <param name="flags">The flags of <c>kapell dns</c>.</param>
     void KeepNames(IReadOnlyList<string> flags)
     {
-        // Simulated pods ask nobody.
+        // Simulated pods make no DNS queries.
     }
 
-    /// <summary>This process ends, and another program takes over at once: what the machine's network needs stays.</summary>
+    /// <summary>Keeps the machine's network setup at disposal, because an upgrade restarts the program at once.</summary>
     void LeaveNetwork()
     {
-        // As above.
+        // Simulated pods have no network.
     }
 
-    /// <summary>This process is about to stop answering names.</summary>
+    /// <summary>Hands DNS over to the standby server, before this process stops its own.</summary>
     void HandOverNames()
     {
-        // As above.
+        // Simulated pods make no DNS queries.
     }
 }

@@ -16,12 +16,12 @@ using Kapell.Machinery;
 namespace Kapell.Cluster;
 
 /// <summary>
-/// This machine as one more node of a cluster that runs elsewhere: kubelet, service proxy, routes to the other nodes' pods, and local
-/// volumes. All of them are known to the API server as the node.
+/// Runs this machine as a worker node: kubelet, service proxy, routes to the other nodes' pods, and local volumes. All these components
+/// authenticate to the API server as the node.
 /// </summary>
-/// <param name="options">What the user chose. What all nodes have in common comes from the cluster.</param>
-/// <param name="flags">What the next start without an invitation is to know.</param>
-/// <param name="machine">Makes the containers' side, once the cluster's addresses are known.</param>
+/// <param name="options">The user's options. Settings that all nodes share come from the cluster.</param>
+/// <param name="flags">Flags to save for the next start, which needs no invitation.</param>
+/// <param name="machine">Creates the container runtime, once the cluster's CIDRs are known.</param>
 internal sealed class JoinedNode(
     ClusterOptions options, JoinRequest? invitation, IReadOnlyDictionary<string, string> flags, Func<ClusterOptions, IClusterNodes> machine,
     TimeProvider time, TextWriter output)
@@ -39,7 +39,7 @@ internal sealed class JoinedNode(
     private IClusterNodes? _machine;
     private ClusterFacts? _cluster;
     private ComponentPlan? _plan;
-    private ComponentPlan _balancer = null!; // StartBalancer sets it
+    private ComponentPlan _balancer = null!; // set by StartBalancer
     private readonly ProgramFollower _program = new(new ClusterLayout(options.DataDir), options.NodeName, time);
     private readonly CancellationTokenSource _leaving = new();
     private string _newAddress = "";
@@ -62,7 +62,7 @@ internal sealed class JoinedNode(
         MachineCheck.Ports(options.NodePorts);
         output.WriteLine($"kapell {BuildFacts.Version} in {_layout.DataDir}");
         await _parts.StepAsync("cluster", () => FindClusterAsync(stopping));
-        StartBalancer(new Uri(_cluster!.Server)); // found by the step before
+        StartBalancer(new Uri(_cluster!.Server)); // set by FindClusterAsync
         await SeekServersAsync(stopping);
         ClusterOptions node = Common(_cluster);
         _machine = machine(node);
@@ -74,10 +74,10 @@ internal sealed class JoinedNode(
         await _parts.StepAsync("containerd and image registry", () => _machine.StartAsync(podRange, stopping));
         _plan = new ComponentPlan(node, _layout, address, node.ClusterCidr, podRange) { BalancerPort = _balancer.BalancerPort };
         _balancer = _plan;
-        await _parts.RestartOutdatedAsync(); // the balancer listens for pods too
+        await _parts.RestartOutdatedAsync(); // the balancer now also listens on the pods' gateway
         StartParts(node, _plan);
         await _parts.StepAsync($"node {options.NodeName} Ready", () => UntilReadyAsync(stopping));
-        await LookAsync(stopping); // learns the other servers before the first is gone
+        await LookAsync(stopping); // learn the other servers while the first is reachable
         if (_machine.Later is { } later)
         {
             await _parts.StepAsync("images", () => later);
@@ -91,13 +91,15 @@ internal sealed class JoinedNode(
         output.WriteLine($"ready in {time.GetElapsedTime(began).TotalSeconds:0.0} s; "
             + $"{HostFacts.ResidentBytes(Environment.ProcessId) >> 20} MiB resident");
         await output.FlushAsync(stopping);
-        PrivateFile.WritePublic(_layout.ReadyFile, ReadyFacts()); // the last: who waits for it then shows these lines, and ends
+        PrivateFile.WritePublic(_layout.ReadyFile, ReadyFacts()); // write it last: --detach prints the output so far when it appears
     }
 
-    /// <summary>The program to start in the place of this one, once this node is disposed of; null without an upgrade.</summary>
+    /// <summary>The program that replaces this process after the node is disposed; null unless an upgrade is under way.</summary>
     public NextProgram? NextProgram { get; private set; }
 
-    /// <summary>See <see cref="RunningParts.WaitAsync"/>. Also ends when another program is to take over.</summary>
+    /// <summary>
+    /// Supervises the components (see <see cref="RunningParts.WaitAsync"/>). Also returns when an upgrade replaces this program.
+    /// </summary>
     public async Task WaitAsync(CancellationToken stopping)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, _leaving.Token);
@@ -113,7 +115,7 @@ internal sealed class JoinedNode(
         {
             if (_isLost)
             {
-                await _machine.StopPodsAsync(); // they run on the other machine
+                await _machine.StopPodsAsync(); // the other machine runs the pods now
             }
 
             await _machine.DisposeAsync();
@@ -121,14 +123,14 @@ internal sealed class JoinedNode(
 
         if (_lock is not null)
         {
-            File.Delete(_layout.ReadyFile); // Without the lock it is another process's.
+            File.Delete(_layout.ReadyFile); // without the lock, the file would belong to another process
             _lock.Dispose();
         }
     }
 
     /// <summary>
-    /// The cluster in the data folder, or that of an invitation with another address. An upgrade and a service repeat the first command,
-    /// whose invitation is outdated once the servers have moved.
+    /// Uses the cluster saved in the data folder, or discovers it from an invitation that names another address. If that fails, the saved
+    /// cluster is used: upgrades and systemd repeat the first command, whose invitation is stale once the servers have moved.
     /// </summary>
     private async Task<string> FindClusterAsync(CancellationToken stopping)
     {
@@ -180,7 +182,7 @@ internal sealed class JoinedNode(
 
     private async Task<string> EnsureClientAsync(CancellationToken stopping)
     {
-        ClusterFacts cluster = _cluster!; // as above
+        ClusterFacts cluster = _cluster!; // set by FindClusterAsync
         if (_certificates.IsGood(NodeCertificates.Client, cluster.AuthorityPem))
         {
             WriteKubeconfigs();
@@ -189,7 +191,7 @@ internal sealed class JoinedNode(
             return "kept";
         }
 
-        // Without one FindClusterAsync refuses.
+        // The invitation is not null here, or FindClusterAsync would have thrown.
         using (KubeClient guest = new(Config(cluster) with { BearerToken = invitation!.Token }, time))
         {
             await RequestAsync(guest, NodeCertificates.Client, [], stopping);
@@ -206,7 +208,7 @@ internal sealed class JoinedNode(
             throw;
         }
 
-        new JoinedFile(_layout).Write(cluster, flags); // from now on the folder is this node's
+        new JoinedFile(_layout).Write(cluster, flags); // from now on the folder belongs to this node
         return "made";
     }
 
@@ -235,8 +237,8 @@ internal sealed class JoinedNode(
             return "made";
         }, stopping);
 
-    /// <summary>The node exists before its kubelet runs: its server's certificate must name an address that the cluster knows.</summary>
-    /// <returns>The range for its pods.</returns>
+    /// <summary>Registers the node before its kubelet runs, because the serving certificate may name only the Node's addresses.</summary>
+    /// <returns>The node's pod CIDR.</returns>
     private async Task<string> RegisterAsync(string address, CancellationToken stopping)
     {
         using KubeClient own = Own();
@@ -257,7 +259,9 @@ internal sealed class JoinedNode(
         return await RequestAsync(own, NodeCertificates.Serving, names, stopping);
     }
 
-    /// <summary>All parts of this node reach the API servers through one address on the loopback, which survives each of them.</summary>
+    /// <summary>
+    /// Starts the loopback balancer through which this node's components reach the API servers and fail over between them.
+    /// </summary>
     private void StartBalancer(Uri server)
     {
         new ApiServers(_layout).Write([server.Authority]);
@@ -268,7 +272,7 @@ internal sealed class JoinedNode(
             startsAgain: true);
     }
 
-    /// <summary>The servers that the cluster has now, for the time when the one in use is gone.</summary>
+    /// <summary>Saves the addresses of the cluster's current API servers, for failover.</summary>
     private async Task LearnServersAsync(KubeClient own, CancellationToken stopping)
     {
         KubeObject slice = await own.GetAsync(Resources.EndpointSlices, new ObjectKey("default", "kubernetes"), stopping);
@@ -277,7 +281,7 @@ internal sealed class JoinedNode(
             [.. slice.Root.Items("endpoints").SelectMany(static e => e.Items("addresses")).Select(a => $"{a}:{port}")]);
     }
 
-    /// <summary>When no server answers at its known address, the local network is asked where they are.</summary>
+    /// <summary>Discovers the servers by broadcast if none answers at its known address.</summary>
     private async Task SeekServersAsync(CancellationToken stopping)
     {
         if (_soughtAt is { } at && time.GetElapsedTime(at) < SeekEvery)
@@ -286,7 +290,7 @@ internal sealed class JoinedNode(
         }
 
         _soughtAt = time.GetTimestamp();
-        ClusterFacts cluster = _cluster!; // StartAsync found it
+        ClusterFacts cluster = _cluster!; // set by StartAsync
         ApiServers servers = new(_layout);
         ServerSearch search = new(new Uri(cluster.Server).Port, HostFacts.BroadcastAddresses, time);
         if (await search.AnyAcceptsAsync(servers.Known, stopping)
@@ -304,7 +308,7 @@ internal sealed class JoinedNode(
 
     private void StartParts(ClusterOptions node, ComponentPlan plan)
     {
-        NodeSeat seat = _machine!.Seats[0]; // StartAsync made it
+        NodeSeat seat = _machine!.Seats[0]; // set by StartAsync
         if (_machine.Gateway(plan.PodRange) is not null)
         {
             if (node.Runs("dns"))
@@ -343,7 +347,8 @@ internal sealed class JoinedNode(
     }
 
     /// <summary>
-    /// Tries again as long as there is no answer. After a power failure the cluster may come back later than this machine.
+    /// Retries until <paramref name="ask"/> returns a result or the ready timeout passes. After a power failure the servers may come back
+    /// later than this machine.
     /// </summary>
     private async Task<string> UntilAsync(string what, string next, Func<Task<string?>> ask, CancellationToken stopping)
     {
@@ -360,7 +365,7 @@ internal sealed class JoinedNode(
             }
             catch (Exception e) when (IsOfCluster(e) || (e is OperationCanceledException && !stopping.IsCancellationRequested))
             {
-                // Cancelled by its own time limit: the server's machine is off, and nobody refuses the connection.
+                // A cancellation here is a request timeout: a machine that is off does not even refuse the connection.
                 why = ": " + e.GetBaseException().Message;
                 await SeekServersAsync(stopping);
             }
@@ -374,11 +379,11 @@ internal sealed class JoinedNode(
         }
     }
 
-    /// <summary>The cluster cannot be reached, or refuses.</summary>
+    /// <summary>True for errors of an unreachable API server, and for its error responses.</summary>
     private static bool IsOfCluster(Exception e) => e is StatusException or HttpRequestException or IOException or TimeoutException;
 
     /// <summary>
-    /// Follows the machine's address, and gives way when another machine has taken the node over while this one was silent.
+    /// The periodic check: follows address changes, key rotations and upgrades, and stops if another machine has taken the node over.
     /// </summary>
     private async Task<bool> LookAsync(CancellationToken stopping)
     {
@@ -397,13 +402,13 @@ internal sealed class JoinedNode(
             }
 
             string address = options.NodeIp.Length > 0 ? options.NodeIp : _machine!.AddressTowards(new Uri(_cluster!.Server));
-            if (address != _plan!.NodeAddress && address == _newAddress) // seen twice: a network that comes and goes is no move
+            if (address != _plan!.NodeAddress && address == _newAddress) // seen twice in a row, to ignore a flapping network
             {
                 await MoveAsync(own, address, stopping);
             }
             else if (node is null || !_node.IsClaimed(node))
             {
-                await _node.RegisterAsync(own, _plan.NodeAddress, stopping); // somebody deleted it
+                await _node.RegisterAsync(own, _plan.NodeAddress, stopping); // the Node was deleted, or lost its annotation
             }
 
             _newAddress = address;
@@ -411,12 +416,12 @@ internal sealed class JoinedNode(
             NextProgram = await _program.FollowAsync(own, () => [own.Config], stopping);
             if (NextProgram is not null)
             {
-                _machine!.LeaveNetwork(); // StartAsync made it
+                _machine!.LeaveNetwork(); // set by StartAsync
                 await _parts.SayAsync("the cluster is upgraded: this node stops, and starts again with the new program");
                 await _leaving.CancelAsync();
             }
 
-            await LearnServersAsync(own, stopping); // the last: a cluster without proxy and DNS does not let nodes read this
+            await LearnServersAsync(own, stopping); // last, because nodes get 403 here if proxy and DNS are disabled
         }
         catch (StatusException e) when (e.Code == 401 && e.Message.Contains("was removed from the cluster", StringComparison.Ordinal))
         {
@@ -426,7 +431,7 @@ internal sealed class JoinedNode(
         }
         catch (Exception e) when (!_isLost && (e is UpException || IsOfCluster(e)))
         {
-            // The cluster is away. The node goes on, and looks again.
+            // The cluster is unreachable. The node keeps running, and the next check retries.
             await SeekServersAsync(stopping);
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
@@ -437,9 +442,7 @@ internal sealed class JoinedNode(
         return isBusy;
     }
 
-    /// <summary>
-    /// Takes over the authorities that count now while the cluster exchanges its keys, and gets new certificates once the new ones sign.
-    /// </summary>
+    /// <summary>Follows a key rotation: trusts the published CAs, and requests new certificates once the new CA signs.</summary>
     /// <returns>True while the cluster waits for its nodes.</returns>
     private async Task<bool> FollowKeysAsync(KubeClient own, KubeObject node, CancellationToken stopping)
     {
@@ -451,7 +454,7 @@ internal sealed class JoinedNode(
             return !isOver;
         }
 
-        X509Certificate2Collection authorities = ClusterFinder.Authorities(info, _cluster!.Server); // StartAsync found it
+        X509Certificate2Collection authorities = ClusterFinder.Authorities(info, _cluster!.Server); // set by StartAsync
         _cluster = _cluster with { AuthorityPem = authorities.ExportCertificatePems() + "\n" };
         new JoinedFile(_layout).Write(_cluster, flags);
         if (!mark.EndsWith(" " + KeyStep.Trust, StringComparison.Ordinal))
@@ -478,7 +481,7 @@ internal sealed class JoinedNode(
     private async Task MoveAsync(KubeClient own, string address, CancellationToken stopping)
     {
         await _parts.SayAsync($"this machine's address is {address} now, no longer {_plan!.NodeAddress}");
-        await _node.RegisterAsync(own, address, stopping); // its certificate may name only an address that the cluster knows
+        await _node.RegisterAsync(own, address, stopping); // the certificate may name only the Node's addresses
         await EnsureServingAsync([options.NodeName, address], stopping);
         _plan = _plan.At(address);
         await _parts.RestartOutdatedAsync();

@@ -4,13 +4,13 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster;
 
-/// <summary>What must hold before anything is started: folders, room on the disk, free ports.</summary>
+/// <summary>Preflight checks before a start: folders, free disk space, free ports.</summary>
 internal static class MachineCheck
 {
     private const long FreeBytesMin = 256L << 20;
 
-    /// <summary>Makes the folders of the components.</summary>
-    /// <exception cref="UpException">Says what is in the way.</exception>
+    /// <summary>Creates the components' folders and checks the free disk space.</summary>
+    /// <exception cref="UpException">The disk has too little free space.</exception>
     public static void Prepare(ClusterLayout layout)
     {
         foreach (string folder in new[] { layout.Logs, layout.Conf, layout.Kubelet, layout.Manifests, layout.Cni })
@@ -18,7 +18,7 @@ internal static class MachineCheck
             Directory.CreateDirectory(folder);
         }
 
-        // Logs name objects of all users, static pods may hold passwords, and nobody else needs the pods' network.
+        // Restrict access: logs name objects of all users, static pods may hold passwords, and only containerd needs the CNI files.
         PrivateFile.SetMode(layout.Logs,
             UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute | UnixFileMode.GroupRead | UnixFileMode.GroupExecute);
         foreach (string closed in new[] { layout.Cni, layout.Manifests })
@@ -26,7 +26,7 @@ internal static class MachineCheck
             PrivateFile.SetMode(closed, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         }
 
-        // A store that ran before has a reserve, and must come up on a full disk: only then can anybody delete something.
+        // An existing etcd has a reserve file and must start even on a full disk, or objects could not be deleted to free space.
         long free = new DriveInfo(layout.DataDir).AvailableFreeSpace;
         if (free < FreeBytesMin && !File.Exists(layout.StoreReserve))
         {
@@ -35,7 +35,7 @@ internal static class MachineCheck
         }
     }
 
-    /// <summary>The wanted port, or another one if somebody has it.</summary>
+    /// <summary>Returns the wanted port, or an ephemeral one if it is in use.</summary>
     public static int FreePort(int wanted)
     {
         foreach (int port in (int[])[wanted, 0])
@@ -48,20 +48,20 @@ internal static class MachineCheck
             }
             catch (SocketException) when (port != 0)
             {
-                // Taken.
+                // The port is in use; fall back to an ephemeral one.
             }
         }
 
         return 0;
     }
 
-    /// <exception cref="UpException">Names the port, who has it, and the flag.</exception>
+    /// <exception cref="UpException">A port is in use. The message names the process and the port's flag.</exception>
     public static void Ports(IEnumerable<(string Flag, int Port)> ports)
     {
         foreach ((string flag, int port) in ports.Where(p => p.Port != 0))
         {
             using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-            // On Windows this option would let it have a port that is taken.
+            // On Windows, SO_REUSEADDR would bind a port that is in use.
             probe.SetSocketOption(SocketOptionLevel.Socket,
                 OperatingSystem.IsWindows() ? SocketOptionName.ExclusiveAddressUse : SocketOptionName.ReuseAddress, true);
             try

@@ -1,5 +1,5 @@
 namespace Kapell.Cluster;
 
 /// <summary>One node of the cluster and the kubelet that runs it.</summary>
-/// <param name="Flags">What this kubelet is told beside what every kubelet is.</param>
+/// <param name="Flags">Flags for this kubelet, in addition to the common ones.</param>
 internal sealed record NodeSeat(string Name, int Port, ComponentMain Kubelet, IReadOnlyList<string> Flags);

@@ -10,19 +10,18 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Kapell.Cluster;
 
 /// <summary>
-/// Lets a cluster go on with one server after the majority of the store's voters was lost. The content of this server becomes the beginning
-/// of a new store, in a new epoch; the old one stays beside it. Servers that were only thought to
-/// be lost notice the newer epoch, and join again.
+/// Recovers a cluster on one server after etcd has lost its quorum. This server's data seeds a new etcd cluster in a new epoch; the old
+/// data folder is kept. Servers that turn out to be alive notice the newer epoch and rejoin.
 /// </summary>
-/// <param name="peerUrl">Where other members will reach this one.</param>
+/// <param name="peerUrl">The peer URL of the new member.</param>
 internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, string peerUrl, TimeProvider time)
 {
     private static readonly TimeSpan StartMax = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
     private readonly StoreMembers _members = new(layout, options.EtcdPort, time);
 
-    /// <summary>Which servers do not answer. Refuses while a majority lives.</summary>
-    /// <exception cref="UpException">The cluster can go on by itself, or this folder is no server's.</exception>
+    /// <summary>Lists the unreachable servers. Throws if etcd still has a leader.</summary>
+    /// <exception cref="UpException">The cluster needs no recovery, or this is not a server's data folder.</exception>
     public async Task<IReadOnlyList<string>> LostAsync(CancellationToken stopping)
     {
         if (!Directory.Exists(layout.Etcd))
@@ -46,9 +45,9 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
     public async Task<string> MissingAsync(CancellationToken stopping) =>
         Missing(await LastWriteAsync($"https://127.0.0.1:{options.EtcdPort}", stopping));
 
-    /// <summary>Kapell must not run on this folder.</summary>
-    /// <returns>What there is to say about the content.</returns>
-    /// <exception cref="UpException">Another server that answers has newer content.</exception>
+    /// <summary>Performs the recovery. Kapell must not be running on this folder.</summary>
+    /// <returns>A report for the user: the new epoch, and which writes are lost.</returns>
+    /// <exception cref="UpException">Another reachable server has newer data.</exception>
     public async Task<string> RunAsync(CancellationToken stopping)
     {
         string snapshot = layout.Etcd + ".recovery", fresh = layout.Etcd + ".new";
@@ -67,7 +66,7 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         DeleteFolder(fresh);
         await StoreRestore.RunAsync(snapshot, fresh, options.NodeName, peerUrl);
         string former = $"{layout.Etcd}.epoch-{new EpochFile(layout).Read().Number}";
-        // A recovery that was cut off has used the name. Nothing old is deleted.
+        // An interrupted recovery may have used the name. Add a timestamp, because old data is never deleted.
         former += Directory.Exists(former) ? $".{time.GetUtcNow().UtcDateTime:yyyyMMdd'T'HHmmss}" : "";
         Directory.Move(layout.Etcd, former);
         Directory.Move(fresh, layout.Etcd);
@@ -101,7 +100,7 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         }
     }
 
-    /// <summary>Runs this server's member alone, on ports that nobody knows, for as long as it takes to read it.</summary>
+    /// <summary>Takes a snapshot by running this server's etcd member briefly, isolated on ephemeral ports.</summary>
     private async Task<(EtcdStatus Status, DateTimeOffset? LastWrite)> SaveAsync(string snapshot, CancellationToken stopping)
     {
         int client = MachineCheck.FreePort(0), peer = MachineCheck.FreePort(0);
@@ -115,7 +114,7 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
             $"--listen-peer-urls={peers}",
             $"--initial-advertise-peer-urls={peers}", $"--initial-cluster={options.NodeName}={peers}", "--client-cert-auth",
             $"--trusted-ca-file={Pki("etcd-ca.crt")}",
-            // And none for peers: without one no other member answers.
+            // Only the client port gets a certificate: without one for peers, the other members reject this one.
             $"--cert-file={Pki("etcd-server.crt")}", $"--key-file={Pki("etcd-server.key")}",
         ], time, BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)), NullLoggerFactory.Instance, TextWriter.Synchronized(said),
         ending.Token), CancellationToken.None);

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster;
 
-/// <summary>The components that run in this process: started one by one, looked after, stopped in reverse.</summary>
+/// <summary>Starts the components of this process, supervises them, and stops them in reverse order.</summary>
 internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output,
     ILoggerFactory? copies = null) : IAsyncDisposable
 {
@@ -18,8 +18,8 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
     private static readonly TimeSpan LeaseLostAfter = TimeSpan.FromSeconds(10);
     private readonly List<Component> _components = [];
 
-    /// <param name="args">Its flags, asked for at each start: the machine's address may be another one then.</param>
-    /// <param name="startsAgain">Its end is no end of the others: see <see cref="WaitAsync"/>.</param>
+    /// <param name="args">Returns the component's flags. Called at each start, because the machine's address may have changed.</param>
+    /// <param name="startsAgain">True to restart the component when it exits, instead of stopping all. See <see cref="WaitAsync"/>.</param>
     public void Start(string name, ComponentMain main, Func<IReadOnlyList<string>> args, bool startsAgain = false)
     {
         Component component = new(name, main, args, layout, level, time, startsAgain, copies);
@@ -27,7 +27,7 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
         component.Start(NewSeed());
     }
 
-    /// <summary>Does one step of the start, and says how long it took.</summary>
+    /// <summary>Runs one step of the start, and prints how long it took.</summary>
     public async Task StepAsync(string what, Func<Task<string>> work)
     {
         long began = time.GetTimestamp();
@@ -35,7 +35,10 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
         output.WriteLine($"  {what,-34} {time.GetElapsedTime(began).TotalSeconds,6:0.00} s  {detail}");
     }
 
-    /// <summary>For the start. A component that loses its lease on a busy machine is left to <see cref="WaitAsync"/>.</summary>
+    /// <summary>
+    /// Throws if a component has exited during the start. One that lost its lease on a busy machine is restarted by <see cref="WaitAsync"/>
+    /// instead.
+    /// </summary>
     public void ThrowIfEnded()
     {
         if (_components.FirstOrDefault(static c => c.Completion.IsCompleted && !(c.StartsAgain && c.Age > LeaseLostAfter)) is { } ended)
@@ -45,13 +48,12 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
     }
 
     /// <summary>
-    /// Ends when asked to, or with the failure of a component that the rest cannot do without. Scheduler and controllers end by design when
-    /// they lose their lease (a machine that stood still for seconds is enough), so that no two of them act: they are started again, as
-    /// whoever runs upstream's does.
+    /// Supervises the components until cancelled, and throws if an essential one exits. Scheduler and controllers exit by design when they
+    /// lose their leader lease, for which a pause of some seconds is enough. They are restarted, as upstream's would be.
     /// </summary>
-    /// <param name="renew">Called every hour: renews certificates, and starts those again that hold them in memory.</param>
-    /// <param name="look">Called every ten seconds: follows what changed on the machine or in the cluster. After true it is called again in
-    /// a second, because the cluster waits for this machine.</param>
+    /// <param name="renew">Called every hour to renew certificates and restart the components that cache them.</param>
+    /// <param name="look">Called every ten seconds to follow changes of the machine or the cluster. If it returns true, the cluster is
+    /// waiting for this machine, and the next call is after one second.</param>
     public async Task WaitAsync(Func<Task> renew, Func<Task<bool>> look, CancellationToken stopping)
     {
         Task stop = Task.Delay(Timeout.InfiniteTimeSpan, time, stopping);
@@ -77,7 +79,7 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
                 continue;
             }
 
-            Component ended = _components.Find(c => c.Completion == first)!; // one of them ended
+            Component ended = _components.Find(c => c.Completion == first)!; // the completed task is a component's
             if (!ended.StartsAgain)
             {
                 throw ended.Failure();
@@ -89,13 +91,13 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
         }
     }
 
-    /// <summary>Stops some components and starts them again. Containers do not notice.</summary>
+    /// <summary>Restarts the selected components. Containers keep running.</summary>
     public Task RestartAsync(Func<string, bool> which) => RestartAsync((Component c) => which(c.Name));
 
-    /// <summary>Stops some components, does what cannot be done while they run, and starts them again, also when that failed.</summary>
+    /// <summary>Stops the selected components, runs <paramref name="between"/>, and starts them again even if that throws.</summary>
     public Task ReplaceAsync(Func<string, bool> which, Func<Task> between) => RestartAsync(c => which(c.Name), between);
 
-    /// <summary>Starts those again whose flags have changed.</summary>
+    /// <summary>Restarts the components whose flags have changed.</summary>
     public Task RestartOutdatedAsync() => RestartAsync(static (Component c) => c.IsOutdated);
 
     public async Task SayAsync(string line)
@@ -106,7 +108,7 @@ internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimePro
 
     public async ValueTask DisposeAsync()
     {
-        // The reverse of the start: who writes stops before what is written to. Pods ask for names to the end.
+        // Stop in reverse order, so that clients stop before their servers. DNS stops last, because pods keep querying it.
         foreach (Component component in Enumerable.Reverse(_components).OrderBy(static c => c.Name == "dns"))
         {
             await component.StopAsync();

@@ -11,8 +11,8 @@ using Kapell.Cluster.Servers;
 namespace Kapell.Cluster;
 
 /// <summary>
-/// What a server does beside its components: it tells the store's other members and machines that ask where it is, and lets in machines
-/// that were invited as servers.
+/// A server's background tasks: announces its address to the etcd members, answers discovery broadcasts, admits invited servers, and makes
+/// backups.
 /// </summary>
 internal sealed class ServerDuties : IAsyncDisposable
 {
@@ -25,12 +25,12 @@ internal sealed class ServerDuties : IAsyncDisposable
     private readonly CancellationTokenSource _ending = new();
     private readonly Task _running;
 
-    /// <summary>Has an item when a machine has just got the keys.</summary>
+    /// <summary>Signals that a joining server has just received the keys.</summary>
     private readonly Channel<bool> _admitted = Channel.CreateUnbounded<bool>();
 
     public ServerDuties(ClusterLayout layout, ClusterOptions options, Func<string> peerUrl, Func<string, Task> say, TimeProvider time)
     {
-        // Broadcasts reach only a socket on all addresses. A server that is bound to one address must keep it anyway.
+        // Only a socket on the wildcard address receives broadcasts. A server bound to one address cannot move, so it needs no discovery.
         bool answersBroadcasts = options.Durable && options.BindAddress == IPAddress.Any.ToString();
         async Task MarkMachineAsync()
         {
@@ -54,14 +54,14 @@ internal sealed class ServerDuties : IAsyncDisposable
                 { WithVolumes = options.BackupVolumes }.RunAsync(_ending.Token) : Task.CompletedTask);
     }
 
-    /// <summary>This server's own API server, with all rights.</summary>
+    /// <summary>Connects to this server's own API server as administrator.</summary>
     public static KubeClient Connect(ClusterLayout layout, int port, TimeProvider time) => new(new RestConfig
     {
         Server = new UriBuilder(Uri.UriSchemeHttps, "127.0.0.1", port).Uri,
         Authorities = JoinedFile.Authorities(File.ReadAllText(layout.PkiFile("ca.crt"))),
         ClientCertificate = Base.TlsCertificate.FromPemFile(layout.PkiFile("super-admin.crt"), layout.PkiFile("super-admin.key")),
         UserAgent = "kapell-up",
-        Timeout = TimeSpan.FromSeconds(10), // on the loopback: a later answer is none
+        Timeout = TimeSpan.FromSeconds(10), // ample for the loopback
     }, time);
 
     public async ValueTask DisposeAsync()
@@ -85,7 +85,8 @@ internal sealed class ServerDuties : IAsyncDisposable
             try
             {
                 isKnown = await members.AnnounceAsync(peerUrl(), stopping);
-                servers.Write([.. members.Known.Select(u => $"{new Uri(u).Host}:{options.SecurePort}")]); // each server has both
+                // Each etcd member has an API server.
+                servers.Write([.. members.Known.Select(u => $"{new Uri(u).Host}:{options.SecurePort}")]);
                 if (isKnown)
                 {
                     lastKnown = time.GetTimestamp();
@@ -98,7 +99,7 @@ internal sealed class ServerDuties : IAsyncDisposable
             catch (Exception e) when (e is IOException or UnauthorizedAccessException or SocketException)
             {
                 await say($"the addresses of the other servers cannot be found or written down, and it is tried again: {e.Message}");
-                isKnown = true; // at the slower pace
+                isKnown = true; // retry at the slower interval
             }
 
             bool awaitsMember = admittedAt is { } at && time.GetElapsedTime(at) < JoinsWithin;
@@ -111,7 +112,10 @@ internal sealed class ServerDuties : IAsyncDisposable
         }
     }
 
-    /// <summary>Without a majority nobody learns a new address from the store. The members look at these addresses too.</summary>
+    /// <summary>
+    /// Discovers peers by broadcast and saves their URLs for etcd. Without a quorum, members cannot learn new addresses from the member
+    /// list.
+    /// </summary>
     private static async Task FindPeersAsync(ServerSearch search, ClusterLayout layout, string own, CancellationToken stopping)
     {
         IReadOnlyList<ServerNotice> found =

@@ -10,9 +10,8 @@ using Kapell.Etcd.Client;
 namespace Kapell.Cluster;
 
 /// <summary>
-/// Makes sure that this server may act as the member that its disk holds. Three things speak against it: the cluster was recovered without
-/// it (a newer epoch), its disk is an older copy of the member's, or the same member runs elsewhere. <see cref="StartMarks"/> tell the last
-/// two.
+/// Checks that this server may run the etcd member on its disk. It may not if the cluster was recovered without it (a newer epoch), if the
+/// disk is a stale copy, or if the same member runs elsewhere. <see cref="StartMarks"/> detect the last two cases.
 /// </summary>
 internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions options, TimeProvider time)
 {
@@ -27,8 +26,8 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     /// <summary>The <see cref="StartMarks"/> of this disk, the latest first.</summary>
     private string StartsFile => layout.ConfFile("starts");
 
-    /// <summary>Before the store starts. Joins the others anew where this disk may not act.</summary>
-    /// <returns>What was done; null when there was nothing to do.</returns>
+    /// <summary>Checks the disk before etcd starts, and rejoins as a new member if its data is stale.</summary>
+    /// <returns>A message for the user; null if nothing was done.</returns>
     /// <exception cref="UpException">This machine must not run the server.</exception>
     public async Task<string?> PrepareAsync(ComponentPlan plan, CancellationToken stopping)
     {
@@ -69,17 +68,17 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     }
 
     /// <summary>
-    /// The store ended because its disk lacks what it had acknowledged before: the disk was
-    /// restored from an older copy (Kapell.Raft: RaftLog).
+    /// True if etcd exited because its Raft log lacks acknowledged entries, so the disk was restored from an older copy. The text comes
+    /// from RaftLog in Kapell.Raft.
     /// </summary>
     public static bool IsOlderCopy(UpException e) => e.Why.Contains("it has lost acknowledged entries", StringComparison.Ordinal);
 
-    /// <summary>Lets this server join the others anew, while its store stands still.</summary>
+    /// <summary>Rejoins as a new etcd member. The local member must be stopped.</summary>
     public async Task<string> ReplaceOlderCopyAsync(ComponentPlan plan, CancellationToken stopping) =>
         $"the disk is an older copy, which lacks acknowledged writes: this server joins again. Its former store is in "
             + $"{await JoinAgainAsync(plan.PeerUrl, _files.Known, stopping)}";
 
-    /// <summary>Once the store answers: from now on other copies of this disk are older ones.</summary>
+    /// <summary>Writes a new start mark to the disk and to etcd, which makes all other copies of this disk stale.</summary>
     /// <exception cref="EtcdException">The store has no majority.</exception>
     public async Task ClaimAsync(string address, CancellationToken stopping)
     {
@@ -87,16 +86,15 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         await _members.MarkEpochAsync(stopping);
         string now = string.Create(CultureInfo.InvariantCulture,
             $"{RandomNumberGenerator.GetHexString(8, lowercase: true)} at {address}, {time.GetUtcNow().UtcDateTime:yyyy-MM-dd HH:mm:ss}Z");
-        // Before the store has it: a start that is cut off in between is none of a copy.
+        // Write the disk first: with the mark only in etcd, a crash here would make this disk look like a stale copy.
         PrivateFile.WritePublic(StartsFile,
             Encoding.UTF8.GetBytes(string.Concat(StartMarks.With(now, Starts()).Select(static m => m + "\n"))));
         await _members.WriteAsync(StartKey, now, stopping);
         _claimedTerm = term;
     }
 
-    /// <summary>While the server runs.</summary>
-    /// <returns>True when the cluster was recovered elsewhere: <see cref="PrepareAsync"/> has work,
-    /// for which the store must stand still.</returns>
+    /// <summary>Checks a running server for a newer epoch or a newer copy of its disk, and draws a start mark in each new term.</summary>
+    /// <returns>True if the cluster was recovered elsewhere. The caller must stop etcd and call <see cref="PrepareAsync"/>.</returns>
     /// <exception cref="UpException">A copy of this disk was started later.</exception>
     public async Task<bool> IsOutdatedAsync(ComponentPlan plan, CancellationToken stopping)
     {
@@ -125,7 +123,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             }
             catch (EtcdException)
             {
-                // Without a majority there is no new vote either. It is tried again soon.
+                // The write needs a quorum, without which no election succeeds either. The next check retries.
             }
         }
 
@@ -134,8 +132,8 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
 
     private string[] Starts() => File.Exists(StartsFile) ? [.. File.ReadAllLines(StartsFile).Where(static l => l.Length > 0)] : [];
 
-    /// <summary>Takes a new place in the store, and sets the old one aside.</summary>
-    /// <returns>Where it is.</returns>
+    /// <summary>Joins etcd as a new member, and renames the old member's folder.</summary>
+    /// <returns>The new path of the old folder.</returns>
     private async Task<string> JoinAgainAsync(string peerUrl, IReadOnlyList<string> through, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)
@@ -152,7 +150,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             }
             catch (RpcException) when (!stopping.IsCancellationRequested)
             {
-                // The others need a majority for that. This server must not go on as it is, so it waits.
+                // Adding a member needs a quorum. This server must not run on its stale data, so it keeps retrying.
             }
 
             await time.DelayAsync(LookEvery, stopping);

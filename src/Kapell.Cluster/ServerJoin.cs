@@ -15,23 +15,22 @@ using Kapell.Machinery;
 namespace Kapell.Cluster;
 
 /// <summary>
-/// Prepares the data folder of a machine that was invited as a server: the cluster's keys and settings, a range for its pods, and a place
-/// among the store's members. After that <c>kapell up</c> starts it like every other server. Cut off in
-/// between, the same command takes the work up again.
+/// Prepares the data folder of a machine that was invited as a server: the cluster's keys and settings, a pod CIDR, and an etcd membership.
+/// After that <c>kapell up</c> starts it like every other server. Running the same command again resumes an interrupted join.
 /// </summary>
-/// <param name="flags">Of this machine, which its later starts are to know.</param>
-/// <param name="address">Where the other servers reach this machine; empty: the address that it reaches them from.</param>
+/// <param name="flags">This machine's flags, which are saved for later starts.</param>
+/// <param name="address">This machine's address for the other servers; empty to use the source address towards them.</param>
 internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, string nodeName, string address,
     IReadOnlyDictionary<string, string> flags, TimeProvider time)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(60);
 
-    /// <summary>The folder holds all that <c>kapell up</c> needs to start a server of somebody's cluster.</summary>
+    /// <summary>True if the join is complete, so that <c>kapell up</c> can start a server on the folder.</summary>
     public static bool IsDone(ClusterLayout layout) => File.Exists(layout.ConfFile(MemberFiles.SeedName));
 
-    /// <returns>The address of this machine that the others know.</returns>
-    /// <exception cref="UpException">The invitation is not good, or the cluster cannot take a server now.</exception>
+    /// <returns>The address of this machine that the other servers know.</returns>
+    /// <exception cref="UpException">The invitation is invalid, or the cluster cannot add a server now.</exception>
     public async Task<string> RunAsync(CancellationToken stopping)
     {
         MachineCheck.Prepare(layout);
@@ -43,7 +42,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         Dictionary<string, string> kept = new(flags);
         if (own != HostFacts.NodeAddress(""))
         {
-            kept["node-ip"] = own; // a machine with several networks: only this one leads to the others
+            kept["node-ip"] = own; // multi-homed: only this address reaches the other servers
         }
 
         state.Write(layout, kept);
@@ -51,7 +50,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         using ClusterClient client = new(layout, "ca", "super-admin", invitation.Server.Port, invitation.Server.Host);
         await TakeRangeAsync(client, cluster.Settings.ClusterCidr, stopping);
         await JoinStoreAsync(state, own, stopping);
-        // It holds the keys, though encrypted.
+        // Delete the certificate request, because its annotation holds the encrypted keys.
         _ = await client.TryDeleteAsync("/apis/certificates.k8s.io/v1/certificatesigningrequests/" + name, stopping);
         File.Delete(KeyFile);
         return own;
@@ -132,7 +131,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         }
         catch (StatusException e) when (e.Code == 409)
         {
-            // Asked before, and cut off.
+            // An earlier, interrupted join has created the request.
         }
     }
 
@@ -179,7 +178,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
             }
             catch (RpcException) when (!stopping.IsCancellationRequested)
             {
-                // A majority must have been connected for some seconds, which is not so right after another change.
+                // etcd adds a member only after a quorum has been connected for some seconds, so a change just after another is retried.
             }
 
             await time.DelayAsync(LookEvery, stopping);

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>Copies of this server's backups in a bucket, which outlive all machines.</summary>
+/// <summary>Copies this server's backups to an S3 bucket, where they survive the loss of all machines.</summary>
 internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
 {
     private const string KeyIdVariable = "AWS_ACCESS_KEY_ID", SecretVariable = "AWS_SECRET_ACCESS_KEY", RegionVariable = "AWS_REGION";
@@ -16,8 +16,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
     /// <summary>The bucket that gets a copy of each backup. Null: backups are not copied.</summary>
     public Uri? Place => System.IO.File.Exists(File) ? Read().Place : null;
 
-    /// <summary>Remembers the bucket, once it has taken and given back a small file.</summary>
-    /// <exception cref="UpException">It does not.</exception>
+    /// <summary>Saves the bucket's URL and credentials, after a small probe file was written to it, read and deleted.</summary>
+    /// <exception cref="UpException">The probe failed.</exception>
     public async Task SetAsync(Uri place, CancellationToken stopping)
     {
         S3Credentials credentials = FromEnvironment();
@@ -44,10 +44,10 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
 
     public void End() => System.IO.File.Delete(File);
 
-    /// <summary>Copies backups and logs that the bucket lacks or has with another size, and deletes copies that are not kept.</summary>
+    /// <summary>Uploads backups and logs that the bucket lacks or has with another size, and deletes the copies of expired ones.</summary>
     /// <param name="kept">Names of the backups and logs that this server has.</param>
-    /// <exception cref="IOException">The bucket's server refuses.</exception>
-    /// <exception cref="HttpRequestException">It does not answer.</exception>
+    /// <exception cref="IOException">The S3 server returns an error.</exception>
+    /// <exception cref="HttpRequestException">The S3 server is unreachable.</exception>
     public async Task CopyAsync(IReadOnlyList<FileInfo> files, string server, IReadOnlyList<string> kept, CancellationToken stopping)
     {
         (Uri place, S3Credentials credentials) = Read();
@@ -57,11 +57,11 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         foreach (FileInfo file in files.Where(f => !there.Contains((prefix + f.Name, f.Length))))
         {
             await using FileStream source = new(file.FullName, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-            await using FixedLengthStream content = new(source.SafeFileHandle, source.Length); // a log grows meanwhile
+            await using FixedLengthStream content = new(source.SafeFileHandle, source.Length); // a log can grow during the upload
             await bucket.PutAsync(prefix + file.Name, content, stopping);
         }
 
-        // The time in the name tells this server's copies from those of a server whose name begins with the same prefix.
+        // Only a timestamp may follow the prefix: another server's name can begin with the same prefix.
         foreach (string old in there.Where(c => c.Name.StartsWith(prefix, StringComparison.Ordinal)).Select(c => c.Name[prefix.Length..])
             .Where(name => ClusterBackup.TimeOf(name.Replace(BackupLog.Ending, "", StringComparison.Ordinal)) is not null).Except(kept))
         {
@@ -69,7 +69,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    /// <summary>All copies there, also those of other servers.</summary>
+    /// <summary>Lists all copies in the bucket, including those of other servers.</summary>
     /// <inheritdoc cref="CopyAsync"/>
     public async Task<IReadOnlyList<(string Name, long Bytes)>> ListAsync(CancellationToken stopping)
     {
@@ -78,9 +78,9 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         return await bucket.ListAsync(stopping);
     }
 
-    /// <summary>Brings a copy to this machine, which may know nothing of the cluster yet.</summary>
+    /// <summary>Downloads a backup with the credentials from the environment, so this machine needs no cluster state.</summary>
     /// <param name="copy">The bucket's address with the name of the backup.</param>
-    /// <exception cref="UpException">It is not there, or this user may not read it.</exception>
+    /// <exception cref="UpException">The copy does not exist, or access is denied.</exception>
     public async Task FetchAsync(Uri copy, string file, CancellationToken stopping)
     {
         using S3Bucket bucket = Open(new Uri(copy, "."), FromEnvironment());

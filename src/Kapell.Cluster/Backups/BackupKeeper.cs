@@ -9,38 +9,40 @@ namespace Kapell.Cluster.Backups;
 /// </summary>
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Func<string, Task> say, TimeProvider time)
 {
-    private const int KeptMin = 4; // also when the server was off for weeks
+    private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
     private static readonly TimeSpan Every = TimeSpan.FromHours(6);
-    private static readonly TimeSpan Kept = TimeSpan.FromDays(7) + Every; // a moment needs the backup before it
+    private static readonly TimeSpan Kept = TimeSpan.FromDays(7) + Every; // a point-in-time restore needs an earlier backup
     private static readonly TimeSpan LogEvery = TimeSpan.FromSeconds(10);
 
-    /// <summary>Before the first backup of a new cluster, after a failure, and between two copies of the log.</summary>
+    /// <summary>The delay before a new cluster's first backup, after a failed backup, and between two uploads of the log.</summary>
     private static readonly TimeSpan LongPause = TimeSpan.FromMinutes(10);
 
-    /// <summary>The least time between a start or a backup and the next backup.</summary>
+    /// <summary>The minimum time from a start or a backup to the next backup.</summary>
     private static readonly TimeSpan ShortPause = TimeSpan.FromMinutes(1);
 
     private (long Since, TimeSpan Length) _pause = (time.GetTimestamp(), List(layout).Count == 0 ? LongPause : ShortPause);
     private long _copied = time.GetTimestamp();
     private BackupLogWriter? _log;
-    private string? _ended; // the backup whose log cannot go on
+    private string? _ended; // the backup whose log cannot be extended
 
-    /// <summary>Each backup also holds the folders of this machine's local claims.</summary>
+    /// <summary>True if each backup also holds this machine's local-path volumes.</summary>
     public bool WithVolumes { get; init; }
 
-    /// <summary>All logs together; the oldest are deleted first. A log with a quarter of it begins a new backup.</summary>
+    /// <summary>
+    /// Size limit of all backup logs together; the oldest are deleted first. A log with a quarter of this size triggers a new backup.
+    /// </summary>
     public long LogBytesMax { get; init; } = 1L << 30;
 
-    /// <summary>The newest first.</summary>
+    /// <summary>Lists this server's backups, the newest first.</summary>
     public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => ClusterBackup.List(layout.Backups);
 
-    /// <summary>Copies the two newest backups with their logs into the bucket, if there is one.</summary>
+    /// <summary>Uploads the two newest backups with their logs, if a bucket is configured.</summary>
     public static async Task CopyAsync(ClusterLayout layout, string server, TimeProvider time, CancellationToken stopping)
     {
         BackupCopies copies = new(layout, time);
         if (copies.Place is not null && List(layout) is [_, ..] all)
         {
-            // The log of the backup before has grown since its last copy.
+            // The second newest backup is included because its log has grown since the last upload.
             await copies.CopyAsync([.. all.Take(2).SelectMany(WithLog)], server, [.. all.SelectMany(WithLog).Select(static f => f.Name)],
                 stopping);
         }
@@ -55,10 +57,10 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
     }
 
-    /// <summary>Does what is due now.</summary>
+    /// <summary>Extends the newest backup's log, then makes a backup and uploads copies if they are due.</summary>
     public async Task LookAsync(CancellationToken stopping)
     {
-        // A file that a user has named, or one from a clock that was ahead, must not pass for the newest for ever.
+        // Skip files without a timestamp in their name and files from the future: they would sort as the newest for ever.
         FileInfo? newest = List(layout).FirstOrDefault(f => ClusterBackup.TimeOf(f.Name) <= time.GetUtcNow());
         bool isLogged = newest is not null && await ExtendLogAsync(newest, stopping);
         bool isDue = !isLogged || time.GetUtcNow() - ClusterBackup.TimeOf(newest!.Name) >= Every
@@ -134,7 +136,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
     }
 
-    /// <summary>No failure ends the backups.</summary>
+    /// <summary>Runs one backup step and reports its failure, so that no error ends the backup loop.</summary>
     private async Task<bool> TryAsync(string what, Func<Task> work, CancellationToken stopping)
     {
         try

@@ -18,7 +18,7 @@ internal sealed record BackupLogRecord(DateTimeOffset Time, long After, long Rev
 /// <param name="backup">Path of the backup.</param>
 internal sealed class BackupLog(string backup, string phrase)
 {
-    /// <summary>Appended to the name of the backup.</summary>
+    /// <summary>The suffix that turns a backup's file name into that of its log.</summary>
     public const string Ending = ".log";
 
     private const byte Format = 1;
@@ -53,7 +53,7 @@ internal sealed class BackupLog(string backup, string phrase)
         file.Flush(flushToDisk: record.Changes.Count > 0);
     }
 
-    /// <summary>All records in order. A last record that a crash has torn is left out.</summary>
+    /// <summary>Reads all records in order. A last record that was torn by a crash is skipped.</summary>
     /// <param name="after">The revision of the backup.</param>
     /// <exception cref="InvalidDataException">An earlier record is damaged or missing, or the log belongs to another backup.</exception>
     public IEnumerable<BackupLogRecord> Read(long after)
@@ -84,7 +84,7 @@ internal sealed class BackupLog(string backup, string phrase)
         }
     }
 
-    /// <summary>Removes what a crash has torn at the end, so that records can be appended.</summary>
+    /// <summary>Truncates a torn write at the end of the log, so that records can be appended.</summary>
     /// <returns>The last whole record; null for an empty log.</returns>
     public BackupLogRecord? Repair()
     {

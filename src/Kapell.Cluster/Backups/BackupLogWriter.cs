@@ -8,12 +8,12 @@ namespace Kapell.Cluster.Backups;
 /// <summary>Appends the store's changes to the <see cref="BackupLog"/> of one backup.</summary>
 internal sealed class BackupLogWriter
 {
-    /// <summary>A flood of writes is divided into records of about this size, which bounds the memory.</summary>
+    /// <summary>A burst of writes is split into records of about this size, to bound memory use.</summary>
     private const int RecordBytes = 4 << 20;
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    /// <summary>Heartbeats and events: they are most of the writes, and outdated when a cluster is restored.</summary>
+    /// <summary>Key prefixes that are not logged. Leases and events are most of the writes, and are stale after a restore.</summary>
     private static readonly string[] LeftOut = ["/registry/leases/", "/registry/masterleases/", "/registry/events/"];
 
     private readonly ClusterLayout _layout;
@@ -24,7 +24,7 @@ internal sealed class BackupLogWriter
     private readonly ClusterState _state;
     private long _revision;
 
-    /// <exception cref="InvalidDataException">The backup is damaged, or has a former phrase.</exception>
+    /// <exception cref="InvalidDataException">The backup is damaged, or was encrypted with an earlier recovery phrase.</exception>
     public BackupLogWriter(ClusterLayout layout, string backup, int etcdPort, TimeProvider time)
     {
         (_layout, _etcdPort, _time, Backup) = (layout, etcdPort, time, backup);
@@ -37,8 +37,8 @@ internal sealed class BackupLogWriter
 
     public string Backup { get; }
 
-    /// <summary>Appends all changes up to now. Without a store that answers it appends nothing, and the next call catches up.</summary>
-    /// <returns>False when this log cannot go on: changes were compacted away, or the backup lacks keys that later changes need.</returns>
+    /// <summary>Appends all changes up to now. If etcd is unreachable, nothing is appended and the next call catches up.</summary>
+    /// <returns>False if a new backup is needed: revisions were compacted, or the backup lacks keys that decrypt later changes.</returns>
     public async Task<bool> ExtendAsync(CancellationToken stopping)
     {
         if (await _members.OwnStatusAsync(stopping) is not { } own)
@@ -46,7 +46,7 @@ internal sealed class BackupLogWriter
             return true;
         }
 
-        // After the status: a secret up to its revision is encrypted with a key that this server has by now.
+        // Read the keys after the status: every secret up to that revision is encrypted with a key that this server already has.
         if (own.Revision < _revision || !ClusterState.Read(_layout).HasKeysAndEpochOf(_state))
         {
             return false;
@@ -70,7 +70,9 @@ internal sealed class BackupLogWriter
         return true;
     }
 
-    /// <summary>One short watch gets the changes in a few large batches; a lasting one would wake this process for every write.</summary>
+    /// <summary>
+    /// Reads the changes with one short watch, in a few large batches. A long-lived watch would wake this process for every write.
+    /// </summary>
     private async Task CopyAsync(EtcdStatus own, CancellationToken cancellation)
     {
         DateTimeOffset now = _time.GetUtcNow();
@@ -99,7 +101,7 @@ internal sealed class BackupLogWriter
             }
         }
 
-        Append(now, own.Revision, changes); // also without changes: the log's last time is how far a restore reaches
+        Append(now, own.Revision, changes); // even without changes: a restore reaches only up to the last record
     }
 
     /// <returns>The bytes added.</returns>

@@ -5,8 +5,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
-/// The recovery phrase of a cluster: 160 random bits as letters and digits that cannot be taken for one another (Crockford's base 32).
-/// Every backup is encrypted with it, so whoever keeps it apart from the machines can restore the cluster after all of them are lost.
+/// The recovery phrase of a cluster: 160 random bits in Crockford's base 32, which avoids look-alike characters. Every backup is encrypted
+/// with it, so a copy kept off the machines allows a restore after all of them are lost.
 /// </summary>
 internal static class BackupPhrase
 {
@@ -14,7 +14,7 @@ internal static class BackupPhrase
     private const int Length = 32;
     private const int GroupLength = 4;
 
-    /// <summary>Made at the first use. All servers share it.</summary>
+    /// <summary>Returns the phrase, and generates it on first use. All servers share one phrase.</summary>
     public static string Ensure(ClusterLayout layout)
     {
         string file = layout.PkiFile(ClusterLayout.PhraseName);
@@ -26,11 +26,11 @@ internal static class BackupPhrase
         return Show(File.ReadAllText(file).Trim());
     }
 
-    /// <summary>As the file holds it, without dashes.</summary>
+    /// <summary>Generates a phrase in the form of the file, without dashes.</summary>
     public static string New() => RandomNumberGenerator.GetString(Letters, Length);
 
-    /// <summary>As people type it: any case, with or without dashes and blanks, O for 0 and I or L for 1.</summary>
-    /// <returns>Null when it is no phrase.</returns>
+    /// <summary>Normalizes a typed phrase: any case, with or without dashes and blanks, O for 0 and I or L for 1.</summary>
+    /// <returns>Null if the text is not a valid phrase.</returns>
     public static string? Parse(string text)
     {
         string plain = new([.. text.ToUpperInvariant().Where(static c => c is not ('-' or ' ' or '\n' or '\r' or '\t'))

@@ -13,31 +13,29 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>What a backup says of itself.</summary>
+/// <summary>The metadata of a backup, as stored in its <c>about.json</c>.</summary>
 internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string ClusterCidr, bool HasVolumes)
 {
-    /// <summary>A line about the files of volumes that a backup just made does not hold; empty when it holds all.</summary>
+    /// <summary>A warning about volume files that a newly made backup lacks; empty if it is complete.</summary>
     public string LeftOut { get; init; } = "";
 }
 
 /// <summary>
-/// Writes all that makes a cluster into one encrypted file, and makes a server's data folder out of it. Format 1: a <see
-/// cref="SealedFile"/> with a gzip'd tar archive of
-/// <c>about.json</c>, <c>state.json</c> (a <see cref="ClusterState"/>), <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes
-/// it) and, if asked for, the folder
-/// <c>volumes</c>.
+/// Writes a cluster's data, keys and settings into one encrypted file, and restores a server's data folder from it. Format 1: a
+/// <see cref="SealedFile"/> with a gzip'd tar archive of <c>about.json</c>, <c>state.json</c> (a <see cref="ClusterState"/>),
+/// <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes it) and, if asked for, the folder <c>volumes</c>.
 /// </summary>
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
     private const string About = "about.json", State = "state.json", Store = "store.db";
     private const string NameFormat = "yyyyMMdd'T'HHmmss'Z'";
 
-    /// <summary>The end of the names of backups.</summary>
+    /// <summary>The file extension of backups.</summary>
     public const string Ending = ".backup";
 
     public static string NameAt(DateTimeOffset at) => at.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture) + Ending;
 
-    /// <summary>The time in a name of <see cref="NameAt"/>; null for other names.</summary>
+    /// <summary>Parses the timestamp of a file name from <see cref="NameAt"/>; null for other names.</summary>
     public static DateTimeOffset? TimeOf(string name) => DateTimeOffset.TryParseExact(Path.GetFileNameWithoutExtension(name), NameFormat,
         CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset at) ? at : null;
 
@@ -45,7 +43,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     public static IReadOnlyList<FileInfo> List(string folder) => !Directory.Exists(folder) ? []
         : [.. new DirectoryInfo(folder).GetFiles("*" + Ending).OrderByDescending(static f => f.Name, StringComparer.Ordinal)];
 
-    /// <summary>The newest backup of a folder that was made until a moment and that the phrase opens.</summary>
+    /// <summary>Finds a folder's newest backup that was made at or before <paramref name="at"/> and that the phrase decrypts.</summary>
     /// <exception cref="InvalidDataException">The folder has no such backup.</exception>
     public static string Choose(string folder, string phrase, DateTimeOffset at)
     {
@@ -67,7 +65,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             ?? throw new InvalidDataException($"it has no backup from {KubeTime.Format(at)} or before{fault}");
     }
 
-    /// <summary>Reads what precedes the store in a backup.</summary>
+    /// <summary>Reads a backup's metadata and cluster state, which precede the etcd snapshot.</summary>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public static (BackupFacts Facts, ClusterState State) ReadHead(string file, string phrase)
     {
@@ -79,7 +77,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <param name="etcdPort">The store's client port on this machine.</param>
-    /// <param name="withVolumes">The folders of local claims too. Pods may write to them meanwhile.</param>
+    /// <param name="withVolumes">True to include the local-path volumes. Pods may write to them during the backup.</param>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
         string snapshot = file + ".store", partial = file + ".partial";
@@ -94,7 +92,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
                 File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "",
                 withVolumes);
             IReadOnlyList<string> leftOut = await Task.Run(() => Write(partial, snapshot, facts), stopping);
-            File.Delete(file + BackupLog.Ending); // of a former backup with this name
+            File.Delete(file + BackupLog.Ending); // the log of an earlier backup with this name
             File.Move(partial, file, overwrite: true);
             return leftOut.Count == 0 ? facts : facts with
             {
@@ -109,9 +107,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    /// <summary>Fills an empty data folder.</summary>
-    /// <param name="at">The changes in the backup's log up to this moment count; null: none.</param>
-    /// <param name="restoreStore">Is given the file with the store's snapshot, and the changes to apply to it.</param>
+    /// <summary>Restores a backup into an empty data folder.</summary>
+    /// <param name="at">The time up to which the backup's log is replayed; null to replay nothing.</param>
+    /// <param name="restoreStore">Called with the etcd snapshot file and the changes to apply to it.</param>
     /// <returns>The facts, with the time and the revision of the last change that was applied.</returns>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public async Task<BackupFacts> RestoreAsync(string file, string phrase, DateTimeOffset? at, IReadOnlyDictionary<string, string> flags,

@@ -6,11 +6,11 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
-/// Copies objects of one namespace from a cluster that was restored aside into the present one. Objects that are there stay as they are.
-/// Objects that belong to a controller, such as the pods of a Deployment, are not copied: the controller creates them.
+/// Copies objects of one namespace from a temporary cluster, restored from a backup, into the live one. Existing objects are not changed.
+/// Objects that a controller owns, such as the pods of a Deployment, are skipped: the controller recreates them.
 /// </summary>
 /// <param name="from">The restored cluster.</param>
-/// <param name="to">The present one.</param>
+/// <param name="to">The live cluster.</param>
 internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter output)
 {
     /// <summary>Kinds that are not copied, because the cluster's components write them.</summary>
@@ -19,9 +19,9 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
     /// <summary>Kinds that are copied before all others, because pods and controllers refer to them.</summary>
     private static readonly string[] First = ["serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
 
-    /// <param name="kind">A resource or kind; empty: all.</param>
-    /// <param name="name">Of one object; empty: all.</param>
-    /// <returns>How many objects were made.</returns>
+    /// <param name="kind">A resource or kind; empty for all.</param>
+    /// <param name="name">The name of one object; empty for all.</param>
+    /// <returns>The number of objects created.</returns>
     public async Task<int> RunAsync(string ns, string kind, string name, CancellationToken stopping)
     {
         KubeObject space = await from.GetAsync(Resources.Namespaces, new ObjectKey("", ns), stopping);
@@ -55,11 +55,11 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
         }
         catch (StatusException e) when (e.Code == 409)
         {
-            return false; // is there
+            return false; // the object already exists
         }
         catch (StatusException e) when (e.Code == 422 && (json["spec"] as JsonObject)?.Remove("clusterIP") == true)
         {
-            json["spec"]!.AsObject().Remove("clusterIPs"); // another service has its address by now
+            json["spec"]!.AsObject().Remove("clusterIPs"); // another service has taken the cluster IP
             return await CreateAsync(resource, KubeObject.From(json), ns, stopping);
         }
         catch (StatusException e)
@@ -76,7 +76,7 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
     internal static JsonObject Fresh(JsonObject json)
     {
         json.Remove("status");
-        JsonObject metadata = json["metadata"]!.AsObject(); // every object has it
+        JsonObject metadata = json["metadata"]!.AsObject(); // every object has metadata
         foreach (string field in (string[])["uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink",
             "deletionTimestamp", "deletionGracePeriodSeconds", "ownerReferences"])
         {
@@ -90,7 +90,7 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
 
         if ((string?)json["kind"] == "Job")
         {
-            json["spec"]?.AsObject().Remove("selector"); // names the former job's id, as do the labels of its pods
+            json["spec"]?.AsObject().Remove("selector"); // selector and pod labels hold the old job's uid
             foreach (string label in (string[])["controller-uid", "batch.kubernetes.io/controller-uid"])
             {
                 (json["spec"]?["template"]?["metadata"]?["labels"] as JsonObject)?.Remove(label);
@@ -100,7 +100,7 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
         return json;
     }
 
-    /// <summary>What can be listed in a namespace and created there, each in the version that its group prefers.</summary>
+    /// <summary>Discovers the namespaced resources that support list and create, each in its group's preferred version.</summary>
     private async Task<IReadOnlyList<(GroupVersionResource Resource, string Kind)>> ResourcesAsync(CancellationToken stopping)
     {
         List<(GroupVersionResource, string)> all = [];

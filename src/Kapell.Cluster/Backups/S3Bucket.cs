@@ -6,12 +6,12 @@ using System.Xml.Linq;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>Who may write to a bucket, and the region that signatures name.</summary>
+/// <summary>An S3 access key, and the region for request signatures.</summary>
 internal sealed record S3Credentials(string KeyId, string Secret, string Region);
 
 /// <summary>
-/// A place in a bucket of S3, or of a server that speaks like it, such as MinIO: <c>https://HOST/BUCKET/FOLDER</c>. Requests are signed
-/// with AWS Signature Version 4. The content is not part of the signature, because backups are authenticated by themselves.
+/// A folder in a bucket of S3 or of a compatible server such as MinIO: <c>https://HOST/BUCKET/FOLDER</c>. Requests are signed with AWS
+/// Signature Version 4. The payload is unsigned, because backups use authenticated encryption.
 /// </summary>
 internal sealed class S3Bucket : IDisposable
 {
@@ -24,7 +24,7 @@ internal sealed class S3Bucket : IDisposable
     private readonly S3Credentials _credentials;
     private readonly TimeProvider _time;
 
-    /// <param name="place">Has a bucket; a folder in it may follow.</param>
+    /// <param name="place">A URL whose path is a bucket, optionally followed by a folder.</param>
     public S3Bucket(Uri place, S3Credentials credentials, HttpMessageHandler handler, TimeProvider time)
     {
         string[] path = [.. place.AbsolutePath.Split('/', StringSplitOptions.RemoveEmptyEntries).Select(Uri.UnescapeDataString)];
@@ -35,8 +35,8 @@ internal sealed class S3Bucket : IDisposable
 
     public static bool IsPlace(Uri place) => place.Scheme is "https" or "http" && place.AbsolutePath.Trim('/').Length > 0;
 
-    /// <exception cref="IOException">The server refuses, with what it says.</exception>
-    /// <exception cref="HttpRequestException">No server answers.</exception>
+    /// <exception cref="IOException">The server returns an error, which the message quotes.</exception>
+    /// <exception cref="HttpRequestException">The server is unreachable.</exception>
     public async Task PutAsync(string name, Stream content, CancellationToken stopping)
     {
         using StreamContent body = new(content);
@@ -56,7 +56,7 @@ internal sealed class S3Bucket : IDisposable
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Delete, _folder + name, [], null, stopping);
     }
 
-    /// <summary>Names and sizes, the first thousand in the order of their names.</summary>
+    /// <summary>Lists the names and sizes of the first thousand objects, ordered by name.</summary>
     /// <inheritdoc cref="PutAsync"/>
     public async Task<IReadOnlyList<(string Name, long Bytes)>> ListAsync(CancellationToken stopping)
     {
@@ -102,7 +102,7 @@ internal sealed class S3Bucket : IDisposable
         }
     }
 
-    /// <summary>The header <c>Authorization</c> of a request.</summary>
+    /// <summary>Computes the <c>Authorization</c> header of a request.</summary>
     internal string Sign(string method, string host, string path, string query, string stamp)
     {
         const string Signed = "host;x-amz-content-sha256;x-amz-date";

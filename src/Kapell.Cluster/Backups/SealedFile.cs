@@ -6,10 +6,10 @@ using System.Text;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
-/// Encrypted files of any length. Format 1: the eight bytes <c>KAPELLS1</c>, 16 bytes of salt, then pieces: four bytes with the length of
-/// the ciphertext (little-endian; the highest bit marks the last piece), 16 bytes of tag, the ciphertext. Each piece has AES-256-GCM with
-/// its number as the nonce and its first four bytes as additional data, so that none can be left out, exchanged or cut off without notice.
-/// The key is HKDF-SHA256 of the phrase and the salt.
+/// Encrypted files of any length. Format 1: the eight bytes <c>KAPELLS1</c>, 16 bytes of salt, then chunks: four bytes with the length of
+/// the ciphertext (little-endian; the highest bit marks the last chunk), 16 bytes of tag, the ciphertext. Each chunk uses AES-256-GCM with
+/// its number as the nonce and its first four bytes as additional data, so that dropping, reordering and truncation are detected. The key
+/// is HKDF-SHA256 of the phrase and the salt.
 /// </summary>
 internal static class SealedFile
 {
@@ -21,7 +21,7 @@ internal static class SealedFile
     private static ReadOnlySpan<byte> Magic => "KAPELLS1"u8;
 
     /// <summary>
-    /// What is written to the stream goes encrypted into the other one, which is complete after <see cref="Stream.Dispose()"/>.
+    /// Returns a stream that encrypts into <paramref name="to"/>. The output is complete after <see cref="Stream.Dispose()"/>.
     /// </summary>
     public static Stream Write(Stream to, string phrase)
     {
@@ -31,7 +31,7 @@ internal static class SealedFile
         return new Writer(to, KeyOf(phrase, salt));
     }
 
-    /// <exception cref="InvalidDataException">It is no such file.</exception>
+    /// <exception cref="InvalidDataException">The stream does not begin with the header of this format.</exception>
     public static Stream Read(Stream from, string phrase)
     {
         byte[] head = new byte[Magic.Length + SaltBytes];
@@ -167,7 +167,7 @@ internal static class SealedFile
         }
     }
 
-    /// <summary>What streams need that go in one direction.</summary>
+    /// <summary>Base class of the unseekable streams, which either read or write.</summary>
     private abstract class OneWayStream : Stream
     {
         public override bool CanRead => false;
@@ -182,7 +182,7 @@ internal static class SealedFile
 
         public override void Flush()
         {
-            // Pieces are written when they are full.
+            // A chunk is written only when it is full, or on disposal.
         }
 
         public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));

@@ -9,8 +9,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
-/// The folders of local claims in a backup's tar archive, with owners, modes and symbolic links. Pods change them while they are read, so
-/// no link is followed and no size is trusted twice. Sockets, pipes and devices are left out.
+/// Archives and extracts the local-path volumes of a backup, with owners, modes and symbolic links. Pods change the files while they are
+/// read, so links are not followed and each size is read only once. Sockets, pipes and devices are skipped.
 /// </summary>
 /// <param name="root">The folder of all volumes.</param>
 [SupportedOSPlatform("linux")]
@@ -34,7 +34,7 @@ internal sealed class VolumeArchive(string root)
         return leftOut;
     }
 
-    /// <summary>Ignores entries outside of the volumes. <see cref="Complete"/> must follow the last one.</summary>
+    /// <summary>Extracts one entry, unless its path is outside the volumes. Call <see cref="Complete"/> after the last entry.</summary>
     public async Task ExtractAsync(TarEntry entry)
     {
         string path = entry.Name.StartsWith(Prefix, StringComparison.Ordinal) ? Path.GetFullPath(entry.Name[Prefix.Length..], root) : "";
@@ -44,7 +44,7 @@ internal sealed class VolumeArchive(string root)
         }
 
         path = Path.TrimEndingDirectorySeparator(path);
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!); // it lies below the root
+        Directory.CreateDirectory(Path.GetDirectoryName(path)!); // a path below the root has a parent
         switch (entry.EntryType)
         {
             case TarEntryType.SymbolicLink:
@@ -62,7 +62,7 @@ internal sealed class VolumeArchive(string root)
         File.SetUnixFileMode(path, entry.Mode); // after the owner, whose change clears the setuid and setgid bits
     }
 
-    /// <summary>Makes the symbolic links, last, so that no file is written through one.</summary>
+    /// <summary>Creates the symbolic links. Creating them last ensures that no file is extracted through a link.</summary>
     public void Complete()
     {
         foreach ((string path, TarEntry entry) in _links)
@@ -74,7 +74,7 @@ internal sealed class VolumeArchive(string root)
 
     private static void SetOwner(string path, TarEntry entry)
     {
-        using SafeFileHandle parent = FileCalls.OpenFolder(Path.GetDirectoryName(path)!); // it lies below the root
+        using SafeFileHandle parent = FileCalls.OpenFolder(Path.GetDirectoryName(path)!); // a path below the root has a parent
         using SafeFileHandle file = FileCalls.OpenName(parent, FileCalls.Name(Path.GetFileName(path)));
         FileCalls.ChangeOwner(file, entry.Uid, entry.Gid);
     }

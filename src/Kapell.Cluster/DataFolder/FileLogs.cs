@@ -7,10 +7,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>
-/// A log file per component, one line an entry, turned over once at 32 MiB. Lines are written by the caller, under a lock. A line that
-/// cannot be written, on a full disk say, is counted and not thrown at who logs: the work goes on, and the log says later what it lacks.
+/// The log file of one component: one line per entry, rotated at 32 MiB with one old file kept. The calling thread writes, under a lock. A
+/// failed write, such as on a full disk, does not throw: it is counted, and a later line reports how many were lost.
 /// </summary>
-/// <param name="copies">Gets each entry too, in a category that begins with the file's name: <c>scheduler.CATEGORY</c>.</param>
+/// <param name="copies">Also receives each entry, in a category that begins with the file's name: <c>scheduler.CATEGORY</c>.</param>
 internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, ILoggerFactory? copies = null) : ILoggerFactory
 {
     private const long BytesMax = 32 << 20;

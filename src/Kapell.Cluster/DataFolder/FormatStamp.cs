@@ -6,24 +6,26 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>
-/// Says in the data folder what a program must know to read all of it. A program that knows less
-/// refuses to start, where it would hide or lose something.
+/// The format version of the data folder. An older program refuses to start on a newer format, because it could hide or lose data.
 /// </summary>
 /// <remarks>Raise <see cref="Known"/> with every change that an older program would misread. A new field
 /// that it only ignores needs no new number.</remarks>
 internal static class FormatStamp
 {
-    /// <summary>1: secrets are encrypted (pki/encryption.yaml), a node's range and flags are kept (conf).</summary>
+    /// <summary>
+    /// The newest format that this program reads. Format 1: secrets are encrypted (pki/encryption.yaml), and the node's pod CIDR and flags
+    /// are saved (conf).
+    /// </summary>
     public const int Known = 1;
 
-    /// <summary>Before anything in the folder is read or written.</summary>
-    /// <param name="version">This program's.</param>
-    /// <exception cref="UpException">A newer program has written there.</exception>
+    /// <summary>Checks the folder's format. Call it before anything else in the folder is read or written.</summary>
+    /// <param name="version">This program's version.</param>
+    /// <exception cref="UpException">The folder has a newer format, or the stamp is damaged.</exception>
     public static void Check(ClusterLayout layout, string version)
     {
         if (!File.Exists(layout.FormatFile))
         {
-            return; // older than the stamp: every program since then reads it
+            return; // the folder predates the stamp, so every program can read it
         }
 
         try
@@ -45,7 +47,7 @@ internal static class FormatStamp
         }
     }
 
-    /// <summary>Once the folder is this program's.</summary>
+    /// <summary>Stamps the folder with this program's format and version. The caller holds the instance lock.</summary>
     public static void Write(ClusterLayout layout, string version) => PrivateFile.WritePublic(
         layout.FormatFile, Encoding.UTF8.GetBytes(new JsonObject { ["format"] = Known, ["program"] = version }.ToJsonString() + "\n"));
 }

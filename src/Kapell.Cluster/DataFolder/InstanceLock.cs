@@ -1,6 +1,6 @@
 namespace Kapell.Cluster.DataFolder;
 
-/// <summary>Holds a data folder for one running kapell, by an advisory lock that the kernel drops when the process dies.</summary>
+/// <summary>Locks a data folder for one running kapell, with an advisory lock that the kernel drops when the process dies.</summary>
 internal sealed class InstanceLock : IDisposable
 {
     private readonly FileStream _file;
@@ -12,7 +12,7 @@ internal sealed class InstanceLock : IDisposable
         _pidFile = pidFile;
     }
 
-    /// <exception cref="UpException">Another process holds it.</exception>
+    /// <exception cref="UpException">Another process holds the lock, or the folder cannot be written.</exception>
     public static InstanceLock Take(ClusterLayout layout)
     {
         try
@@ -40,7 +40,7 @@ internal sealed class InstanceLock : IDisposable
         }
     }
 
-    /// <summary>The process that holds the folder now, or null.</summary>
+    /// <summary>The id of the process that holds the lock: null if the folder is not locked, 0 if the id is unknown.</summary>
     public static int? Holder(ClusterLayout layout)
     {
         if (!File.Exists(layout.LockFile))
@@ -50,7 +50,7 @@ internal sealed class InstanceLock : IDisposable
 
         try
         {
-            // Reading is enough to see a lock, and all that users may do who did not start the cluster.
+            // Read access is enough to detect the lock, and users other than the cluster's owner have no more.
             using FileStream probe = new(layout.LockFile, FileMode.Open, FileAccess.Read, FileShare.None);
             return null;
         }

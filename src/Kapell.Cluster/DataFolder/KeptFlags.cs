@@ -6,21 +6,21 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>
-/// The flags that a cluster was last started with, so that the next start needs none. A flag that is given changes its value.
+/// The flags that a cluster was last started with, so that the next start needs none. A flag on the command line overrides the saved value.
 /// </summary>
 internal sealed class KeptFlags(ClusterLayout layout)
 {
     public string Path => layout.ConfFile("up.json");
 
-    /// <returns>Name and text of each flag; none for a new folder.</returns>
-    /// <exception cref="UpException">The file is damaged, or closed to this user.</exception>
+    /// <returns>The value of each flag by name; empty for a new folder.</returns>
+    /// <exception cref="UpException">The file is damaged, or this user may not read it.</exception>
     public IReadOnlyDictionary<string, string> Read()
     {
         try
         {
             if (!File.Exists(Path))
             {
-                // An older data folder has no such file.
+                // Data folders of older releases lack the file: recover the node's name from its kubeconfig.
                 return !File.Exists(layout.JoinedFile) && NodeKubeconfig.NodeName(layout) is { } name
                     ? new Dictionary<string, string> { ["node-name"] = name } : new Dictionary<string, string>();
             }

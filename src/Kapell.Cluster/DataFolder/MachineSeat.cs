@@ -5,8 +5,8 @@ using Kapell.Base;
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>
-/// Names the place where a node runs: the machine, its present start, its network and the data folder. A clone of the machine, or a copy of
-/// the folder, is another place.
+/// Identifies where a node runs, by machine id, boot id, network namespace and data folder. A clone of the machine or a copy of the folder
+/// gets another identity.
 /// </summary>
 internal static class MachineSeat
 {
@@ -16,7 +16,7 @@ internal static class MachineSeat
         return $"{Hash(Read("/etc/machine-id"))}-{Hash(Read("/proc/sys/kernel/random/boot_id") + network + layout.DataDir)}";
     }
 
-    /// <summary>True for two places on one machine, also when it was started anew between them.</summary>
+    /// <summary>True if two identities have the same machine id, even across a reboot.</summary>
     public static bool IsSameMachine(string seat, string other) => seat.Split('-')[0] == other.Split('-')[0];
 
     /// <summary>The network namespace of a process, such as <c>net:[4026531840]</c>; empty when it cannot be seen.</summary>
@@ -28,7 +28,7 @@ internal static class MachineSeat
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return ""; // the process is gone, or another user's
+            return ""; // the process has exited, or belongs to another user
         }
     }
 

@@ -2,22 +2,22 @@ using Kapell.Base;
 
 namespace Kapell.Cluster.DataFolder;
 
-/// <summary>Small files of the data folder, whole or not at all. Secrets have mode 0600 from the first byte.</summary>
+/// <summary>Writes small files of the data folder atomically. Secrets have mode 0600 from the first byte.</summary>
 internal static class PrivateFile
 {
     private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode Everybody = Owner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
-    /// <param name="durable">False: it may be lost when the machine goes down.</param>
+    /// <param name="durable">False skips fsync, so a crash of the machine may lose the file.</param>
     public static void Write(string path, ReadOnlySpan<byte> content, bool durable = true) => Write(path, content, Owner, durable);
 
-    /// <summary>For what is no secret, such as certificates: every user of the machine may read it.</summary>
+    /// <summary>Writes a world-readable file, such as a certificate.</summary>
     public static void WritePublic(string path, ReadOnlySpan<byte> content, bool durable = true) =>
         Write(path, content, Everybody, durable);
 
     public static void Publish(string path) => SetMode(path, Everybody);
 
-    /// <summary>On Windows a file or folder has the access rules of the folder that it lies in.</summary>
+    /// <summary>Sets the Unix mode. Does nothing on Windows, where files inherit the ACL of their folder.</summary>
     public static void SetMode(string path, UnixFileMode mode)
     {
         if (!OperatingSystem.IsWindows())
@@ -37,7 +37,7 @@ internal static class PrivateFile
             file.Flush(flushToDisk: durable);
         }
 
-        SetMode(partial, mode); // a umask may have taken more away
+        SetMode(partial, mode); // the umask may have cleared bits
         File.Move(partial, path, overwrite: true);
     }
 }

@@ -1,16 +1,18 @@
 namespace Kapell.Cluster.DataFolder;
 
-/// <summary>The room on the disk of the cluster's store. When it is gone, the store takes no new objects.</summary>
+/// <summary>The free space on etcd's disk. When the disk is full, etcd accepts no new objects.</summary>
 internal sealed record StoreRoom(string Folder, long FreeBytes, long TotalBytes)
 {
     private const long LowMin = 512L << 20;
     private const long LowMax = 5L << 30;
     private const double LowShare = 0.05;
 
-    /// <summary>A twentieth of the disk is left, but no more than 5 GiB: of a large disk that is days away.</summary>
+    /// <summary>
+    /// True if less than 5% of the disk is free. The threshold is between 512 MiB and 5 GiB: 5% of a large disk lasts for days.
+    /// </summary>
     public bool IsLow => FreeBytes < Math.Clamp((long)(TotalBytes * LowShare), LowMin, LowMax);
 
-    /// <summary>What there is to say when it is low, with the next step.</summary>
+    /// <summary>The warning for low disk space, with the remedy.</summary>
     public string Warning =>
         $"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, the cluster takes no new objects. "
         + "Make room there: kubectl delete what is not needed, or enlarge the disk";

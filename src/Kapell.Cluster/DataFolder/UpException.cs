@@ -1,8 +1,8 @@
 namespace Kapell.Cluster.DataFolder;
 
-/// <summary>Why the cluster cannot be brought up, and the next step for the person who asked.</summary>
+/// <summary>A failure of a cluster command, with the reason and the next step for the user.</summary>
 internal sealed class UpException(string why, string nextStep) : Exception(why + "\n  next: " + nextStep)
 {
-    /// <summary>The reason alone, for who knows a better next step.</summary>
+    /// <summary>The reason without the next step, for callers that suggest a better one.</summary>
     public string Why { get; } = why;
 }

@@ -3,7 +3,8 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Cluster.Joining;
 
-/// <summary>Names an authority by its public key, <c>sha256:HEX</c>, as kubeadm does (cmd/kubeadm/app/util/pubkeypin).</summary>
+/// <summary>Identifies a CA by the hash of its public key, <c>sha256:HEX</c>, as kubeadm does.</summary>
+/// <remarks>Kubernetes: cmd/kubeadm/app/util/pubkeypin</remarks>
 internal static class AuthorityHash
 {
     private const string Prefix = "sha256:";

@@ -1,6 +1,6 @@
 namespace Kapell.Cluster.Joining;
 
-/// <summary>What a machine knows of the cluster that it joins, once the cluster has proved who it is.</summary>
+/// <summary>The result of token discovery: the verified address, CAs and settings of the cluster to join.</summary>
 /// <param name="Server">The API server, as <c>https://HOST:PORT</c>.</param>
-/// <param name="AuthorityPem">The authorities of the cluster's certificates, one or more.</param>
+/// <param name="AuthorityPem">The cluster's CA certificates, one or more.</param>
 internal sealed record ClusterFacts(string Server, string AuthorityPem, NodeSettings Settings);

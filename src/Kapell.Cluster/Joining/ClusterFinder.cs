@@ -12,8 +12,8 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>
-/// What a joining machine does first: it asks a server that it does not know for the description of the cluster, and believes it only when
-/// the token has signed it. Then it asks again over a connection that the authority in the description vouches for.
+/// Token discovery for a joining machine. Reads the ConfigMap cluster-info without TLS verification and checks its signature with the
+/// bootstrap token. Then reads it again over a connection that is verified with the CA in it.
 /// </summary>
 internal static class ClusterFinder
 {
@@ -21,8 +21,8 @@ internal static class ClusterFinder
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10);
 
     /// <param name="server">The API server, <c>https://HOST:PORT</c>.</param>
-    /// <param name="token"><c>ID.SECRET</c>.</param>
-    /// <param name="authorityHash"><c>sha256:HEX</c> of the authority's public key. Empty: whoever has the token is believed.</param>
+    /// <param name="token">The bootstrap token, <c>ID.SECRET</c>.</param>
+    /// <param name="authorityHash"><c>sha256:HEX</c> of the CA's public key. Empty: any CA that the token signs is trusted.</param>
     /// <exception cref="UpException">The cluster cannot be reached, does not know the token, or is another one.</exception>
     public static async Task<ClusterFacts> FindAsync(Uri server, string token, string authorityHash, TimeProvider time,
         CancellationToken stopping)
@@ -45,7 +45,7 @@ internal static class ClusterFinder
         X509Certificate2Collection authorities = Authorities(Checked(said, word, place), place);
         if (authorityHash.Length > 0)
         {
-            // Others beside it may be somebody's who has got hold of a token.
+            // Trust only the CA that the hash names: an attacker with a stolen token could have published others.
             authorities = [.. authorities.Where(a => AuthorityHash.Names(authorityHash, a))];
             if (authorities.Count == 0)
             {
@@ -60,7 +60,7 @@ internal static class ClusterFinder
         return new ClusterFacts(place, Authorities(info, place).ExportCertificatePems() + "\n", settings);
     }
 
-    /// <summary>The description, if it is genuine.</summary>
+    /// <summary>Returns cluster-info if the token's signature on it is valid, and throws otherwise.</summary>
     private static KubeObject Checked(KubeObject info, BootstrapToken token, string server) => ClusterInfo.IsSigned(info, token) switch
     {
         true => info,
@@ -69,7 +69,7 @@ internal static class ClusterFinder
         null => throw new UpException($"the cluster at {server} does not know token {token.Id}, or its time is over", InviteAgain),
     };
 
-    /// <summary>The authorities that the description of a cluster names.</summary>
+    /// <summary>Parses the CA certificates in cluster-info.</summary>
     public static X509Certificate2Collection Authorities(KubeObject info, string server)
     {
         X509Certificate2Collection authorities = [];
@@ -104,7 +104,7 @@ internal static class ClusterFinder
         }
         catch (StatusException e) when (e.Code is 401 or 403 or 404)
         {
-            // Without an invitation nobody may even ask.
+            // cluster-info and anonymous access to it exist only after the first kapell invite.
             throw new UpException($"the cluster at {server} invites nobody: {e.Message}", InviteAgain);
         }
         catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.SecureConnectionError && !config.InsecureSkipTlsVerify)

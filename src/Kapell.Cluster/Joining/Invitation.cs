@@ -14,24 +14,24 @@ using Kapell.Core.Tokens;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>
-/// Makes what a machine needs to join the cluster of a data folder: the public description of the cluster, the rights of those who join,
-/// and a new token.
+/// Creates what a machine needs to join the cluster of a data folder: the ConfigMap cluster-info, the RBAC rules for joining, and a new
+/// bootstrap token.
 /// </summary>
 internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSettings settings, TimeProvider time)
 {
     private const string TokenLetters = "abcdefghijklmnopqrstuvwxyz0123456789";
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(8); // of an API server on this machine, which may be busy
+    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(8); // how long a busy local API server may fail to answer
 
-    /// <summary>How long controllers and API server may take until the token is good.</summary>
+    /// <summary>How long to wait for the controllers and the API server to make the token usable.</summary>
     public TimeSpan PatienceMax { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>It makes one machine a server, and not any number of them worker nodes.</summary>
+    /// <summary>True if the token admits one server; false if it admits any number of worker nodes.</summary>
     public bool IsForServer { get; init; }
 
-    /// <param name="server">Where the other machine finds the API server; null for the address of this node.</param>
-    /// <param name="life">How long the token is good.</param>
-    /// <exception cref="UpException">The cluster did not take it, or the address cannot be used.</exception>
+    /// <param name="server">The API server's URL for the other machine; null for the address of this node.</param>
+    /// <param name="life">The lifetime of the token.</param>
+    /// <exception cref="UpException">The API server refused a write, or the address cannot be used.</exception>
     public async Task<JoinCommandLine> MakeAsync(Uri? server, TimeSpan life, CancellationToken stopping)
     {
         using ClusterClient client = new(layout, "ca", "super-admin", securePort);
@@ -67,7 +67,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
     }
 
     /// <summary>
-    /// The address that the API server gives to pods is the node's. Of several servers it is the one that this machine's certificate names.
+    /// Finds this node's API server among the endpoints of the service <c>kubernetes</c>: the address that its certificate names.
     /// </summary>
     private async Task<Uri> NodeServerAsync(ClusterClient client, X509Certificate2 own, CancellationToken stopping)
     {
@@ -103,7 +103,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         }
     }
 
-    /// <summary>An authority that was renewed stands before those from which certificates are still in use.</summary>
+    /// <summary>Finds the CA that issued a certificate. After a renewal that need not be the first CA in the file.</summary>
     private static X509Certificate2 SignerOf(X509Certificate2 certificate, string authorities)
     {
         X509Certificate2Collection all = [];
@@ -114,7 +114,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             ?? all[0];
     }
 
-    /// <summary>As kubeadm writes it: one cluster without a name, and no user.</summary>
+    /// <summary>The kubeconfig in cluster-info, as kubeadm writes it: one cluster without a name, and no user.</summary>
     private static string Description(Uri server, string authorities) => $"""
         apiVersion: v1
         kind: Config
@@ -127,8 +127,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         """;
 
     /// <summary>
-    /// Makes the description, or writes it again when the cluster has changed. Signatures of a text
-    /// that changed are made anew by their controller.
+    /// Creates cluster-info, or updates it if the cluster has changed. The bootstrap signer controller then signs it again.
     /// </summary>
     private async Task<string?> EnsureInfoAsync(ClusterClient client, string description, CancellationToken stopping)
     {
@@ -145,7 +144,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             metadata.Remove("resourceVersion"); // signatures may have been added since
             foreach (string order in (string[])[KeyUsers.StepKey, ProgramFollower.OrderKey])
             {
-                wanted[order] = there["data"]?[order]?.DeepClone(); // for nodes, while keys or programs are exchanged
+                wanted[order] = there["data"]?[order]?.DeepClone(); // keep the orders of a key rotation or upgrade
             }
 
             there["data"] = new JsonObject(wanted.Where(static w => w.Value is not null).Select(
@@ -179,7 +178,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         return made ? null : text;
     }
 
-    /// <summary>Does what the other machine will do first, until that works.</summary>
+    /// <summary>Retries token discovery, as the joining machine will run it, until it succeeds.</summary>
     private async Task UntilGoodAsync(BootstrapToken token, string hash, CancellationToken stopping)
     {
         Uri here = new($"https://127.0.0.1:{securePort}");
@@ -199,7 +198,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             }
             catch (UpException)
             {
-                // The controller has not signed yet, or the API server does not know the new rights yet.
+                // The bootstrap signer has not signed yet, or the authorizer has not seen the new bindings yet.
             }
 
             await time.DelayAsync(LookEvery, stopping);

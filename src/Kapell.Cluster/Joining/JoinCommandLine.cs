@@ -1,11 +1,11 @@
 namespace Kapell.Cluster.Joining;
 
-/// <summary>What somebody types on the machine that is to join.</summary>
-/// <param name="Token"><c>ID.SECRET</c>.</param>
-/// <param name="SecretName">Where the cluster keeps the token, in kube-system.</param>
+/// <summary>The <c>kapell join</c> command for the machine that is to join.</summary>
+/// <param name="Token">The bootstrap token, <c>ID.SECRET</c>.</param>
+/// <param name="SecretName">The name of the token's Secret in kube-system.</param>
 internal sealed record JoinCommandLine(string Server, string Token, string AuthorityHash, string SecretName, DateTimeOffset Expires)
 {
-    /// <summary>The machine becomes a server, not a worker node.</summary>
+    /// <summary>True if the machine joins as a server, false if as a worker node.</summary>
     public bool IsForServer { get; init; }
 
     public override string ToString() =>

@@ -1,5 +1,5 @@
 namespace Kapell.Cluster.Joining;
 
-/// <summary>What <c>kapell invite</c> printed: where the cluster is, and what proves both sides to each other.</summary>
-/// <param name="AuthorityHash">Empty: whoever signs with the token is believed.</param>
+/// <summary>The arguments that <c>kapell invite</c> printed: the API server's URL, the bootstrap token and the CA hash.</summary>
+/// <param name="AuthorityHash">Empty: any CA that the token signs is trusted.</param>
 internal sealed record JoinRequest(Uri Server, string Token, string AuthorityHash);

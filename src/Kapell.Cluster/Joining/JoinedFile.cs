@@ -8,7 +8,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Joining;
 
-/// <summary>What a joined node keeps of its cluster, so that it starts again without an invitation.</summary>
+/// <summary>The cluster's address, CAs and settings as a worker node saves them, so that it restarts without an invitation.</summary>
 internal sealed class JoinedFile(ClusterLayout layout)
 {
     public string Path => layout.JoinedFile;
@@ -20,7 +20,7 @@ internal sealed class JoinedFile(ClusterLayout layout)
         return authorities;
     }
 
-    /// <returns>Null when this machine has not joined, or a start was cut off before it knew the cluster.</returns>
+    /// <returns>Null if this machine has not joined, or its join was interrupted before discovery.</returns>
     public ClusterFacts? Read()
     {
         if (!File.Exists(Path) || !File.Exists(layout.PkiFile("ca.crt")))
@@ -41,7 +41,7 @@ internal sealed class JoinedFile(ClusterLayout layout)
         }
     }
 
-    /// <summary>The flags that the node was last started with, as name and text.</summary>
+    /// <summary>The flags that the node was last started with, by name.</summary>
     public IReadOnlyDictionary<string, string> ReadFlags()
     {
         if (!File.Exists(Path))
@@ -55,7 +55,7 @@ internal sealed class JoinedFile(ClusterLayout layout)
             Dictionary<string, string> flags = new(file.RootElement.TextMap("flags"));
             if (!flags.ContainsKey("node-name") && NodeKubeconfig.NodeName(layout) is { } node)
             {
-                flags["node-name"] = node; // an older file has only what was given
+                flags["node-name"] = node; // older releases saved only explicit flags
             }
 
             return flags;

@@ -11,8 +11,8 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>
-/// The two certificates of a node that joined: one to be known by, one to serve with. The cluster signs them on request, the first time for
-/// somebody with a join token and later for the node itself. The keys never leave this machine.
+/// The client and serving certificates of a worker node. The cluster issues them through CertificateSigningRequests, authenticated first by
+/// a bootstrap token and later by the node itself. The private keys never leave this machine.
 /// </summary>
 internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, TimeProvider time)
 {
@@ -22,27 +22,27 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(60);
 
-    /// <summary>False when there is none, when it is another node's, when it has expired, or when another cluster signed it.</summary>
+    /// <summary>False if the certificate is missing, expired, issued to another node, or signed by another CA.</summary>
     public bool IsGood(string name, string authorityPem) =>
         Read(name) is { } certificate && certificate.NotAfter.ToUniversalTime() > time.GetUtcNow().UtcDateTime
         && certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false) == UserName && IsSignedBy(certificate, authorityPem);
 
-    /// <summary>Why a certificate is not good, for people.</summary>
+    /// <summary>Explains to the user why <see cref="IsGood"/> rejects a certificate.</summary>
     public string FaultOf(string name) => Read(name) is not { } certificate ? "it is missing or damaged"
         : certificate.NotAfter.ToUniversalTime() <= time.GetUtcNow().UtcDateTime
         ? $"it expired on {certificate.NotAfter.ToUniversalTime():yyyy-MM-dd}"
         : "another authority signed it";
 
-    /// <summary>Two thirds of its life are over.</summary>
+    /// <summary>True if two thirds of the certificate's lifetime have passed, so that it is due for renewal.</summary>
     public bool IsOld(string name) => Read(name) is { } certificate
         && time.GetUtcNow().UtcDateTime > certificate.NotAfter.ToUniversalTime() - ((certificate.NotAfter - certificate.NotBefore) / 3);
 
     /// <summary>The host names and addresses that a certificate is for.</summary>
     public IReadOnlyList<string> NamesOf(string name) => Read(name) is { } certificate ? CertificateNames.Of(certificate) : [];
 
-    /// <param name="client">Who asks: a holder of a join token, or this node.</param>
-    /// <param name="names">Host names and addresses, for a certificate to serve with.</param>
-    /// <exception cref="UpException">The cluster refuses, or nobody approves in time.</exception>
+    /// <param name="client">Authenticated with a bootstrap token, or as this node.</param>
+    /// <param name="names">Host names and addresses, for a serving certificate.</param>
+    /// <exception cref="UpException">The request is denied, or not approved in time.</exception>
     public async Task RequestAsync(KubeClient client, string name, IReadOnlyList<string> names, CancellationToken stopping)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -61,7 +61,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         KubeObject asked = await client.CreateAsync(Resources.CertificateSigningRequests, "", request, stopping);
         string certificate = await SignedAsync(client, asked.Key, stopping);
         Directory.CreateDirectory(layout.Pki);
-        // The key first: a start that was cut off between the two finds that they do not fit, and asks again.
+        // Write the key first. After a crash between the two writes, the next start detects the mismatch and requests a new pair.
         PrivateFile.Write(layout.PkiFile(name + ".key"), Encoding.ASCII.GetBytes(key.ExportPkcs8PrivateKeyPem() + "\n"));
         PrivateFile.WritePublic(layout.PkiFile(name + ".crt"), Encoding.ASCII.GetBytes(certificate));
     }
@@ -117,7 +117,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
-            return null; // damaged, or key and certificate do not fit: the cluster signs a new one
+            return null; // damaged, or key and certificate do not match: the caller requests a new one
         }
     }
 

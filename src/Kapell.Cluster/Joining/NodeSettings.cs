@@ -4,17 +4,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Joining;
 
-/// <summary>What all nodes of a cluster have in common, and a joining one has to be told.</summary>
+/// <summary>The settings that all nodes of a cluster share, which a joining node reads from cluster-info.</summary>
 internal sealed record NodeSettings
 {
-    /// <summary>Where the ConfigMap cluster-info holds them. No token signs this key.</summary>
+    /// <summary>The key of the settings in the ConfigMap cluster-info. The token's signature does not cover it.</summary>
     public const string FileName = "settings.json";
 
     public required string ClusterCidr { get; init; }
 
     public required string ServiceCidr { get; init; }
 
-    /// <summary>Parts of <see cref="ClusterOptions.Parts"/> that the cluster does without.</summary>
+    /// <summary>The components of <see cref="ClusterOptions.Parts"/> that are disabled in the cluster.</summary>
     public required IReadOnlyList<string> Disabled { get; init; }
 
     public required bool SeccompDefault { get; init; }
@@ -25,7 +25,7 @@ internal sealed record NodeSettings
         ["disabled"] = new JsonArray([.. Disabled.Select(static d => (JsonNode)d)]), ["seccompDefault"] = SeccompDefault,
     }.ToJsonString();
 
-    /// <returns>Null for a text that is no JSON object or lacks a range of addresses.</returns>
+    /// <returns>Null if the text is not a JSON object or lacks a CIDR.</returns>
     public static NodeSettings? Read(string json)
     {
         try

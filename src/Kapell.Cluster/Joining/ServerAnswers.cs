@@ -9,12 +9,12 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Joining;
 
-/// <summary>Tells machines of this cluster where this server is, when they ask on the local network (<see cref="ServerSearch"/>).</summary>
-/// <param name="notice">What to say now.</param>
+/// <summary>Answers the discovery broadcasts of this cluster's machines (<see cref="ServerSearch"/>) with this server's address.</summary>
+/// <param name="notice">Returns the server's current addresses.</param>
 internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerNotice> notice, TimeProvider time)
 {
     private const int QuestionBytesMax = 256;
-    private const int AnswersPerSecond = 20; // an answer is longer than a question: a forged sender must not get many
+    private const int AnswersPerSecond = 20; // limits amplification attacks: an answer is longer than a query
     private static readonly TimeSpan RetryAfter = TimeSpan.FromSeconds(10);
 
     public async Task RunAsync(Func<string, Task> say, CancellationToken stopping)
@@ -47,7 +47,7 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
     {
         using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
         socket.Bind(new IPEndPoint(IPAddress.Any, port));
-        byte[] packet = new byte[ushort.MaxValue]; // a longer packet than its buffer would be an error
+        byte[] packet = new byte[ushort.MaxValue]; // a packet longer than the buffer would be a socket error
         long second = time.GetTimestamp();
         for (int answers = 0; ;)
         {
@@ -77,7 +77,7 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
         X509Certificate2Collection authorities = JoinedFile.Authorities(File.ReadAllText(layout.PkiFile("ca.crt")));
         if (!authorities.Any(a => AuthorityHash.Names(cluster, a)))
         {
-            return null; // somebody else's cluster
+            return null; // the query is for another cluster
         }
 
         using X509Certificate2 certificate = TlsCertificate.FromPemFile(layout.PkiFile("apiserver.crt"), layout.PkiFile("apiserver.key"));

@@ -5,18 +5,20 @@ using System.Text;
 
 namespace Kapell.Cluster.Joining;
 
-/// <summary>Where a server is, in its own words: one UDP packet, signed with the key that its API server shows to clients.</summary>
-/// <param name="Name">Of its node.</param>
-/// <param name="ApiServer"><c>ADDRESS:PORT</c>.</param>
-/// <param name="PeerUrl">Where the store's other members reach its member.</param>
+/// <summary>
+/// A server's answer to a discovery broadcast: one UDP packet, signed with the key of its API server's serving certificate.
+/// </summary>
+/// <param name="Name">The server's node name.</param>
+/// <param name="ApiServer">The API server's <c>ADDRESS:PORT</c>.</param>
+/// <param name="PeerUrl">The peer URL of its etcd member.</param>
 internal sealed record ServerNotice(string Name, string ApiServer, string PeerUrl)
 {
     private const string Kind = "kapell-server 1";
-    private const string SignerName = "kube-apiserver"; // nodes have certificates of the same authority, and must not speak for servers
+    private const string SignerName = "kube-apiserver"; // nodes have certificates of the same CA, and must not pose as servers
     private const int Lines = 7;
 
-    /// <param name="nonce">Of the question: an answer is good for one question only.</param>
-    /// <param name="certificate">With its private key.</param>
+    /// <param name="nonce">The nonce of the query, which prevents replay of the answer.</param>
+    /// <param name="certificate">The signing certificate, with its private key.</param>
     public byte[] Seal(string nonce, X509Certificate2 certificate)
     {
         using ECDsa key = certificate.GetECDsaPrivateKey() ?? throw new CryptographicException("the certificate has no ECDSA key");
@@ -25,7 +27,7 @@ internal sealed record ServerNotice(string Name, string ApiServer, string PeerUr
         return Encoding.UTF8.GetBytes($"{text}\n{Convert.ToBase64String(signature)}");
     }
 
-    /// <returns>Null for anything but an answer of one of this cluster's API servers to this question.</returns>
+    /// <returns>Null unless the packet answers this query and is signed by one of this cluster's API servers.</returns>
     public static ServerNotice? Open(ReadOnlySpan<byte> packet, string nonce, X509Certificate2Collection authorities, DateTimeOffset now)
     {
         string text = Encoding.UTF8.GetString(packet);
@@ -48,7 +50,7 @@ internal sealed record ServerNotice(string Name, string ApiServer, string PeerUr
         }
         catch (CryptographicException)
         {
-            return null; // no certificate, or no signature
+            return null; // malformed certificate or signature
         }
     }
 

@@ -7,19 +7,19 @@ using System.Text;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>
-/// Asks the local network where the cluster's servers are, by a UDP broadcast. That helps when all of them have new addresses, such as from
-/// a DHCP server after a power failure: then nobody knows an address of anybody.
+/// Discovers the cluster's servers by UDP broadcast. This is needed when all of them have new addresses, such as from DHCP after a power
+/// failure, so that no saved address works.
 /// </summary>
-/// <param name="port">Where servers listen for the question (<see cref="ServerAnswers"/>): the number of the API server's port.</param>
-/// <param name="networks">Where the question goes.</param>
+/// <param name="port">The UDP port of <see cref="ServerAnswers"/>, which has the number of the API server's port.</param>
+/// <param name="networks">Returns the broadcast addresses.</param>
 internal sealed class ServerSearch(int port, Func<IReadOnlyList<IPAddress>> networks, TimeProvider time)
 {
     public const string Question = "kapell-where 1";
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan ConnectsWithin = TimeSpan.FromSeconds(1);
 
-    /// <summary>The servers that answer within a second.</summary>
-    /// <param name="authorities">Of the cluster. Answers that they do not vouch for do not count.</param>
+    /// <summary>Broadcasts a query, and returns the servers that answer within a second.</summary>
+    /// <param name="authorities">The cluster's CAs. Answers whose signer does not chain to them are ignored.</param>
     public async Task<IReadOnlyList<ServerNotice>> AskAsync(X509Certificate2Collection authorities, CancellationToken stopping)
     {
         string nonce = RandomNumberGenerator.GetHexString(16, lowercase: true);
@@ -34,7 +34,7 @@ internal sealed class ServerSearch(int port, Func<IReadOnlyList<IPAddress>> netw
             }
             catch (SocketException)
             {
-                // This network is down. Others may lead to a server.
+                // A send fails if its network is down; try the remaining ones.
             }
         }
 
@@ -59,7 +59,7 @@ internal sealed class ServerSearch(int port, Func<IReadOnlyList<IPAddress>> netw
         }
     }
 
-    /// <summary>True when one of these takes a connection.</summary>
+    /// <summary>True if any of the servers accepts a TCP connection within a second.</summary>
     /// <param name="servers">Each as <c>ADDRESS:PORT</c>.</param>
     public async Task<bool> AnyAcceptsAsync(IReadOnlyList<string> servers, CancellationToken stopping)
     {

@@ -9,11 +9,11 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Keys;
 
-/// <summary>One certificate of a cluster, for people.</summary>
-/// <param name="Fault">Why it cannot be read; empty when it can.</param>
+/// <summary>The expiry date of one certificate, for display.</summary>
+/// <param name="Fault">Why the certificate cannot be read; empty if it can.</param>
 internal sealed record CertificateFacts(string Machine, string Name, DateTime Until, string Fault);
 
-/// <summary>The certificates in this server's folder, and those that the other machines show to their callers.</summary>
+/// <summary>Lists the certificates in this server's folder, and those that the other machines present in TLS handshakes.</summary>
 internal sealed class CertificateList(ClusterLayout layout, TimeProvider time)
 {
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(3);
@@ -40,7 +40,7 @@ internal sealed class CertificateList(ClusterLayout layout, TimeProvider time)
         return await Task.WhenAll(asked);
     }
 
-    /// <summary>The first in the file is the certificate; authorities may have former ones behind them.</summary>
+    /// <summary>Reads the first certificate of a leaf's file, or all certificates of a CA's bundle.</summary>
     private static IEnumerable<CertificateFacts> Read(string machine, string file)
     {
         string name = Path.GetFileNameWithoutExtension(file);
@@ -65,7 +65,7 @@ internal sealed class CertificateList(ClusterLayout layout, TimeProvider time)
             isAuthority ? $"{name} (authority{(i > 0 ? ", also accepted" : "")})" : name, c.NotAfter.ToUniversalTime(), ""));
     }
 
-    /// <summary>Reads what a port shows. Whether it is to be believed is for its callers.</summary>
+    /// <summary>Reads the expiry date of the certificate that a port presents, without verifying it.</summary>
     private async Task<CertificateFacts> AskAsync(string machine, string name, string address, int port, CancellationToken stopping)
     {
         DateTime? until = null;
@@ -83,13 +83,13 @@ internal sealed class CertificateList(ClusterLayout layout, TimeProvider time)
                 RemoteCertificateValidationCallback = (_, shown, _, _) =>
                 {
                     until = shown is X509Certificate2 certificate ? certificate.NotAfter.ToUniversalTime() : null;
-                    return false; // nothing is said over this connection
+                    return false; // abort the handshake: only the date is needed
                 },
             }, both.Token);
         }
         catch (System.Security.Authentication.AuthenticationException)
         {
-            // As asked for, after the certificate was read.
+            // Expected: the callback aborts the handshake after it has read the certificate.
         }
         catch (Exception e) when (e is SocketException or IOException
             || (e is OperationCanceledException && !stopping.IsCancellationRequested))

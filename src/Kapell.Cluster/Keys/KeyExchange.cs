@@ -8,17 +8,17 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Keys;
 
 /// <summary>
-/// An exchange of all keys of a cluster, as its servers read it in the store. It goes on until it is complete, whoever calls for it.
+/// The state of a rotation of all cluster keys, stored in etcd. Any later command, on any server, resumes an incomplete rotation.
 /// </summary>
-/// <param name="Steps">By server: the step that it is to take.</param>
-/// <param name="UsedSince">When all servers used the new keys; null before.</param>
-/// <param name="Told">The last step that worker nodes were told to take.</param>
+/// <param name="Steps">The step that each server is to perform, by server name.</param>
+/// <param name="UsedSince">The time since which all servers use the new keys; null before.</param>
+/// <param name="Told">The last step that was published to the worker nodes.</param>
 internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeyStep> Steps, DateTimeOffset? UsedSince, KeyStep Told)
 {
-    /// <summary>Of the notes in the store; the exchange itself has no further name.</summary>
+    /// <summary>The etcd key prefix of the rotation's notes. The state itself is stored under the bare prefix.</summary>
     public const string Prefix = "kapell.io/keys";
 
-    /// <summary>The name of a server that was removed and knew the keys. It stays until an exchange is complete.</summary>
+    /// <summary>The note that names a removed server that knew the keys. It stays until a rotation completes.</summary>
     public const string Due = "/due";
 
     /// <summary>The revision of the note <see cref="Due"/> when the new keys were made; 0 without one.</summary>
@@ -27,19 +27,19 @@ internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeySte
     /// <summary>True when a server was removed after the new keys were made: it may know them, so another exchange is needed.</summary>
     public bool IsOutdatedBy(StoreNote? due) => due is not null && due.Revision != DueRevision;
 
-    /// <summary>The step that a server has taken, as <c>ID STEP</c>.</summary>
+    /// <summary>The note with the last step that a server has completed, as <c>ID STEP</c>.</summary>
     public static string DoneBy(string server) => $"/done/{server}";
 
-    /// <summary>The public key of a server that lacks the new keys, as <c>ID KEY</c>.</summary>
+    /// <summary>The note with the public key of a server that requests the new keys, as <c>ID KEY</c>.</summary>
     public static string AskedBy(string server) => $"/asked/{server}";
 
-    /// <summary>The new keys, encrypted to one server, as <c>ID BOX</c>.</summary>
+    /// <summary>The note with the new keys, encrypted to one server, as <c>ID BOX</c>.</summary>
     public static string BoxFor(string server) => $"/box/{server}";
 
     public string Mark(KeyStep step) => $"{Id} {step}";
 
-    /// <summary>True if a server or node has taken a step of this exchange, or a later one.</summary>
-    /// <param name="mark">What it says; null or empty when it has said nothing.</param>
+    /// <summary>True if a server or node has completed the given step of this rotation, or a later one.</summary>
+    /// <param name="mark">The machine's report, as <c>ID STEP</c>; null or empty if it has not reported.</param>
     public bool HasTaken(string? mark, KeyStep step) => mark?.Split(' ') is [var id, var taken] && id == Id
         && Enum.TryParse(taken, out KeyStep last) && last >= step;
 
@@ -49,7 +49,7 @@ internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeySte
         ["usedSince"] = UsedSince?.ToString("O", CultureInfo.InvariantCulture) ?? "", ["told"] = Told.ToString(), ["due"] = DueRevision,
     }.ToJsonString();
 
-    /// <exception cref="JsonException">The text is something else.</exception>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
     public static KeyExchange Parse(string json)
     {
         using JsonDocument document = JsonDocument.Parse(json);

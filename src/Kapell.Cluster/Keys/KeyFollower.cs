@@ -8,7 +8,9 @@ using Kapell.Etcd.Client;
 
 namespace Kapell.Cluster.Keys;
 
-/// <summary>A server's part in an exchange of keys: gets the new ones, gives them to servers that lack them, and takes each step.</summary>
+/// <summary>
+/// A server's side of a key rotation: fetches the new keys, passes them to servers that lack them, and performs each step.
+/// </summary>
 internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdPort, bool durable, TimeProvider time)
 {
     private readonly NextKeys _keys = new(layout, time, durable);
@@ -19,8 +21,8 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
 
     private string AskingKey => layout.PkiFile("next.key");
 
-    /// <summary>Takes the next step when all others are ready for it: the files are changed then.</summary>
-    /// <returns>The step, after which the parts must be started again and <see cref="DoneAsync"/> called; null for none.</returns>
+    /// <summary>Applies the next step to the key files, if the rotation has assigned one to this server.</summary>
+    /// <returns>The step, or null for none. The caller must then restart the components and call <see cref="DoneAsync"/>.</returns>
     public async Task<(KeyExchange Exchange, KeyStep Step)?> FollowAsync(CancellationToken stopping)
     {
         IReadOnlyDictionary<string, StoreNote> notes;
@@ -30,7 +32,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
         }
         catch (EtcdException)
         {
-            return null; // the store is away, and asked again soon
+            return null; // etcd is unreachable; the next poll retries
         }
 
         IsActive = notes.TryGetValue("", out StoreNote? note);
@@ -64,17 +66,19 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
         return (exchange, wanted);
     }
 
-    /// <summary>True for parts that hold in memory what a step changes. Clients get new certificates in one step only.</summary>
+    /// <summary>
+    /// True if a component caches keys that the step changes, and so must restart. Pure clients restart only for <see cref="KeyStep.Use"/>.
+    /// </summary>
     public static bool Concerns(KeyStep step, string part) =>
         step == KeyStep.Use || part is "etcd" or "apiserver" or "controller-manager"
             || part.StartsWith("kubelet", StringComparison.Ordinal);
 
-    /// <summary>An exchange is under way: it is worth looking again soon.</summary>
+    /// <summary>True while a rotation is under way, so that the caller polls more often.</summary>
     public bool IsActive { get; private set; }
 
     /// <summary>
-    /// Tells the command that leads the exchange. If that fails, only the note is repeated: a lone voter that restarted for each try might
-    /// never be ready in time.
+    /// Reports a completed step in etcd. If the write fails, only the write is retried: a single voter that restarted for each attempt
+    /// might never be ready in time.
     /// </summary>
     public async Task DoneAsync(KeyExchange exchange, KeyStep step, CancellationToken stopping)
     {
@@ -89,7 +93,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
         }
     }
 
-    /// <summary>Asks with a public key, and opens the answer.</summary>
+    /// <summary>Requests the new keys by publishing a public key, and decrypts the answer once it is there.</summary>
     private async Task GetAsync(KeyExchange exchange, IReadOnlyDictionary<string, StoreNote> notes, CancellationToken stopping)
     {
         using ECDiffieHellman own = ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256);
@@ -120,16 +124,19 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
         }
         catch (Exception e) when (e is CryptographicException or FormatException or JsonException)
         {
-            File.Delete(AskingKey); // the box is for a former key: ask with a new one
+            File.Delete(AskingKey); // the box is for an earlier key: request again with a new one
             await _notes.DeleteAsync([KeyExchange.BoxFor(server)], stopping);
         }
         catch (EtcdException)
         {
-            // No majority right now: it is tried again.
+            // etcd has no quorum; the next poll retries.
         }
     }
 
-    /// <summary>Only to servers of this cluster: one that was removed still reads the store until the exchange is complete.</summary>
+    /// <summary>
+    /// Encrypts the new keys to each server that requests them. Only current members qualify: a removed server can still read etcd until
+    /// the rotation completes.
+    /// </summary>
     private async Task GiveAsync(KeyExchange exchange, IReadOnlyDictionary<string, StoreNote> notes, CancellationToken stopping)
     {
         foreach (string other in _members.KnownServers.Select(static s => s.Name).Where(n => n != server))
@@ -149,12 +156,12 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
             }
             catch (Exception e) when (e is CryptographicException or FormatException or EtcdException)
             {
-                // It asks again with another key, or the store is away.
+                // The next poll retries, when etcd is back or the other server has sent a new key.
             }
         }
     }
 
-    /// <summary>What follows the id; null when the note is missing or belongs to another exchange.</summary>
+    /// <summary>A note's text after the rotation's id; null if the note is missing or belongs to another rotation.</summary>
     private static string? ValueOf(IReadOnlyDictionary<string, StoreNote> notes, string name, KeyExchange exchange) =>
         notes.TryGetValue(name, out StoreNote? note) && note.Text.StartsWith(exchange.Id + " ", StringComparison.Ordinal)
             ? note.Text[(exchange.Id.Length + 1)..] : null;

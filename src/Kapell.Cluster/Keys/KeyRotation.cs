@@ -10,10 +10,10 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Keys;
 
 /// <summary>
-/// Leads an exchange of all keys, one server after another, so that the others serve meanwhile. Called again after any failure, on any
-/// server, it goes on where the exchange stands.
+/// Drives a rotation of all keys, one server at a time so that the others keep serving. After any failure, running it again on any server
+/// resumes the rotation.
 /// </summary>
-/// <param name="connect">To this server's API server, with all rights and the certificates of now.</param>
+/// <param name="connect">Connects to this server's API server as administrator, with the current certificates.</param>
 internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int securePort, Func<KubeClient> connect, TimeProvider time,
     TextWriter output)
 {
@@ -24,9 +24,9 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     private readonly StoreMembers _members = new(layout, etcdPort, time);
     private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, KeyExchange.Prefix, time);
 
-    /// <param name="mustFinish">Former keys end even where somebody may still use them.</param>
-    /// <returns>False: it waits for pods or nodes, which were named.</returns>
-    /// <exception cref="UpException">A server or node does not follow.</exception>
+    /// <param name="mustFinish">True to retire the old keys even if pods or nodes may still use them.</param>
+    /// <returns>False if the old keys stay trusted for pods or nodes, which were printed.</returns>
+    /// <exception cref="UpException">A server or node does not complete a step.</exception>
     public async Task<bool> RunAsync(bool mustFinish, CancellationToken stopping)
     {
         await UntilWellAsync(stopping);
@@ -71,7 +71,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         return true;
     }
 
-    /// <summary>For <c>kapell status</c>: what is left to do of an exchange; null when none is under way.</summary>
+    /// <summary>Describes an incomplete or overdue rotation for <c>kapell status</c>; null if there is none.</summary>
     public static async Task<string?> OpenWorkAsync(StoreNotes notes, CancellationToken stopping)
     {
         try
@@ -85,7 +85,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         }
         catch (EtcdException)
         {
-            return null; // the store's own line says more
+            return null; // kapell status reports etcd's failure separately
         }
     }
 
@@ -109,8 +109,8 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     }
 
     /// <summary>
-    /// The exchange that is under way, or a new one. Nothing was changed as long as no server has taken a step, so one whose keys are lost
-    /// is begun anew.
+    /// Returns the rotation under way, or begins one. A rotation whose keys this server lacks is replaced, if no server has completed a
+    /// step of it: nothing has changed until then.
     /// </summary>
     private Task<KeyExchange> OpenAsync(CancellationToken stopping) => RetryAsync(async t =>
     {
@@ -135,7 +135,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
             : throw new UpException("another command has just begun an exchange of the keys", Again);
     }, stopping);
 
-    /// <summary>Lets one server after another take a step. The store's leader is the last, so that it changes once.</summary>
+    /// <summary>Has the servers perform a step one at a time. The etcd leader goes last, so that leadership changes only once.</summary>
     private async Task<KeyExchange> ServersAsync(KeyExchange exchange, KeyStep step, CancellationToken stopping)
     {
         ServerReport report = await UntilWellAsync(stopping);
@@ -153,7 +153,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
         foreach (ServerFacts server in report.Servers)
         {
-            await UntilDoneAsync(exchange, server.Name, step, stopping); // a former call may have ended before
+            await UntilDoneAsync(exchange, server.Name, step, stopping); // an earlier run may have been interrupted
         }
 
         if (behind.Length == 0)
@@ -192,7 +192,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         }
     }
 
-    /// <returns>The exchange, and nodes that are away.</returns>
+    /// <returns>The rotation's state, and the nodes that missed the step because they are not Ready.</returns>
     private async Task<(KeyExchange Exchange, IReadOnlyList<string> Away)> NodesAsync(KeyExchange exchange, KeyStep step,
         CancellationToken stopping)
     {
@@ -246,7 +246,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         return await ask(new KeyUsers(client, layout), t);
     }, stopping);
 
-    /// <summary>This server restarts too in between.</summary>
+    /// <summary>Retries on errors, because this server also restarts during the rotation.</summary>
     private async Task<T> RetryAsync<T>(Func<CancellationToken, Task<T>> work, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)

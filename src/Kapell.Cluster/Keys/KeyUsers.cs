@@ -8,17 +8,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Keys;
 
-/// <summary>Who uses a cluster's keys beside its servers: worker nodes, pods, and the secrets in the store.</summary>
-/// <param name="client">With all rights.</param>
+/// <summary>Handles the other users of the cluster's keys in a rotation: worker nodes, pods and stored secrets.</summary>
+/// <param name="client">A client with administrator rights.</param>
 internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
 {
-    /// <summary>In the description of the cluster: the exchange of keys and its step, which nodes follow.</summary>
+    /// <summary>The key in cluster-info that publishes the rotation's id and step to the worker nodes.</summary>
     public const string StepKey = "keys";
 
-    /// <summary>On a node: the same, once it has done so.</summary>
+    /// <summary>The annotation in which a node reports the rotation's id and the step that it has completed.</summary>
     public const string Annotation = "kapell.io/keys";
 
-    /// <summary>Tells worker nodes which authorities count now. A cluster that never invited one has nobody to tell.</summary>
+    /// <summary>Publishes the current CAs and step in cluster-info, if that exists.</summary>
     public async Task PublishAsync(string mark, CancellationToken stopping)
     {
         try
@@ -32,12 +32,12 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // kapell invite makes it.
+            // kapell invite has never created cluster-info, so there are no worker nodes.
         }
     }
 
-    /// <summary>Worker nodes that have not followed yet.</summary>
-    /// <param name="servers">They follow by themselves.</param>
+    /// <summary>Lists the worker nodes that have not completed the step, divided by readiness.</summary>
+    /// <param name="servers">The servers' names. Servers report through etcd, and are skipped.</param>
     public async Task<(IReadOnlyList<string> Ready, IReadOnlyList<string> Away)> BehindAsync(string mark, IReadOnlyList<string> servers,
         CancellationToken stopping)
     {
@@ -49,8 +49,8 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         return ([.. behind[true]], [.. behind[false]]);
     }
 
-    /// <summary>Writes every secret again, so that the new key encrypts it.</summary>
-    /// <returns>How many there are.</returns>
+    /// <summary>Rewrites every secret, so that the new key encrypts it.</summary>
+    /// <returns>The number of secrets.</returns>
     public async Task<int> RenewSecretsAsync(CancellationToken stopping)
     {
         KubeList secrets = await client.ListAsync(Resources.Secrets, "", stopping);
@@ -62,7 +62,7 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
             }
             catch (StatusException e) when (e.IsConflict || e.IsNotFound)
             {
-                // Somebody has written or deleted it since.
+                // The secret was rewritten or deleted since the list.
             }
         }
 
@@ -70,10 +70,10 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
     }
 
     /// <summary>
-    /// Pods that may hold a former authority or token in memory: they have run since before, and get them in a file that some programs
-    /// read only when they start. Terminating pods do not count: a rollout is complete while they still run.
+    /// Finds pods that may cache an old CA or token: they started before the rotation, and some programs read the mounted files only once.
+    /// Terminating pods are ignored, because a rollout is complete while they still run.
     /// </summary>
-    /// <returns>Who can start them again, as <c>NAMESPACE KIND/NAME</c>.</returns>
+    /// <returns>The workloads to restart, as <c>NAMESPACE KIND/NAME</c>.</returns>
     public async Task<IReadOnlyList<string>> OlderPodsAsync(DateTimeOffset since, CancellationToken stopping)
     {
         KubeList pods = await client.ListAsync(Resources.Pods, "", stopping);

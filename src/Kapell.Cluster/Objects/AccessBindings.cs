@@ -4,20 +4,20 @@ using Kapell.Cluster.Pki;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// Gives the cluster's own certificates their rights, as bindings that an administrator can see and change: all rights to people with the
-/// kubeconfig, and those of a kubelet's API to the API server. Made when they are missing, never overwritten.
+/// Creates the ClusterRoleBindings for the cluster's own certificates: cluster-admin for the administrator's kubeconfig, and the kubelet
+/// API for the API server. Existing bindings are never overwritten, so an administrator can change them.
 /// </summary>
 internal static class AccessBindings
 {
     private const string Path = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping) =>
         await EnsureAsync(client, ClusterUsers.Administrators, "cluster-admin", "Group", ClusterUsers.Administrators, stopping)
         ?? await EnsureAsync(client, "kapell:apiserver-kubelet-client", "system:kubelet-api-admin", "User", ClusterUsers.KubeletClient,
             stopping);
 
-    /// <returns>Why the binding could not be made, or null.</returns>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, string name, string role, string kind, string subject,
         CancellationToken stopping)
     {

@@ -6,7 +6,7 @@ namespace Kapell.Cluster.Objects;
 /// <summary>Arithmetic on IPv4 ranges, for the addresses that <c>up</c> must know before the cluster runs.</summary>
 internal static class Cidr
 {
-    /// <summary>The address at an offset from the range's first: 1 is the service <c>kubernetes</c>.</summary>
+    /// <summary>The address at an offset from the range's base. Offset 1 of the service CIDR is the service <c>kubernetes</c>.</summary>
     public static string Address(string cidr, uint offset)
     {
         IPNetwork network = Parse(cidr);
@@ -15,7 +15,9 @@ internal static class Cidr
         return new IPAddress([(byte)(value >> 24), (byte)(value >> 16), (byte)(value >> 8), (byte)value]).ToString();
     }
 
-    /// <summary>A number of 24 bits. Clusters of one machine have different ranges, and so different numbers.</summary>
+    /// <summary>
+    /// The first 24 bits of a range, used as VXLAN id. Clusters on one machine have different ranges, and so different ids.
+    /// </summary>
     public static int Number(string cidr)
     {
         byte[] bytes = Parse(cidr).BaseAddress.GetAddressBytes();

@@ -7,13 +7,15 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>The few questions that <c>up</c> and <c>status</c> ask the running parts, with a certificate of the cluster.</summary>
+/// <summary>
+/// A minimal HTTPS client with which <c>up</c> and <c>status</c> call the API server and etcd, using the cluster's certificates.
+/// </summary>
 internal sealed class ClusterClient : IDisposable
 {
     private readonly HttpClient _http;
 
-    /// <param name="authority">Name of the authority's file in DIR/pki without ending.</param>
-    /// <param name="certificate">Name of the client certificate's file in DIR/pki without ending; empty to ask as nobody.</param>
+    /// <param name="authority">The CA's file name in DIR/pki, without extension.</param>
+    /// <param name="certificate">The client certificate's file name in DIR/pki, without extension; empty for anonymous requests.</param>
     /// <param name="host">Another server of the cluster; this machine by default.</param>
     public ClusterClient(ClusterLayout layout, string authority, string certificate, int port, string host = "127.0.0.1")
     {
@@ -34,7 +36,7 @@ internal sealed class ClusterClient : IDisposable
             Timeout = TimeSpan.FromSeconds(5) };
     }
 
-    /// <summary>True when the path answers with success; the text says what else it said.</summary>
+    /// <summary>Sends a GET. Returns whether it succeeded, with the response body or the error message.</summary>
     public async Task<(bool Good, string Text)> TryGetAsync(string path, CancellationToken stopping)
     {
         try
@@ -49,10 +51,10 @@ internal sealed class ClusterClient : IDisposable
         }
     }
 
-    /// <summary>True when the object was made, or is there already; the text says what the server said.</summary>
+    /// <summary>Creates an object unless it exists. Returns true with the object, or false with the error text.</summary>
     public async Task<(bool Good, string Text)> TryCreateAsync(string path, JsonObject json, CancellationToken stopping)
     {
-        // Asked first: a second service of one name is not called a conflict, as its address is taken.
+        // GET first: creating an existing service fails for its allocated cluster IP, not with a conflict.
         string own = $"{path}/{json["metadata"]?["name"]}";
         if (await TryGetAsync(own, stopping) is { Good: true } there)
         {
@@ -61,15 +63,15 @@ internal sealed class ClusterClient : IDisposable
 
         (bool good, string text) = await SendAsync(HttpMethod.Post, path, json, stopping);
 
-        // A conflict says that somebody else was faster: the caller wants the object, not the Status.
+        // A Status here is a conflict: another writer created the object first, so read it.
         return good && (string?)JsonNode.Parse(text)?["kind"] == "Status" ? await TryGetAsync(own, stopping) : (good, text);
     }
 
-    /// <summary>True when the object is as given now; the text says what the server said.</summary>
+    /// <summary>Sends a PUT. Returns true on success and on a conflict, with the response body or the error message.</summary>
     public Task<(bool Good, string Text)> TryReplaceAsync(string path, JsonObject json, CancellationToken stopping) =>
         SendAsync(HttpMethod.Put, $"{path}/{json["metadata"]?["name"]}", json, stopping);
 
-    /// <summary>True when the object is gone.</summary>
+    /// <summary>Deletes an object. Returns true on success, and if the object does not exist.</summary>
     public async Task<bool> TryDeleteAsync(string path, CancellationToken stopping)
     {
         try

@@ -4,19 +4,19 @@ using Kapell.Cluster.Pki;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// Makes the cluster's DNS server known as the service <c>kube-dns</c>, and lets it read what it needs. A service of that name that
-/// selects pods belongs to somebody who brings another server, and stays as it is.
+/// Creates the service <c>kube-dns</c> for the built-in DNS server, and that server's RBAC rules. An existing service of that name with a
+/// selector belongs to a DNS server that the user installed, and is not changed.
 /// </summary>
 internal static class ClusterDns
 {
     private const string Services = "/api/v1/namespaces/kube-system/services";
     private const string Slices = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices";
 
-    /// <summary>The tenth address of the services' range, by the convention that kubeadm began.</summary>
+    /// <summary>The DNS service's cluster IP: the tenth address of the service CIDR, as with kubeadm.</summary>
     public static string Address(string serviceCidr) => Cidr.Address(serviceCidr, 10);
 
-    /// <param name="server">Where the DNS server listens.</param>
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <param name="server">The address on which the DNS server listens.</param>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, string serviceCidr, string server, CancellationToken stopping)
     {
         if (await ComponentRights.EnsureAsync(client, ClusterUsers.Dns,
@@ -25,7 +25,7 @@ internal static class ClusterDns
             return refusal;
         }
 
-        // Asked for first: its address is taken, so a second creation would be refused for that.
+        // Read first: creating the service again would fail, because its cluster IP is allocated.
         JsonNode? service = await client.TryReadAsync(Services + "/kube-dns", stopping);
         if (service is null)
         {
@@ -45,7 +45,7 @@ internal static class ClusterDns
         if (isThere && JsonNode.Parse(text) is JsonObject slice
             && !JsonNode.DeepEquals(slice["endpoints"]?[0]?["addresses"], new JsonArray(server)))
         {
-            // The node has another range of pods than before: nodes without a server of their own would ask nobody.
+            // The node's pod CIDR has changed. Update the endpoint, or nodes without their own DNS server would query a dead address.
             slice["endpoints"] = Slice(server)["endpoints"]!.DeepClone();
             (isThere, text) = await client.TryReplaceAsync(Slices, slice, stopping);
         }

@@ -3,7 +3,7 @@ using Kapell.Cluster.Pki;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>The ingress class that a new cluster begins with, and the rights of the one that serves it.</summary>
+/// <summary>Creates the default IngressClass and the ingress controller's RBAC rules.</summary>
 internal static class ClusterIngress
 {
     private const string Classes = "/apis/networking.k8s.io/v1/ingressclasses";
@@ -15,7 +15,7 @@ internal static class ClusterIngress
         "create,patch,update core,events.k8s.io events",
     ];
 
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)
     {
         if (await ComponentRights.EnsureAsync(client, ClusterUsers.Ingress, Rules, stopping) is { } refusal)

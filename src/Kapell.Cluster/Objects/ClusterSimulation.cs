@@ -3,7 +3,9 @@ using Kapell.Cluster.Pki;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>What simulated nodes need: rights for the one that plays them, and a namespace whose pods go there and nowhere else.</summary>
+/// <summary>
+/// Creates the RBAC rules for simulated nodes and the autoscaler, and a namespace whose pods run only on simulated nodes.
+/// </summary>
 internal static class ClusterSimulation
 {
     private static readonly string[] Rules =
@@ -12,7 +14,7 @@ internal static class ClusterSimulation
         "create,patch,delete coordination.k8s.io leases",
     ];
 
-    /// <summary>It reads what the scheduler reads, sends pods away and marks nodes.</summary>
+    /// <summary>The autoscaler reads what the scheduler reads, evicts pods and taints nodes.</summary>
     private static readonly string[] AutoscalerRules =
     [
         "read core nodes,pods,services,namespaces,replicationcontrollers,persistentvolumes,persistentvolumeclaims",
@@ -22,7 +24,7 @@ internal static class ClusterSimulation
         "patch core nodes", "create core pods/eviction", "create,patch core configmaps", "create,patch,update core,events.k8s.io events",
     ];
 
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)
     {
         string? problem = await ComponentRights.EnsureAsync(client, ClusterUsers.SimulatedNodes, Rules, stopping)
@@ -48,12 +50,12 @@ internal static class ClusterSimulation
         return made ? null : text;
     }
 
-    /// <returns>All nodes of the cluster; 0 while the API server does not answer.</returns>
+    /// <returns>The number of nodes; 0 while the API server is unreachable.</returns>
     public static async Task<int> CountNodesAsync(ClusterClient client, CancellationToken stopping)
     {
-        // A page of one node says how many follow.
+        // With limit=1, remainingItemCount gives the total without transferring all nodes.
         (bool good, string text) = await client.TryGetAsync("/api/v1/nodes?limit=1", stopping);
-        // A list has items.
+        // A NodeList always has the field items.
         return good && JsonNode.Parse(text) is JsonObject list
             ? (list["items"] as JsonArray)!.Count + ((int?)list["metadata"]?["remainingItemCount"] ?? 0) : 0;
     }

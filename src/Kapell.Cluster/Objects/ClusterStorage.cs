@@ -3,12 +3,12 @@ using Kapell.Cluster.Pki;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>The storage class that a new cluster begins with, and the rights of the one that makes its volumes.</summary>
+/// <summary>Creates the default StorageClass and the local-path provisioner's RBAC rules.</summary>
 internal static class ClusterStorage
 {
     private const string Classes = "/apis/storage.k8s.io/v1/storageclasses";
 
-    /// <summary>What the volumes' maker needs on each node.</summary>
+    /// <summary>The RBAC rules that the local-path provisioner needs on each node.</summary>
     public static readonly string[] Rules =
     [
         "create,delete,get,list,patch,watch core persistentvolumes", "read core persistentvolumeclaims",
@@ -16,7 +16,7 @@ internal static class ClusterStorage
         "read storage.k8s.io storageclasses", "create,patch,update core,events.k8s.io events",
     ];
 
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)
     {
         if (await ComponentRights.EnsureAsync(client, ClusterUsers.LocalPath, Rules, stopping) is { } refusal)

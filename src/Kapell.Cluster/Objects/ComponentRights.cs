@@ -3,22 +3,21 @@ using System.Text.Json.Nodes;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// The rights of a component of ours, as a role and a binding with its user's name. An administrator can see them and add to them. What a
-/// newer release needs is added at its first start, unless the annotation
-/// <c>rbac.authorization.kubernetes.io/autoupdate</c> is <c>false</c>.
+/// Creates a component's ClusterRole and ClusterRoleBinding, named after its user. An administrator can add rules. Rules that a newer
+/// release needs are added at its first start, unless the annotation <c>rbac.authorization.kubernetes.io/autoupdate</c> is <c>false</c>.
 /// </summary>
 internal static class ComponentRights
 {
     private const string Roles = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
     private static readonly string[] Reading = ["get", "list", "watch"];
 
-    /// <param name="rules">Each as <c>"VERBS GROUP RESOURCES"</c>, lists with commas, <c>read</c> for get, list and watch, <c>core</c> for
-    /// the group without a name; or <c>"VERBS /PATH"</c>.</param>
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <param name="rules">Each as <c>"VERBS GROUP RESOURCES"</c> or <c>"VERBS /PATH"</c>. Lists are comma-separated, <c>read</c> means
+    /// get, list and watch, and <c>core</c> is the core API group.</param>
+    /// <returns>The error text, or null on success.</returns>
     public static Task<string?> EnsureAsync(ClusterClient client, string user, string[] rules, CancellationToken stopping) =>
         EnsureAsync(client, user, "User", user, rules, stopping);
 
-    /// <summary>The same for a role with another name than the user or group that gets it.</summary>
+    /// <summary>Creates or extends a ClusterRole, and binds it to a user or group of any name.</summary>
     public static async Task<string?> EnsureAsync(ClusterClient client, string role, string kind, string subject, string[] rules,
         CancellationToken stopping)
     {
@@ -36,11 +35,11 @@ internal static class ComponentRights
         return made ? await AccessBindings.EnsureAsync(client, role, role, kind, subject, stopping) : text;
     }
 
-    /// <returns>False when the role has every rule already, or its owner wants no changes.</returns>
+    /// <returns>False if the role has every rule already, or its autoupdate annotation is false.</returns>
     internal static bool AddMissing(JsonObject role, JsonObject wanted)
     {
         JsonArray rules = role["rules"] as JsonArray ?? [];
-        // Made above.
+        // EnsureAsync always sets the wanted rules, so they are not null.
         JsonNode[] missing = [.. wanted["rules"]!.AsArray().Where(w => !rules.Any(r => JsonNode.DeepEquals(r, w)))
             .Select(static w => w!.DeepClone())];
         if (missing.Length == 0 || (string?)role["metadata"]?["annotations"]?["rbac.authorization.kubernetes.io/autoupdate"] == "false")

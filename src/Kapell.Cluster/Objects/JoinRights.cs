@@ -3,16 +3,13 @@ using Kapell.Core.Tokens;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>
-/// What machines may do that join, and nodes that have joined, as roles and bindings that an administrator sees. A cluster that invites
-/// nobody has none of them.
-/// </summary>
+/// <summary>The RBAC roles and bindings for joining machines and worker nodes. They exist only after the first invitation.</summary>
 internal static class JoinRights
 {
-    /// <summary>Who has a join token is in this group.</summary>
+    /// <summary>The group of the bootstrap tokens for worker nodes.</summary>
     public const string Newcomers = "system:bootstrappers:kapell";
 
-    /// <summary>Who has the token of an invitation for a server is in this group, and may ask for nothing else.</summary>
+    /// <summary>The group of the bootstrap tokens for servers. It may create certificate requests, but gets no node certificate.</summary>
     public const string NewServers = "system:bootstrappers:kapell-servers";
 
     private const string Nodes = "system:nodes";
@@ -22,8 +19,8 @@ internal static class JoinRights
     private const string Requests = "system:certificates.k8s.io:certificatesigningrequests";
     private const string Rbac = "rbac.authorization.k8s.io";
 
-    /// <param name="disabled">Parts that the cluster does without.</param>
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <param name="disabled">The components that are disabled in the cluster.</param>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, IReadOnlyList<string> disabled, CancellationToken stopping) =>
         await EnsureReadersAsync(client, stopping)
         ?? await AccessBindings.EnsureAsync(client, "kapell:newcomers-ask", "system:node-bootstrapper", "Group", Newcomers, stopping)
@@ -35,17 +32,17 @@ internal static class JoinRights
             "system:certificates.k8s.io:kubelet-serving-approver", "User", Approver, stopping)
         ?? await ComponentRights.EnsureAsync(client, NodesRole, "Group", Nodes, NodeRules(disabled), stopping);
 
-    /// <summary>Adds the rights that nodes of a newer release need, where machines were invited before.</summary>
-    /// <returns>Why it could not be done, or null.</returns>
+    /// <summary>Adds the rules that worker nodes of a newer release need, if machines were invited before.</summary>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> RenewAsync(ClusterClient client, IReadOnlyList<string> disabled, CancellationToken stopping) =>
         await client.TryReadAsync("/apis/rbac.authorization.k8s.io/v1/clusterroles/" + NodesRole, stopping) is null ? null
             : await ComponentRights.EnsureAsync(client, NodesRole, "Group", Nodes, NodeRules(disabled), stopping);
 
-    /// <summary>What the parts of a joined node need beside the rights of its kubelet, which the API server knows by itself.</summary>
+    /// <summary>The rules that a worker node's components need beyond what the Node authorizer grants its kubelet.</summary>
     internal static string[] NodeRules(IReadOnlyList<string> disabled) =>
     [
-        "read core nodes", // where the pods of other nodes are
-        "get /kapell/programs/*", // what kapell upgrade gives them
+        "read core nodes", // for routes to the other nodes' pod CIDRs
+        "get /kapell/programs/*", // for the downloads of kapell upgrade
         .. disabled.Contains("proxy") && disabled.Contains("dns") ? (string[])[] : ["read discovery.k8s.io endpointslices"],
         .. disabled.Contains("proxy") || disabled.Contains("network-policies") ? (string[])[]
             : ["read networking.k8s.io networkpolicies", "read core pods,namespaces"],
@@ -53,7 +50,7 @@ internal static class JoinRights
         .. disabled.Contains("local-path") ? [] : ClusterStorage.Rules,
     ];
 
-    /// <summary>Everybody may read the description of the cluster, also who has no credentials yet.</summary>
+    /// <summary>Lets all users read cluster-info, including anonymous ones.</summary>
     private static async Task<string?> EnsureReadersAsync(ClusterClient client, CancellationToken stopping)
     {
         string path = $"/apis/{Rbac}/v1/namespaces/{ClusterInfo.Key.Namespace}/";

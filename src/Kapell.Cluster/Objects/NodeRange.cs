@@ -6,16 +6,16 @@ using Kapell.Controllers.Nodes;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// The addresses of a node's pods. What the node's object says counts, for the other nodes have routes there. A node without an object gets
-/// one with a range that no other node has, before its first pod.
+/// Assigns a node's pod CIDR. The value in the Node object is authoritative, because the other nodes route to it. A missing Node is created
+/// with a free CIDR before its first pod runs.
 /// </summary>
 internal static class NodeRange
 {
     private const string Nodes = "/api/v1/nodes";
 
-    /// <param name="wanted">The range that is taken if no other node has it.</param>
-    /// <returns>The range; or why there is none yet.</returns>
-    /// <exception cref="UpException">The node's range is not part of the cluster's.</exception>
+    /// <param name="wanted">The preferred CIDR, used if no other node has it.</param>
+    /// <returns>The pod CIDR, or null and the reason why there is none yet.</returns>
+    /// <exception cref="UpException">The node's pod CIDR is outside the cluster CIDR, or no block is free.</exception>
     public static async Task<(string? Range, string Why)> EnsureAsync(ClusterClient client, string node, string wanted, string network,
         CancellationToken stopping)
     {
@@ -46,14 +46,12 @@ internal static class NodeRange
         json["spec"] = spec.Parent is null ? spec : spec.DeepClone();
         (bool made, string said) = own is null ? await client.TryCreateAsync(Nodes, json, stopping)
             : await client.TryReplaceAsync(Nodes, json, stopping);
-        // The answer may be another writer's node: the next look shows its range.
+        // After a conflict the response may have no pod CIDR; the caller's next attempt reads the other writer's.
         return made && RangeOf(JsonNode.Parse(said) as JsonObject) is { } kept ? (kept, "") : (null, said);
     }
 
-    /// <summary>
-    /// For a store that was restored without the settings of its cluster: the range that its nodes have their blocks from.
-    /// </summary>
-    /// <returns>Null when the given one is right, or there are no nodes.</returns>
+    /// <summary>Infers the cluster CIDR from the nodes' pod CIDRs, for an etcd that was restored without the cluster's settings.</summary>
+    /// <returns>Null if <paramref name="network"/> contains all pod CIDRs.</returns>
     public static async Task<string?> OtherNetworkAsync(ClusterClient client, string network, CancellationToken stopping)
     {
         JsonArray all = (await client.TryReadAsync(Nodes, stopping))?["items"] as JsonArray ?? [];
@@ -67,7 +65,7 @@ internal static class NodeRange
         IPNetwork.TryParse(range, out IPNetwork inner) && IPNetwork.TryParse(network, out IPNetwork outer)
             && outer.PrefixLength <= inner.PrefixLength && outer.Contains(inner.BaseAddress);
 
-    /// <summary>The range of the usual size around a node's.</summary>
+    /// <summary>The /16 that contains a node's pod CIDR.</summary>
     private static string Around(string range)
     {
         string[] parts = range.Split('.');

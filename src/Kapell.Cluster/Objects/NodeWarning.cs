@@ -2,14 +2,12 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>
-/// An event about a node from the cluster's composition, which <c>kubectl get events</c> and <c>kubectl describe node</c> show.
-/// </summary>
+/// <summary>Records a Warning event for a node, which <c>kubectl get events</c> and <c>kubectl describe node</c> show.</summary>
 internal static class NodeWarning
 {
     private const string Events = "/api/v1/namespaces/default/events";
 
-    /// <returns>Why it could not be sent, or null.</returns>
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> SendAsync(ClusterClient client, string node, string reason, string message, DateTimeOffset now,
         CancellationToken stopping)
     {
@@ -18,7 +16,7 @@ internal static class NodeWarning
         {
             ["apiVersion"] = "v1", ["kind"] = "Event",
             ["metadata"] = new JsonObject { ["name"] = $"{node}.{now.UtcTicks:x}", ["namespace"] = "default" },
-            // As kubelets write it.
+            // Kubelets also use the node's name as the uid.
             ["involvedObject"] = new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["name"] = node, ["uid"] = node },
             ["type"] = "Warning", ["reason"] = reason, ["message"] = message,
             ["source"] = new JsonObject { ["component"] = "kapell", ["host"] = node },

@@ -7,15 +7,15 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// This machine's node object at the API server. An annotation says which machine runs the node, so that a second machine with the same
-/// name, such as a clone, is refused: both would run each pod, with one address.
+/// This machine's Node object. An annotation records which machine runs the node, so that a second machine with the same name, such as a
+/// clone, is refused: both would run each pod, with the same IP address.
 /// </summary>
-/// <param name="machine">This machine, as <see cref="MachineSeat.Of"/> names it.</param>
+/// <param name="machine">This machine's identity, from <see cref="MachineSeat.Of"/>.</param>
 internal sealed class OwnNode(string name, string machine, TimeProvider time)
 {
     private const string Machine = "kapell.io/machine";
 
-    /// <summary>Longer than the ten seconds between two heartbeats of a kubelet.</summary>
+    /// <summary>How long to wait for a heartbeat: longer than the ten seconds between a kubelet's lease renewals.</summary>
     private static readonly TimeSpan BeatsWithin = TimeSpan.FromSeconds(13);
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
 
@@ -32,7 +32,7 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
         }
     }
 
-    /// <summary>Another machine has taken the node over.</summary>
+    /// <summary>True if another machine has taken the node over.</summary>
     public bool IsLost(KubeObject node) => node.Annotations.TryGetValue(Machine, out string? other) && other != machine;
 
     public bool IsClaimed(KubeObject node) => node.Annotations.GetValueOrDefault(Machine) == machine;
@@ -41,7 +41,8 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
     /// True if a kubelet on another machine keeps the node alive. After a restart of this machine the
     /// annotation is no proof, so the heartbeat decides.
     /// </summary>
-    /// <param name="hasMovedOn">True if this machine may have started anew since; its clones are not told apart then.</param>
+    /// <param name="hasMovedOn">True to assume that the same machine id means this machine before a reboot. Clones are then not
+    /// detected.</param>
     public async Task<bool> IsTakenAsync(KubeClient client, bool hasMovedOn, CancellationToken stopping)
     {
         if (await FindAsync(client, stopping) is not { } node || IsClaimed(node)
@@ -51,8 +52,8 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
             return false;
         }
 
-        // On one machine the clock tells how old the last heartbeat is: after a reboot it is old
-        // enough. Another machine may have another time.
+        // On the same machine the heartbeat's age shortens the wait, usually to nothing after a reboot. Another machine's clock may be
+        // skewed, so its timestamp is not used.
         bool isSameMachine = MachineSeat.IsSameMachine(node.Annotations.GetValueOrDefault(Machine, ""), machine);
         string first = await BeatAsync(client, stopping);
         TimeSpan age = isSameMachine && KubeTime.TryParse(first, out DateTimeOffset beat) && time.GetUtcNow() > beat
@@ -69,8 +70,8 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
         return false;
     }
 
-    /// <summary>Makes the node, or tells its address and that this machine runs it.</summary>
-    /// <returns>The range for its pods; null when it has none yet.</returns>
+    /// <summary>Creates the Node, or updates its address and machine annotation.</summary>
+    /// <returns>The node's pod CIDR; null if it has none yet.</returns>
     public async Task<string?> RegisterAsync(KubeClient client, string address, CancellationToken stopping)
     {
         JsonObject metadata = new() { ["name"] = name, ["annotations"] = new JsonObject { [Machine] = machine } };

@@ -4,8 +4,8 @@ using System.Security.Cryptography.X509Certificates;
 namespace Kapell.Cluster.Pki;
 
 /// <summary>
-/// An authority of the cluster's own, ECDSA P-256. Its key stays in the data folder, readable by the owner only. A renewed authority keeps
-/// key and name, so what the old certificate vouched for stays good.
+/// One of the cluster's self-signed CAs, ECDSA P-256. Its key stays in the data folder, readable by the owner only. A renewed CA keeps its
+/// key and name, so certificates that it issued before stay valid.
 /// </summary>
 internal sealed class CertificateAuthority : IDisposable
 {
@@ -24,7 +24,7 @@ internal sealed class CertificateAuthority : IDisposable
         _time = time;
     }
 
-    /// <summary>Makes a certificate for a new key, or a new one for the key that is there.</summary>
+    /// <summary>Creates a self-signed CA certificate for a key, which is new or, for a renewal, the existing one.</summary>
     public static CertificateAuthority Create(string commonName, ECDsa key, TimeProvider time)
     {
         CertificateRequest request = new("CN=" + commonName, key, HashAlgorithmName.SHA256);
@@ -45,9 +45,8 @@ internal sealed class CertificateAuthority : IDisposable
     public string KeyPem => _key.ExportPkcs8PrivateKeyPem() + "\n";
 
     /// <summary>
-    /// A certificate, for one year by default. It is valid from the authority's first day, as kubeadm's
-    /// are: a machine whose clock is behind accepts it. That of a node begins now: a machine that was removed and invited again would
-    /// seem to show its former one.
+    /// Issues a certificate, for one year by default. NotBefore is that of the CA, as with kubeadm, so that a machine whose clock is behind
+    /// accepts it. A node's client certificate is valid only from now: otherwise it would look revoked if the node was once removed.
     /// </summary>
     public (string CertificatePem, string KeyPem) Issue(CertificateRequestFacts facts, TimeSpan? life = null)
     {
@@ -73,8 +72,8 @@ internal sealed class CertificateAuthority : IDisposable
     }
 
     /// <summary>
-    /// A certificate for the authority that takes this one's place: servers show it beside their own, and clients that know only this
-    /// authority go on.
+    /// Cross-signs the CA that replaces this one. Servers send the result in their chain, so that clients that trust only this CA keep
+    /// working.
     /// </summary>
     public string LinkTo(CertificateAuthority next)
     {
@@ -89,7 +88,7 @@ internal sealed class CertificateAuthority : IDisposable
         return link.ExportCertificatePem() + "\n";
     }
 
-    /// <summary>What a certificate says that it may be used for.</summary>
+    /// <summary>Reads a certificate's extended key usages.</summary>
     public static CertificateUse UseOf(X509Certificate2 certificate)
     {
         CertificateUse use = 0;

@@ -5,12 +5,10 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Pki;
 
-/// <summary>
-/// When the certificates of a cluster expire, for people. Certificates are no secrets: every user of the machine may look.
-/// </summary>
+/// <summary>Reports when the certificates of a cluster expire. Certificates are world-readable, so this needs no privileges.</summary>
 internal static class CertificateDates
 {
-    /// <summary>One line for each that has expired, and one with the next date when none has.</summary>
+    /// <summary>Returns one line for each expired or unreadable certificate, or else one line with the next expiry date.</summary>
     public static (bool Good, IReadOnlyList<string> Lines) Read(ClusterLayout layout, TimeProvider time)
     {
         DateTime now = time.GetUtcNow().UtcDateTime;

@@ -3,7 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Cluster.Pki;
 
-/// <summary>The host names and addresses that a certificate is for.</summary>
+/// <summary>Writes and reads a certificate's subject alternative names: DNS names and IP addresses.</summary>
 internal static class CertificateNames
 {
     public static void AddTo(CertificateRequest request, IReadOnlyList<string> all)

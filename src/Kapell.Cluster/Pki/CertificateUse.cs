@@ -1,12 +1,14 @@
 namespace Kapell.Cluster.Pki;
 
-/// <summary>What a certificate may be used for. One purpose each, so that a server's certificate cannot log in.</summary>
+/// <summary>
+/// The extended key usage of a certificate. Usages are separate, so that a serving certificate cannot authenticate a client.
+/// </summary>
 [Flags]
 internal enum CertificateUse
 {
     Server = 1,
     Client = 2,
 
-    /// <summary>Members of a store show one certificate to callers and to those they call.</summary>
+    /// <summary>An etcd peer uses one certificate as both server and client.</summary>
     Peer = Server | Client,
 }

@@ -8,25 +8,24 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cluster.Pki;
 
 /// <summary>
-/// The certificates of one cluster, in <c>DIR/pki</c>. They are kept, and renewed when a third of their life is left, when a name is
-/// missing or when a file is gone. Two authorities: the store's own, so that nobody but the
-/// API server reaches the store, and the cluster's.
+/// The certificates of one cluster, in <c>DIR/pki</c>. A certificate is reissued when a third of its lifetime is left, or when a name or a
+/// file is missing. etcd has its own CA, so that certificates of the cluster's CA give no access to it.
 /// </summary>
 internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool durable = true)
 {
-    /// <summary>How the API server encrypts what it stores.</summary>
+    /// <summary>The file with the API server's EncryptionConfiguration.</summary>
     public const string EncryptionFile = "encryption.yaml";
 
     private const int NamesMax = 50;
     private static readonly TimeSpan RenewBefore = TimeSpan.FromDays(120);
     private static readonly TimeSpan RenewAuthorityBefore = TimeSpan.FromDays(730); // longer than any certificate it issues
 
-    /// <summary>Another address at which clients reach the API server; empty for none.</summary>
+    /// <summary>The virtual IP to add to the API server's certificate; empty for none.</summary>
     public string VirtualIp { get; init; } = "";
 
-    /// <param name="moreNodes">Nodes beside the first.</param>
-    /// <returns>What was made, each with the reason where it is more than a first start.</returns>
-    /// <exception cref="UpException">A file is damaged; says which and what to do.</exception>
+    /// <param name="moreNodes">The names of the nodes after the first.</param>
+    /// <returns>The names of the certificates and keys that were issued; renewals have their reason in parentheses.</returns>
+    /// <exception cref="UpException">A CA or key file is damaged.</exception>
     public IReadOnlyList<string> Ensure(string nodeName, string nodeAddress, string serviceAddress, params IEnumerable<string> moreNodes)
     {
         Directory.CreateDirectory(layout.Pki);
@@ -73,13 +72,15 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
 
         foreach (string file in Directory.GetFiles(layout.Pki, "*.crt"))
         {
-            PrivateFile.Publish(file); // older ones were closed to everybody, and kapell status reads them
+            PrivateFile.Publish(file); // older releases wrote mode 0600, but kapell status must read them
         }
 
         return made;
     }
 
-    /// <summary>The key that signs tokens. Tokens of a lost key stay good: its public half goes on standing in <c>sa.pub</c>.</summary>
+    /// <summary>
+    /// Creates the service account signing key. If the key was lost, its public key stays in <c>sa.pub</c>, so old tokens stay valid.
+    /// </summary>
     private void EnsureTokenKey(List<string> made)
     {
         string keyFile = layout.PkiFile("sa.key"), publicFile = layout.PkiFile("sa.pub");
@@ -104,7 +105,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                 "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
         }
 
-        // Before the key: without it nothing it signs is believed.
+        // Write the public key first, so that tokens signed by the private key can always be verified.
         WritePublic("sa.pub", key.ExportSubjectPublicKeyInfoPem() + "\n" + earlier);
         if (isNew)
         {
@@ -115,8 +116,8 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     }
 
     /// <summary>
-    /// Secrets are encrypted from now on; those from before stay readable. The key has a name of
-    /// its own, so that a lost one is named in errors.
+    /// A configuration that encrypts new secrets and still reads unencrypted ones. The key has a random name, so that errors can identify a
+    /// lost key.
     /// </summary>
     private static string EncryptionConfig() => $$"""
         apiVersion: apiserver.config.k8s.io/v1
@@ -135,12 +136,12 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         $"{{name: key-{RandomNumberGenerator.GetHexString(8, lowercase: true)}, "
             + $"secret: {Convert.ToBase64String(RandomNumberGenerator.GetBytes(32))}}}";
 
-    /// <summary>A kubeconfig with everything inside, so that it can be copied.</summary>
+    /// <summary>Builds a self-contained kubeconfig from a certificate and key in <c>DIR/pki</c>.</summary>
     public string Kubeconfig(string user, string certificate, string server) =>
         Kubeconfig(user, server, File.ReadAllText(layout.PkiFile(certificate + ".crt")),
             File.ReadAllText(layout.PkiFile(certificate + ".key")));
 
-    /// <summary>A kubeconfig for somebody whom the cluster has no files for.</summary>
+    /// <summary>Issues a client certificate that is not saved, and returns a kubeconfig with it.</summary>
     public string KubeconfigOf(string user, IReadOnlyList<string> groups, string server)
     {
         using AuthorityFiles cluster = EnsureAuthority("ca", "kapell-ca", []);
@@ -148,7 +149,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         return Kubeconfig(user, server, certificate, key);
     }
 
-    /// <summary>A kubeconfig for a person outside the machines, with a certificate of its own.</summary>
+    /// <summary>Issues a client certificate with the given lifetime, and returns a kubeconfig for use on other machines.</summary>
     /// <param name="servers">See <see cref="KubeconfigText"/>.</param>
     public string KubeconfigOf(string user, IReadOnlyList<string> groups, TimeSpan life, IReadOnlyList<(string Name, string Url)> servers)
     {
@@ -161,8 +162,8 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         KubeconfigText.Of(user, server, File.ReadAllText(layout.PkiFile("ca.crt")), certificate, key);
 
     /// <summary>
-    /// The authority that issues now, first in its file, and those before it, which stay trusted until they expire. Without its key an
-    /// authority cannot issue any more: a new one stands beside it, and the certificates and kubeconfigs of the old one go on working.
+    /// Loads, creates or renews a CA. The issuing CA is first in its file; earlier ones stay trusted until they expire. If the key is lost,
+    /// a new CA is added, and the certificates and kubeconfigs of the old one keep working.
     /// </summary>
     private AuthorityFiles EnsureAuthority(string name, string commonName, List<string> made)
     {
@@ -206,7 +207,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         return new AuthorityFiles(fresh, all, "");
     }
 
-    /// <summary>See <see cref="NextKeys.LinkFile"/>. Empty where the authority was never exchanged.</summary>
+    /// <summary>The cross-signed certificate of a CA (see <see cref="NextKeys.LinkFile"/>); empty if the CA was never rotated.</summary>
     private string LinkTo(string name, X509Certificate2 authority)
     {
         string file = layout.PkiFile(NextKeys.LinkFile(name));
@@ -241,12 +242,12 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                 }
 
                 why = soon ? " " + Until(leaf) : "";
-                // Earlier names and addresses stay: somebody may still use them.
+                // Keep the earlier names and addresses, which clients may still use.
                 facts = sameSubject ? facts with { AlternativeNames = [.. facts.AlternativeNames.Union(have).Take(NamesMax)] } : facts;
             }
             catch (Exception e) when (e is CryptographicException or ArgumentException)
             {
-                why = " (it was damaged)"; // Nothing hangs on its identity.
+                why = " (it was damaged)"; // a leaf certificate can simply be reissued
             }
         }
 
@@ -256,7 +257,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         made.Add(name + why);
     }
 
-    // A start that was cut off may have written only one of the two files.
+    // An interrupted start may have written only one of key and certificate.
     private static bool HasKey(X509Certificate2 leaf, string keyPem)
     {
         using ECDsa key = ECDsa.Create();
@@ -274,13 +275,11 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     private void WritePublic(string name, string content) =>
         PrivateFile.WritePublic(layout.PkiFile(name), Encoding.ASCII.GetBytes(content), durable);
 
-    /// <param name="Link">What servers show beside their certificates, for clients that know only the former authority.</param>
+    /// <param name="Link">The cross-signed certificate that servers add to their chain, for clients that trust only the previous
+    /// CA.</param>
     private sealed record AuthorityFiles(CertificateAuthority Issuer, X509Certificate2Collection Trusted, string Link) : IDisposable
     {
-        /// <summary>
-        /// One that is trusted vouches for the certificate, be it the present one or one before it. After an exchange of authorities only
-        /// the present one counts.
-        /// </summary>
+        /// <summary>True if a trusted CA issued the certificate. After a CA rotation only the current CA is accepted.</summary>
         public bool Accepts(X509Certificate2 leaf)
         {
             byte[]? signer = leaf.Extensions.OfType<X509AuthorityKeyIdentifierExtension>().FirstOrDefault()?.KeyIdentifier?.ToArray();

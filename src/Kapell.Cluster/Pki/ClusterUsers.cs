@@ -1,12 +1,14 @@
 namespace Kapell.Cluster.Pki;
 
-/// <summary>Who the cluster's own certificates name: users and groups that get their rights from bindings.</summary>
+/// <summary>The user and group names in the cluster's own certificates, which get their permissions from RBAC bindings.</summary>
 internal static class ClusterUsers
 {
-    /// <summary>The group of the kubeconfig for people. A binding gives it all rights, so they can be taken back.</summary>
+    /// <summary>
+    /// The group of the administrator's kubeconfig. Unlike system:masters, it gets its permissions from a binding, which can be revoked.
+    /// </summary>
     public const string Administrators = "kapell:cluster-admins";
 
-    /// <summary>The user that the API server is for kubelets.</summary>
+    /// <summary>The user as which the API server authenticates to kubelets.</summary>
     public const string KubeletClient = "kube-apiserver-kubelet-client";
 
     public const string Autoscaler = "system:kapell-cluster-autoscaler";

@@ -1,8 +1,7 @@
 namespace Kapell.Cluster.Pki;
 
 /// <summary>
-/// How far a server has exchanged the cluster's keys. No server takes a step before all have taken the one before, so that each accepts
-/// what the others show.
+/// The steps of a key rotation. All servers complete a step before any begins the next, so that each trusts the keys that the others use.
 /// </summary>
 internal enum KeyStep
 {
@@ -14,6 +13,6 @@ internal enum KeyStep
     /// <summary>The new keys sign and encrypt. The former ones are still accepted.</summary>
     Use,
 
-    /// <summary>The former keys are worth nothing.</summary>
+    /// <summary>The former keys are no longer trusted.</summary>
     Retire,
 }

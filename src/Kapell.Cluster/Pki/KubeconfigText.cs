@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Kapell.Cluster.Pki;
 
-/// <summary>A kubeconfig with everything inside, so that it can be copied.</summary>
+/// <summary>Formats a self-contained kubeconfig, with embedded certificates and key.</summary>
 internal static class KubeconfigText
 {
     private const string Context = "kapell";

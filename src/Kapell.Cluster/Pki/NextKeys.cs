@@ -9,8 +9,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cluster.Pki;
 
 /// <summary>
-/// The keys that take the place of the present ones: authorities, the key for tokens, the key for stored secrets and the recovery phrase.
-/// They lie in <c>DIR/pki/next</c> until the exchange is complete. Every change of <c>DIR/pki</c> can be made again after a crash.
+/// The new keys of a rotation: CAs, service account key, encryption key for secrets, and recovery phrase. They stay in <c>DIR/pki/next</c>
+/// until the rotation is complete. Every change of <c>DIR/pki</c> is idempotent, so it can be repeated after a crash.
 /// </summary>
 internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, bool durable = true)
 {
@@ -19,10 +19,10 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
 
     private string Folder => layout.PkiFile("next");
 
-    /// <summary>Of the exchange that the keys are for; null without any.</summary>
+    /// <summary>The id of the rotation that the keys belong to; null if there are no new keys.</summary>
     public string? Id => File.Exists(PathOf(IdFile)) ? File.ReadAllText(PathOf(IdFile)).Trim() : null;
 
-    /// <summary>The certificate that the former authority gave to the present one, for clients that know only the former.</summary>
+    /// <summary>The file with the current CA cross-signed by the previous one, for clients that trust only the previous CA.</summary>
     public static string LinkFile(string authority) => authority + LinkEnding;
 
     /// <param name="phrase">The new recovery phrase; empty: the present one stays.</param>
@@ -59,8 +59,8 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     public byte[] ToJson() => Encoding.UTF8.GetBytes(new JsonObject(Directory.GetFiles(Folder).Select(
         static f => KeyValuePair.Create(Path.GetFileName(f), (JsonNode?)File.ReadAllText(f)))).ToJsonString());
 
-    /// <summary>Takes the keys that another server has made.</summary>
-    /// <exception cref="JsonException">The text is something else.</exception>
+    /// <summary>Saves the new keys that another server has generated.</summary>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
     public void Take(ReadOnlyMemory<byte> json)
     {
         using JsonDocument document = JsonDocument.Parse(json);
@@ -70,7 +70,7 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
             .ToDictionary(static f => f.Name, static f => f.Value.ToString()));
     }
 
-    /// <summary>Once the exchange is complete, or another one has begun.</summary>
+    /// <summary>Deletes the new keys, once their rotation is complete or superseded.</summary>
     public void Delete()
     {
         if (Directory.Exists(Folder))
@@ -79,14 +79,14 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
         }
     }
 
-    /// <summary>Changes the keys of this server. Whoever holds them in memory must be started again.</summary>
-    /// <param name="step">The one after the last that was taken, or the same again.</param>
+    /// <summary>Applies a step to this server's key files. Components that cache the keys must be restarted.</summary>
+    /// <param name="step">The step after the last completed one, or that one again.</param>
     public void Apply(KeyStep step)
     {
         foreach (string name in Authorities)
         {
             string file = name + ".crt", next = Read(file), present = File.ReadAllText(layout.PkiFile(file));
-            // The first is the one that signs.
+            // The first CA in the file is the one that signs.
             WritePublic(file, step switch
             {
                 KeyStep.Trust => present.Contains(next, StringComparison.Ordinal) ? present : present + next,
@@ -124,8 +124,8 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     }
 
     /// <summary>
-    /// The settings with the next key behind or before the present ones. Those stay for reading: a lost key would lose secrets, and a
-    /// stolen one opens nothing that is written now. Settings that somebody has written by hand stay as they are.
+    /// Adds the new key to an EncryptionConfiguration: last for Trust, first afterwards. Old keys stay for reading, because dropping one
+    /// could lose secrets and a stolen one decrypts no new writes. A hand-written configuration is not changed.
     /// </summary>
     internal static string Encrypted(string settings, string next, KeyStep step)
     {
@@ -145,14 +145,14 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     private static X509Certificate2 IssuerOf(X509Certificate2Collection all, ECDsa key)
     {
         byte[] own = key.ExportSubjectPublicKeyInfo();
-        return all.First(c => c.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(own)); // ClusterPki sees to it
+        return all.First(c => c.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(own)); // ensured by ClusterPki
     }
 
     private string PathOf(string name) => Path.Combine(Folder, name);
 
     private string Read(string name) => File.ReadAllText(PathOf(name));
 
-    /// <summary>The id is the last: without it the other files count for nothing.</summary>
+    /// <summary>Writes the new keys. The id file comes last, because it marks the set as complete.</summary>
     private void Write(Dictionary<string, string> files)
     {
         Delete();
@@ -169,7 +169,7 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
 
     private void WritePrivate(string name, string text) => PrivateFile.Write(layout.PkiFile(name), Encoding.ASCII.GetBytes(text), durable);
 
-    /// <summary>As <see cref="ClusterPki"/> writes them.</summary>
+    /// <summary>Matches the key lines of an EncryptionConfiguration in the form that <see cref="ClusterPki"/> writes.</summary>
     [GeneratedRegex(@"^( *)- \{name: key-[0-9a-f]{8}, secret: [^}]+\}\n", RegexOptions.Multiline)]
     private static partial Regex KeyLines();
 }

@@ -12,7 +12,7 @@ internal sealed class ApiServers(ClusterLayout layout)
         ? [.. File.ReadAllLines(layout.ApiServersFile).Where(static l => l.Length > 0)] : [];
 
     /// <summary>
-    /// Takes the present servers, and keeps earlier ones behind them: a server that is down is not on the cluster's list, and comes back.
+    /// Saves the current API servers, followed by earlier ones: a server that is down drops out of the endpoints, but may come back.
     /// </summary>
     /// <param name="present">Each as <c>ADDRESS:PORT</c>.</param>
     public void Write(IReadOnlyList<string> present)

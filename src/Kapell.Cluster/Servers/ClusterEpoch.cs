@@ -3,18 +3,17 @@ using System.Globalization;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// How often a cluster was recovered after the loss of a majority, and by whom: each recovery raises the number and draws a new id. A
-/// server in an older epoch gives way. Two servers with one number and different ids were recovered
-/// apart from each other, and a person has to choose.
+/// The recovery generation of a cluster: each recovery from quorum loss raises the number and draws a new id. A server in an older epoch
+/// rejoins. Equal numbers with different ids mean independent recoveries (split brain), which the user must resolve.
 /// </summary>
 internal sealed record ClusterEpoch(int Number, string Id)
 {
-    /// <summary>Outside of what the API server keeps. A restored or copied store has it too.</summary>
+    /// <summary>The etcd key of the epoch, outside the API server's prefix. Snapshots include it.</summary>
     public static ReadOnlyMemory<byte> Key { get; } = "kapell.io/epoch"u8.ToArray();
 
     public static ClusterEpoch First { get; } = new(1, "");
 
-    /// <exception cref="FormatException">The text is no epoch.</exception>
+    /// <exception cref="FormatException">The text is not a valid epoch.</exception>
     public static ClusterEpoch Parse(string text)
     {
         string[] words = text.Trim().Split(' ');
@@ -24,15 +23,15 @@ internal sealed record ClusterEpoch(int Number, string Id)
     }
 
     /// <summary>
-    /// The newest epoch after this one, with the servers that are in it: a server gives way by joining through those, and no others.
-    /// Servers of the old epoch may still be a majority, and would take it back.
+    /// Finds the newest epoch after this one, and the servers in it. A stale server must rejoin through those only: servers of the old
+    /// epoch may still have a quorum, and would take it back.
     /// </summary>
-    /// <param name="others">What the other servers answered; null for those that did not.</param>
+    /// <param name="others">Each other server with its epoch; null if it is unreachable.</param>
     public (ClusterEpoch Epoch, T[] Servers)? Successor<T>(IReadOnlyList<(T Server, ClusterEpoch? Epoch)> others) =>
         others.Select(static o => o.Epoch).OfType<ClusterEpoch>().Where(e => e.Number > Number).MaxBy(static e => e.Number) is { } newest
             ? (newest, [.. others.Where(o => o.Epoch == newest).Select(static o => o.Server)]) : null;
 
-    /// <summary>True if a former server in that epoch was recovered apart from this one, and will not give way by itself.</summary>
+    /// <summary>True if the other epoch comes from an independent recovery, so that its servers will not rejoin by themselves.</summary>
     public bool IsApartFrom(ClusterEpoch other) => other.Number >= Number && other.Id != Id;
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Number} {Id}").Trim();

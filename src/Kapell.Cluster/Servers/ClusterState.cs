@@ -8,11 +8,11 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// What makes a cluster, beside its store: the authorities with their keys, the keys for tokens and for stored secrets, and the settings
-/// that all servers share. A server that joins gets it, and a backup holds it.
+/// A cluster's state outside etcd: the CAs with their keys, the service account and encryption keys, and the settings that all servers
+/// share. A joining server receives it, and a backup holds it.
 /// </summary>
-/// <param name="Files">By their path below the data folder.</param>
-/// <param name="Flags">Of <c>kapell up</c>, as name and text.</param>
+/// <param name="Files">The files' contents, by path relative to the data folder.</param>
+/// <param name="Flags">The shared flags of <c>kapell up</c>, by name.</param>
 internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, IReadOnlyDictionary<string, string> Flags)
 {
     private static readonly string[] KeyFiles =
@@ -23,7 +23,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     private static readonly string[] SettingFiles = ["admission.yaml", "audit-policy.yaml", "cluster-cidr", "service-cidr",
         MemberFiles.FileName, "epoch"];
 
-    /// <summary>Flags that must be the same on all servers. The others are about the machine.</summary>
+    /// <summary>Flags that must be the same on all servers. All other flags are per machine.</summary>
     private static readonly string[] SharedFlags =
         ["disable", "enable-admission-plugins", "runtime-config", "seccomp-default", "secure-port", "etcd-port", "etcd-peer-port",
             "voters", "virtual-ip", "backup-volumes"];
@@ -39,7 +39,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
         return new ClusterState(files, new KeptFlags(layout).Read().Where(static f => SharedFlags.Contains(f.Key)).ToDictionary());
     }
 
-    /// <summary>Into an empty data folder. Keys are readable by their owner alone.</summary>
+    /// <summary>Writes the state into an empty data folder. Keys are readable by their owner only.</summary>
     /// <param name="own">Flags of this machine, which are kept beside the shared ones.</param>
     public void Write(ClusterLayout layout, IReadOnlyDictionary<string, string> own)
     {
@@ -62,7 +62,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             Flags.Concat(own).GroupBy(static f => f.Key).ToDictionary(static g => g.Key, static g => g.Last().Value));
     }
 
-    /// <summary>True when both have the same authorities, encryption keys, recovery phrase and epoch.</summary>
+    /// <summary>True if both states have the same CAs, encryption keys, recovery phrase and epoch.</summary>
     public bool HasKeysAndEpochOf(ClusterState other) => Files.Keys.Union(other.Files.Keys)
         .Where(static path => Path.GetFileName(path) is var name && (name == "epoch" || KeyFiles.Contains(name)))
         .All(path => Files.GetValueOrDefault(path) == other.Files.GetValueOrDefault(path));
@@ -73,7 +73,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
 
     public byte[] ToJson() => Encoding.UTF8.GetBytes(new JsonObject { ["files"] = Map(Files), ["flags"] = Map(Flags) }.ToJsonString());
 
-    /// <exception cref="JsonException">The text is something else.</exception>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
     public static ClusterState FromJson(ReadOnlyMemory<byte> json)
     {
         using JsonDocument document = JsonDocument.Parse(json);
@@ -83,7 +83,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     private static JsonObject Map(IReadOnlyDictionary<string, string> map) =>
         new(map.Select(static m => KeyValuePair.Create(m.Key, (JsonNode?)m.Value)));
 
-    /// <summary>A path from outside names one of the files above and nothing else.</summary>
+    /// <summary>True if a received path names one of the known files. This prevents path traversal.</summary>
     private static bool IsKnown(ClusterLayout layout, string path) =>
         KeyFiles.Select(layout.PkiFile).Concat(SettingFiles.Select(layout.ConfFile)).Contains(Path.Combine(layout.DataDir, path));
 }

@@ -3,7 +3,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>The epoch that this server is in; the first without a file.</summary>
+/// <summary>The file with this server's epoch. A missing file means the first epoch.</summary>
 internal sealed class EpochFile(ClusterLayout layout)
 {
     private string Path => layout.ConfFile("epoch");

@@ -5,22 +5,22 @@ using Kapell.Cluster.Joining;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// A file outside of the data folder that says that this machine is one of several servers, so that it founds no second cluster when its
-/// disk is empty or not mounted.
+/// A file outside the data folder that marks this machine as one of several servers, so that it does not bootstrap a second cluster when
+/// its disk is empty or not mounted.
 /// </summary>
-/// <param name="folder">Of the marks of all data folders on this machine.</param>
+/// <param name="folder">The folder with the marks of all data folders on this machine.</param>
 internal sealed class MachineMark(ClusterLayout layout, string folder)
 {
     public string File => Path.Combine(folder, layout.Id);
 
-    /// <summary>Null on a machine without the mark.</summary>
+    /// <summary>The content of the mark; null if there is none.</summary>
     public string? Text => System.IO.File.Exists(File) ? System.IO.File.ReadAllText(File).Trim() : null;
 
-    /// <summary>Null for the clusters of tests, and where <c>/etc</c> is not Kapell's to write.</summary>
+    /// <summary>Returns the mark of a data folder; null for test clusters, and unless the process runs as root on Linux.</summary>
     public static MachineMark? Of(ClusterLayout layout, bool isDurable) =>
         isDurable && Environment.IsPrivilegedProcess && Base.Platform.IsLinux ? new MachineMark(layout, "/etc/kapell/servers") : null;
 
-    /// <summary>Writes the server's name and the cluster's id, which is the hash of its authority.</summary>
+    /// <summary>Writes the server's name and the cluster's id, which is the hash of its CA.</summary>
     /// <returns>A warning when the file cannot be written, as on a read-only <c>/etc</c>; the server works without it.</returns>
     public string? TryWrite(string server)
     {

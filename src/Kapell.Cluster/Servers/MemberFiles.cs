@@ -3,24 +3,26 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>What a server keeps of the store's other members, for the time when none of them answers.</summary>
+/// <summary>A server's saved list of etcd members, which is available while none of them is reachable.</summary>
 internal sealed class MemberFiles(ClusterLayout layout)
 {
-    /// <summary>In the folder <c>conf</c>: the client address and the name of each member as last seen, one member in each line.</summary>
+    /// <summary>The file in <c>conf</c> with the last known client URL and name of each member, one per line.</summary>
     public const string FileName = "store-members";
 
     private const string FormerName = "store-members-former";
 
-    /// <summary>In the folder <c>conf</c> of a server that joined: the value of <c>--initial-cluster</c> for its first start.</summary>
+    /// <summary>The file in <c>conf</c> of a joined server with the other members for <c>--initial-cluster</c>.</summary>
     public const string SeedName = "store-seed";
 
-    /// <summary>How a server that joined begins; null where the cluster began.</summary>
+    /// <summary>
+    /// The other members for <c>--initial-cluster</c> on a server that joined; null on the server that bootstrapped the cluster.
+    /// </summary>
     public string? Seed => ReadOrNull(SeedName)?.Trim();
 
     /// <summary>The client addresses of all members, this one's included.</summary>
     public IReadOnlyList<string> Known => [.. KnownServers.Select(static s => s.Url)];
 
-    /// <summary>The same with the names of the servers; a name may be missing.</summary>
+    /// <summary>The client URL and name of each member; a name may be empty.</summary>
     public IReadOnlyList<(string Url, string Name)> KnownServers => Read(FileName);
 
     private IReadOnlyList<(string Url, string Name)> Read(string name) =>
@@ -29,10 +31,10 @@ internal sealed class MemberFiles(ClusterLayout layout)
             .Select(static l => l.Split(' ')).Select(static w => (w[0], w.ElementAtOrDefault(1) ?? "")),
     ];
 
-    /// <summary>The members before all recoveries: others of them may have been recovered too.</summary>
+    /// <summary>The members from before any recovery, which are checked for independent recoveries.</summary>
     public IReadOnlyList<(string Url, string Name)> FormerServers => Read(FormerName);
 
-    /// <summary>A new member begins here, alone: a cluster that was recovered has no others yet.</summary>
+    /// <summary>Moves all members to the list of former ones, because a recovered cluster begins with a single member.</summary>
     public void ForgetOthers()
     {
         File.Delete(layout.ConfFile(SeedName));
@@ -44,7 +46,7 @@ internal sealed class MemberFiles(ClusterLayout layout)
         }
     }
 
-    /// <summary>The file with all members; null without one.</summary>
+    /// <summary>The content of the member file; null if it does not exist.</summary>
     public string? Text => ReadOrNull(FileName);
 
     private string? ReadOrNull(string name) => File.Exists(layout.ConfFile(name)) ? File.ReadAllText(layout.ConfFile(name)) : null;

@@ -7,17 +7,16 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// Takes a machine out of the cluster for good: its pods move away, its member of the store and its node
-/// go, and its certificates are worth nothing any more.
+/// Removes a machine from the cluster permanently: drains its pods, removes its etcd member and its Node, and revokes its certificates.
 /// </summary>
-/// <param name="client">With all rights.</param>
+/// <param name="client">A client with administrator rights.</param>
 internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeProvider time, TextWriter output)
 {
     private static readonly ObjectKey RemovedNodes = new("kube-system", "kapell-removed-nodes");
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
 
-    /// <param name="patience">How long the pods may take to move away.</param>
-    /// <exception cref="UpException">The cluster knows no such machine, or its pods do not go.</exception>
+    /// <param name="patience">The timeout of the drain.</param>
+    /// <exception cref="UpException">The cluster has no such machine, or the drain times out.</exception>
     public async Task RunAsync(string name, TimeSpan patience, CancellationToken stopping)
     {
         KubeObject? node = await FindAsync(name, stopping);
@@ -48,7 +47,7 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
         output.WriteLine($"{name} is removed: its certificates are refused, and kapell there stops its pods");
     }
 
-    /// <summary>A former call may have ended in between.</summary>
+    /// <summary>True if the node's certificates are already revoked, such as by an earlier, interrupted call.</summary>
     private async Task<bool> IsRemovedAsync(string name, CancellationToken stopping)
     {
         try
@@ -74,7 +73,7 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
     }
 
     /// <summary>
-    /// Asks each pod to go, as <c>kubectl drain</c> does. Pods of a machine that is silent cannot answer, and are deleted.
+    /// Evicts the node's pods, as <c>kubectl drain</c> does. Pods of a node that is not Ready cannot terminate, and are force-deleted.
     /// </summary>
     private async Task<string> DrainAsync(KubeObject node, TimeSpan patience, CancellationToken stopping)
     {
@@ -130,20 +129,20 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
-            return null; // gone, or another pod has its name
+            return null; // the pod is deleted, or replaced by one with the same name
         }
         catch (StatusException e) when (e.Code == 429)
         {
-            return e.Message; // a PodDisruptionBudget has no room now
+            return e.Message; // a PodDisruptionBudget allows no eviction now
         }
     }
 
-    /// <summary>Pods of DaemonSets and static pods belong to the machine.</summary>
+    /// <summary>True for pods to evict: all but static pods, finished pods and pods of DaemonSets.</summary>
     private static bool Moves(KubeObject pod) =>
         !pod.Annotations.ContainsKey("kubernetes.io/config.mirror") && pod.Status.Text("phase") is not ("Succeeded" or "Failed")
         && !pod.Metadata.Items("ownerReferences").Any(static o => o.Text("kind") == "DaemonSet");
 
-    /// <summary>See the API server's RemovedNodes.</summary>
+    /// <summary>Revokes the node's certificates, by recording the time in the ConfigMap that the API server's RemovedNodes reads.</summary>
     private async Task RevokeAsync(string name, CancellationToken stopping)
     {
         JsonObject data = new() { [name] = KubeTime.Format(time.GetUtcNow()) };

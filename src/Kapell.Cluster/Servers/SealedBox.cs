@@ -3,8 +3,8 @@ using System.Security.Cryptography;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// Encrypts a text to the holder of a P-256 key: a key pair for this one message, ECDH, HKDF-SHA256, AES-256-GCM. Layout: two bytes with
-/// the length of the message's public key, that key (SubjectPublicKeyInfo), 16 bytes of tag, the ciphertext.
+/// Encrypts a message to the holder of a P-256 key: an ephemeral key pair, ECDH, HKDF-SHA256, AES-256-GCM. Layout: two bytes with the
+/// length of the ephemeral public key, that key (SubjectPublicKeyInfo), 16 bytes of tag, the ciphertext.
 /// </summary>
 internal static class SealedBox
 {
@@ -12,7 +12,7 @@ internal static class SealedBox
     private const int TagBytes = 16;
     private static readonly byte[] Nonce = new byte[12]; // constant, because each key encrypts one message
 
-    /// <param name="context">Both sides must name the same, so that a box is worth nothing elsewhere.</param>
+    /// <param name="context">The HKDF info. Both sides must pass the same, so that a box cannot be replayed in another context.</param>
     public static byte[] Seal(ReadOnlySpan<byte> plain, ECDiffieHellmanPublicKey recipient, ReadOnlySpan<byte> context)
     {
         using ECDiffieHellman own = ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256);

@@ -15,7 +15,9 @@ internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect,
 {
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
 
-    /// <summary>A new watch shows open requests again. Shorter than a machine waits for its answer (ServerJoin).</summary>
+    /// <summary>
+    /// The watch timeout. A new watch lists unanswered requests again, so this is shorter than the timeout in <see cref="ServerJoin"/>.
+    /// </summary>
     private static readonly TimeSpan WatchMax = TimeSpan.FromSeconds(20);
 
     public async Task RunAsync(CancellationToken stopping)
@@ -37,14 +39,14 @@ internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect,
             }
             catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
             {
-                // The API server is away. Open requests come again with the next watch.
+                // The API server is unreachable. The next watch lists the unanswered requests again.
             }
 
             await time.DelayAsync(Pause, stopping);
         }
     }
 
-    /// <summary>One request that cannot be answered does not keep the others waiting.</summary>
+    /// <summary>Answers one request and reports a failure, so that a bad request does not block the others.</summary>
     private async Task TryAnswerAsync(KubeClient client, KubeObject request, CancellationToken stopping)
     {
         try
@@ -53,7 +55,7 @@ internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect,
         }
         catch (StatusException e) when (e.IsConflict || e.IsNotFound)
         {
-            // Another server was faster.
+            // The request was answered by another server first, or deleted.
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {

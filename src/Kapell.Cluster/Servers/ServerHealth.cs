@@ -4,15 +4,15 @@ using Kapell.Cluster.Objects;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>Waits until all servers are well: only then may one of them restart for a task of the whole cluster.</summary>
-/// <param name="port">Of the API servers.</param>
+/// <summary>Waits until all servers are healthy, which is the precondition for restarting one in an upgrade or key rotation.</summary>
+/// <param name="port">The API servers' port.</param>
 internal sealed class ServerHealth(ClusterLayout layout, StoreMembers members, int port, TimeProvider time)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
 
-    /// <param name="work">What can only be done then, as in "the keys are exchanged".</param>
-    /// <exception cref="UpException">One of them stays silent.</exception>
+    /// <param name="work">The operation, for the error message, such as "the keys are exchanged".</param>
+    /// <exception cref="UpException">A server stays unhealthy.</exception>
     public async Task<ServerReport> UntilWellAsync(string work, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)

@@ -11,28 +11,32 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// The invitation of one server. Its token lets a machine ask with a certificate request whose key is the machine's own. The first request
-/// uses the invitation up; the cluster's keys are encrypted to that key. The certificate request itself is never signed.
+/// The protocol that admits one server. The machine uses its bootstrap token to create a certificate request with its own key. The first
+/// request consumes the invitation, and the cluster's keys are encrypted to that key. The request itself is never signed.
 /// </summary>
 internal static class ServerInvitation
 {
-    /// <summary>Of the certificate requests.</summary>
+    /// <summary>The signerName of the joining servers' certificate requests.</summary>
     public const string Signer = "kapell.io/server";
 
-    /// <summary>On a certificate request: the encrypted <see cref="ClusterState"/>, as base64.</summary>
+    /// <summary>The annotation of a certificate request that holds the encrypted <see cref="ClusterState"/>, as base64.</summary>
     public const string Sealed = "kapell.io/cluster-state";
 
-    /// <summary>In the data of the token's secret: it is for a server.</summary>
+    /// <summary>The key in a bootstrap token's Secret that marks it as a server's invitation.</summary>
     public const string Mark = "kapell-server";
 
-    /// <summary>In the data of the token's secret: the request that used it, and from where.</summary>
+    /// <summary>The key in a bootstrap token's Secret that records which request used it, from where and when.</summary>
     private const string UsedBy = "kapell-used-by";
 
-    /// <summary>Where the API server writes the address that a holder of a join token calls from.</summary>
+    /// <summary>
+    /// The key in the user's extra info under which the API server records the source address of a bootstrap token's request.
+    /// </summary>
     private const string AddressKey = "kapell.io/address";
 
-    /// <summary>Why a request is refused, or null when this invitation is for it. The first call uses the invitation up.</summary>
-    /// <exception cref="StatusException">Another server was faster (a conflict), or the API server is away.</exception>
+    /// <summary>
+    /// Consumes the invitation for a request. Returns the reason for a refusal, or null if the request may have the keys.
+    /// </summary>
+    /// <exception cref="StatusException">Another server was faster (a conflict), or the API server is unavailable.</exception>
     public static async Task<string?> TakeAsync(KubeClient client, KubeObject request, TimeProvider time, CancellationToken stopping)
     {
         const string Prefix = "system:bootstrap:";
@@ -71,7 +75,7 @@ internal static class ServerInvitation
         JsonObject json = secret.ToNode();
         json["data"]![UsedBy] = Convert.ToBase64String(Encoding.UTF8.GetBytes(string.Create(
             CultureInfo.InvariantCulture, $"{request.Name} from {address} at {time.GetUtcNow().UtcDateTime:yyyy-MM-dd HH:mm:ss} UTC")));
-        // With its resourceVersion: only one request can be the first.
+        // The update is a compare-and-swap on the resourceVersion, so only one request consumes the invitation.
         await client.UpdateAsync(Resources.Secrets, secret.Key, json, stopping);
         return null;
     }

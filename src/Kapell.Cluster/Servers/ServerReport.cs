@@ -2,13 +2,11 @@ using Kapell.Etcd.Client;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>One server as the store's members see it.</summary>
-/// <param name="Votes">False: it has a copy of the store.</param>
+/// <summary>The state of one server's etcd member.</summary>
+/// <param name="Votes">False for a learner.</param>
 internal sealed record ServerFacts(string Name, bool Votes, bool IsAlive, bool Leads);
 
-/// <summary>
-/// The servers of a cluster, and how many of them it may lose. Only voters count: each change needs more than half of them.
-/// </summary>
+/// <summary>The servers of a cluster, and how many may fail. Each write needs a majority of the voters; learners do not count.</summary>
 internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers)
 {
     private const string Invite = "kapell invite --control-plane";
@@ -19,10 +17,10 @@ internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers)
 
     private int Quorum => (Voters / 2) + 1;
 
-    /// <summary>Every voter answers, and a majority of them has a leader.</summary>
+    /// <summary>True if every voter is reachable and there is a leader.</summary>
     public bool IsWell => Living == Voters && Servers.Any(static s => s.Leads);
 
-    /// <summary>For people: who votes, what may still fail, and what would make that better.</summary>
+    /// <summary>The lines for <c>kapell status</c>: the voters, how many may still fail, and how to improve that.</summary>
     public IReadOnlyList<string> Lines
     {
         get
@@ -50,15 +48,15 @@ internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers)
         }
     }
 
-    /// <summary>Why a server must not stop now, or null: without it there would be no majority.</summary>
+    /// <summary>An explanation if stopping the server would lose the quorum; otherwise null.</summary>
     public string? WhyNotStop(string name) =>
         Servers.Count == 1 || Servers.FirstOrDefault(s => s.Name == name) is not { Votes: true, IsAlive: true } || Living < Quorum
             || Living - 1 >= Quorum ? null
             : $"without {name} {Living - 1} of {Voters} voting servers would be left, which is no majority: nobody could change the "
                 + $"cluster, and the other servers' API would stop";
 
-    /// <param name="members">As a majority knows them; none when there is no majority.</param>
-    /// <param name="asked">What each server says of itself.</param>
+    /// <param name="members">The etcd member list.</param>
+    /// <param name="asked">The status of each member; null if it is unreachable.</param>
     public static ServerReport Of(IReadOnlyList<(string Name, bool IsLearner, string Url)> members,
         IReadOnlyList<(string Url, string Name, EtcdStatus? Status)> asked) => new(
     [

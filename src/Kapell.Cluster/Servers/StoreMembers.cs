@@ -9,7 +9,8 @@ using EtcdEntry = Kapell.Etcd.Client.EtcdEntry;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// The members of the store, and this server's own place among them. Which of them vote is the store's own business (<c>--keep-voters</c>).
+/// Reads and changes the etcd membership, including this server's own member. etcd itself decides which members vote
+/// (<c>--keep-voters</c>).
 /// </summary>
 /// <param name="port">The store's client port on this machine.</param>
 internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider time)
@@ -21,13 +22,13 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     /// <summary>See <see cref="MemberFiles.Known"/>.</summary>
     public IReadOnlyList<string> Known => _files.Known;
 
-    /// <summary>What each member says of itself; null for those that do not answer. Needs no majority.</summary>
+    /// <summary>Reads the status of each known member; null for unreachable ones. Needs no quorum.</summary>
     public async Task<IReadOnlyList<(string Url, string Name, EtcdStatus? Status)>> AskAllAsync(CancellationToken stopping) =>
         await Task.WhenAll(_files.KnownServers.Select(
             async s => (s.Url, s.Name, await EtcdStatus.ReadAsync(Options([s.Url]), time, stopping))));
 
     /// <summary>
-    /// The servers as the members know them. Without a majority their last known names count, and all are taken for voters.
+    /// Reports the servers from the member list. Without a quorum the saved list is used, and unreachable members are assumed to vote.
     /// </summary>
     public async Task<ServerReport> ReportAsync(CancellationToken stopping)
     {
@@ -36,7 +37,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         try
         {
             IReadOnlyList<Member> members = await store.MembersAsync(stopping);
-            // A server that was recovered answers at its address as the member of another store.
+            // Match by member id: a server that was recovered separately answers at the same address for another etcd cluster.
             return ServerReport.Of([.. members.Select(static m => (m.Name, m.IsLearner, m.ClientURLs.FirstOrDefault() ?? ""))],
                 [.. (await asked).Where(a => members.Any(m => m.ID == a.Status?.Member))]);
         }
@@ -48,9 +49,9 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
 
     public Task<EtcdStatus?> OwnStatusAsync(CancellationToken stopping) => EtcdStatus.ReadAsync(Options([_local]), time, stopping);
 
-    /// <summary>Tells the others where this member is, and writes down where they are.</summary>
-    /// <param name="peerUrl">This member's.</param>
-    /// <returns>True when it is done; false when no majority answers yet.</returns>
+    /// <summary>Updates this member's peer URL in the member list, and saves the other members' addresses.</summary>
+    /// <param name="peerUrl">This member's current peer URL.</param>
+    /// <returns>False if there is no quorum yet.</returns>
     public async Task<bool> AnnounceAsync(string peerUrl, CancellationToken stopping)
     {
         try
@@ -60,13 +61,13 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
                 return false;
             }
 
-            // The others first: while they do not know the new address, this member hears nothing of them.
+            // Try the other members first: until they know the new address, the local member is cut off from them.
             using ClusterAccess store = new(Options([.. Known, _local]), time);
             IReadOnlyList<Member> members = await store.MembersAsync(stopping);
             Member? self = members.FirstOrDefault(m => m.ID == own.Member);
             if (self is null)
             {
-                return false; // the answer is that of another epoch's store
+                return false; // the answer came from the etcd of another epoch
             }
 
             if (!(self.PeerURLs.Count == 1 && self.PeerURLs[0] == peerUrl))
@@ -83,9 +84,9 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         }
     }
 
-    /// <summary>Takes a server out of the store for good.</summary>
+    /// <summary>Removes a server's member from etcd.</summary>
     /// <returns>False when no member has this name.</returns>
-    /// <exception cref="RpcException">The store refuses, because the others would be no majority; or there is none.</exception>
+    /// <exception cref="RpcException">etcd has no quorum, or would lose it by the removal.</exception>
     public async Task<bool> RemoveAsync(string name, CancellationToken stopping)
     {
         using ClusterAccess store = new(Options([_local, .. Known]), time);
@@ -98,7 +99,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         return true;
     }
 
-    /// <summary>Where the members run that have a server's name, as a majority knows them; none without one.</summary>
+    /// <summary>The client URLs of the members with a given name; empty without a quorum.</summary>
     public async Task<IReadOnlyList<string>> UrlsOfAsync(string name, CancellationToken stopping)
     {
         using ClusterAccess store = new(Options(Known), time);
@@ -134,24 +135,23 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     }
 
     /// <summary>
-    /// Makes this machine a learner. A member that is left from the machine's earlier life is removed: one with its address, or a silent
-    /// one with its name.
+    /// Adds this machine as a learner, and removes its stale members: one with its peer URL, or an unreachable one with its name.
     /// </summary>
-    /// <param name="through">Client addresses of members of the store to join.</param>
-    /// <exception cref="RpcException">The store refuses, or no majority of it answers.</exception>
+    /// <param name="through">Client URLs of the etcd cluster to join.</param>
+    /// <exception cref="RpcException">etcd refuses the change, or has no quorum.</exception>
     public async Task JoinAsync(string name, string peerUrl, IReadOnlyList<string> through, CancellationToken stopping)
     {
         using ClusterAccess store = new(Options(through), time);
         IReadOnlyList<Member> members = await store.MembersAsync(stopping);
         Member? atAddress = members.FirstOrDefault(m => m.PeerURLs.Contains(peerUrl));
-        bool isAdded = atAddress is { Name: "" }; // by an earlier try
+        bool isAdded = atAddress is { Name: "" }; // an earlier attempt added the member
         IReadOnlySet<ulong> alive = await store.AliveAsync([.. members.Where(m => m != atAddress)], stopping);
         Member[] former = [.. members.Where(m => m == atAddress ? !isAdded : m.Name == name && !alive.Contains(m.ID))];
         if (!isAdded)
         {
             if (atAddress is not null)
             {
-                // An address can be one member's only. The former member goes last, so that there are never fewer of them.
+                // Peer URLs must be unique, so the old member gets a dummy URL. It is removed last, so that the member count never drops.
                 await store.UpdateAsync(atAddress.ID, [$"https://{atAddress.ID:x}.invalid:2380"], stopping);
             }
 
@@ -167,7 +167,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         Member[] others = [.. members.Except(former).Where(static m => m.Name.Length > 0)];
         IEnumerable<string> seed = others.SelectMany(static m => m.PeerURLs.Select(u => $"{m.ID:x}={u}"));
         PrivateFile.WritePublic(layout.ConfFile(MemberFiles.SeedName), Encoding.ASCII.GetBytes(string.Join(',', seed) + "\n"));
-        // The API server beside a learner uses these, and the servers known so far may be of an older epoch.
+        // Save the member list: a learner's API server depends on the other members, and the saved ones may be of an older epoch.
         Remember([.. others, new Member { Name = name, ClientURLs = { $"https://{new Uri(peerUrl).Host}:{port}" } }]);
     }
 
@@ -194,7 +194,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         }
     }
 
-    /// <summary>The epoch that a member's store is in. Null when it does not answer.</summary>
+    /// <summary>Reads the epoch of a member's store; null if the member is unreachable.</summary>
     public async Task<ClusterEpoch?> EpochAsync(string url, CancellationToken stopping)
     {
         await using EtcdClient store = new(Options([url]), time);
@@ -211,8 +211,8 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     }
 
     /// <summary>
-    /// Writes the epoch of a cluster that was recovered into its store, from where every member gets it. Only the server that began the
-    /// epoch does: one that joined could write an outdated one.
+    /// Writes a recovered cluster's epoch to etcd, which replicates it to every member. Only the server that began the epoch writes it: a
+    /// joined server could write a stale one.
     /// </summary>
     public async Task MarkEpochAsync(CancellationToken stopping)
     {
@@ -237,13 +237,13 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
             }
             catch (EtcdException) when (url != all[^1])
             {
-                // A member that learns takes no writes. To write the same twice does no harm.
+                // A learner rejects writes, so try the next member. The put is idempotent.
             }
         }
     }
 
     /// <summary>
-    /// The value of a key as the newest of the other members has it. Needs no majority. Null when none answers, or has the key.
+    /// Reads a key from the other members without a quorum, and returns the newest value; null if no reachable member has it.
     /// </summary>
     public async Task<string?> ReadFromOthersAsync(ReadOnlyMemory<byte> key, string ownUrl, CancellationToken stopping)
     {
@@ -258,7 +258,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
             await Task.WhenAll(Known.Where(u => u != ownUrl).Select(async u => (u, await EpochAsync(u, stopping)))));
 
     /// <summary>
-    /// Servers that were recovered apart from this one, with their epochs: two clusters go on, and only a person can say which one stays.
+    /// Finds former servers that were recovered independently (split brain), with their epochs. The user must choose which cluster stays.
     /// </summary>
     public async Task<IReadOnlyList<(string Name, ClusterEpoch Epoch)>> ApartAsync(CancellationToken stopping)
     {

@@ -4,17 +4,17 @@ using Kapell.Etcd.Client;
 namespace Kapell.Cluster.Servers;
 
 /// <summary>
-/// Small texts by which the servers of a cluster agree on a common task. They lie in the store beside what the API server keeps, so that
-/// servers read them while their API servers restart.
+/// Small etcd values through which the servers coordinate a task. They bypass the API server, so they stay readable while API servers
+/// restart.
 /// </summary>
-/// <param name="prefix">Of the keys, such as <c>kapell.io/keys</c>.</param>
+/// <param name="prefix">The key prefix, such as <c>kapell.io/keys</c>.</param>
 /// <param name="port">The store's client port on this machine.</param>
 internal sealed class StoreNotes(StoreMembers members, int port, string prefix, TimeProvider time)
 {
     private readonly string _local = $"https://127.0.0.1:{port}";
 
-    /// <summary>All notes by the rest of their keys, with the revision of the last change.</summary>
-    /// <param name="isFresh">False: as this server's member has them, which needs no majority.</param>
+    /// <summary>Reads all notes, by their key without the prefix.</summary>
+    /// <param name="isFresh">True for a linearizable read; false for a serializable one, which needs no quorum.</param>
     /// <exception cref="EtcdException">No member answers.</exception>
     public async Task<IReadOnlyDictionary<string, StoreNote>> ReadAsync(bool isFresh, CancellationToken stopping)
     {
@@ -24,8 +24,9 @@ internal sealed class StoreNotes(StoreMembers members, int port, string prefix, 
             static e => new StoreNote(Encoding.UTF8.GetString(e.Value.Span), e.ModRevision), StringComparer.Ordinal);
     }
 
-    /// <param name="revision">The last change that the writer has seen; 0: there must be no such note. Null: in any case.</param>
-    /// <returns>False when somebody else has changed the note since.</returns>
+    /// <param name="revision">The expected mod revision for a compare-and-swap: 0 if the note must not exist, null to write
+    /// unconditionally.</param>
+    /// <returns>False if another writer has changed the note.</returns>
     /// <exception cref="EtcdException">No majority answers.</exception>
     public async Task<bool> WriteAsync(string name, string text, long? revision, CancellationToken stopping)
     {
@@ -44,7 +45,7 @@ internal sealed class StoreNotes(StoreMembers members, int port, string prefix, 
 
     private byte[] KeyOf(string name) => Encoding.UTF8.GetBytes(prefix + name);
 
-    /// <summary>This machine's member first. One that learns, or restarts, is passed over.</summary>
+    /// <summary>Calls the local member first, and fails over to the others if it is a learner or restarting.</summary>
     private async Task<T> AnyAsync<T>(Func<EtcdClient, Task<T>> call, CancellationToken stopping)
     {
         string[] urls = [_local, .. members.Known];
@@ -63,5 +64,5 @@ internal sealed class StoreNotes(StoreMembers members, int port, string prefix, 
     }
 }
 
-/// <param name="Revision">Of the last change.</param>
+/// <param name="Revision">The mod revision of the note's key.</param>
 internal sealed record StoreNote(string Text, long Revision);

@@ -5,15 +5,15 @@ using Kapell.Etcd.Server.Commands;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>Begins a store of one member from a snapshot, in a new epoch of the cluster.</summary>
+/// <summary>Creates a single-member etcd from a snapshot, in a new epoch of the cluster.</summary>
 internal static class StoreRestore
 {
-    /// <summary>Clients that watched the former store find their revisions compacted, and list everything again.</summary>
+    /// <summary>Added to the restored revision, so that watchers of the old store get a compaction error and relist.</summary>
     private const long RevisionBump = 1_000_000_000;
 
-    /// <param name="target">The folder to make.</param>
-    /// <param name="peerUrl">Where other members will reach this one.</param>
-    /// <exception cref="UpException">The snapshot is damaged, or there is no room.</exception>
+    /// <param name="target">The etcd data folder to create.</param>
+    /// <param name="peerUrl">The peer URL of the new member.</param>
+    /// <exception cref="UpException">The snapshot is damaged, or the disk is full.</exception>
     public static async Task RunAsync(string snapshot, string target, string nodeName, string peerUrl)
     {
         StringWriter said = new();
@@ -30,7 +30,7 @@ internal static class StoreRestore
         }
     }
 
-    /// <summary>Servers of the former epoch give way to this one.</summary>
+    /// <summary>Begins a new epoch, which makes servers of the old one rejoin.</summary>
     public static ClusterEpoch BeginEpoch(ClusterLayout layout)
     {
         EpochFile file = new(layout);

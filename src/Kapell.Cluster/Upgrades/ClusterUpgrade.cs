@@ -10,21 +10,24 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Upgrades;
 
 /// <summary>
-/// Leads an upgrade: one machine after another exchanges its program and restarts, the servers first and the store's leader as the last of
-/// them. A machine on which the new program does not become ready goes back to the former one, and the upgrade ends there.
+/// Drives a rolling upgrade: one machine at a time replaces its program and restarts. Servers go first, the etcd leader last among them. If
+/// the new program does not become ready on a machine, that machine rolls back and the upgrade stops.
 /// </summary>
-/// <param name="connect">To this server's API server, with all rights.</param>
+/// <param name="connect">Connects to this server's API server as administrator.</param>
 internal sealed class ClusterUpgrade(ClusterLayout layout, ServerHealth health, Func<KubeClient> connect, TimeProvider time,
     TextWriter output)
 {
     private const string Again = "run the same command again: machines that have the program are left out";
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Longer than a machine takes to give up the new program, and shorter than a silent voter stays one (VoterKeeper).</summary>
+    /// <summary>
+    /// The timeout per machine: longer than a rollback takes, and shorter than the time after which VoterKeeper replaces an unreachable
+    /// voter.
+    /// </summary>
     private static readonly TimeSpan MachineMax = TimeSpan.FromMinutes(8);
 
     /// <param name="file">The new program.</param>
-    /// <exception cref="UpException">A machine went back to its former program, or does not follow.</exception>
+    /// <exception cref="UpException">A machine rolled back, or did not upgrade in time.</exception>
     public async Task RunAsync(string file, CancellationToken stopping)
     {
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
@@ -91,7 +94,7 @@ internal sealed class ClusterUpgrade(ClusterLayout layout, ServerHealth health, 
         }
         catch (StatusException e) when (e.IsNotFound && order is not null)
         {
-            // Nobody was ever invited. kapell invite adds the rest.
+            // cluster-info exists only after an invitation. Create it; a later kapell invite adds the other keys.
             data["apiVersion"] = "v1";
             data["kind"] = "ConfigMap";
             data["metadata"] = new JsonObject { ["name"] = ClusterInfo.Key.Name };
@@ -101,7 +104,7 @@ internal sealed class ClusterUpgrade(ClusterLayout layout, ServerHealth health, 
         return true;
     }, stopping);
 
-    /// <summary>This server restarts too in between.</summary>
+    /// <summary>Retries on errors, because this server also restarts during the upgrade.</summary>
     private async Task<T> AskAsync<T>(Func<KubeClient, CancellationToken, Task<T>> ask, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)

@@ -4,7 +4,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Upgrades;
 
-/// <summary>Programs that this machine is to run next, by their SHA-256. The API server gives them to the other machines.</summary>
+/// <summary>The folder of programs for an upgrade, named by their SHA-256. The API server serves them to the other machines.</summary>
 internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
 {
     private static readonly TimeSpan KeptFor = TimeSpan.FromDays(1);
@@ -30,9 +30,9 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
         return digest;
     }
 
-    /// <summary>Fetches a program from an API server, and keeps it only if it is the one that was named.</summary>
-    /// <param name="servers">Asked one after another until one has it.</param>
-    /// <exception cref="UpException">None has it, or what came is something else.</exception>
+    /// <summary>Downloads a program from an API server, and keeps it only if its digest matches.</summary>
+    /// <param name="servers">The API servers to try, in order.</param>
+    /// <exception cref="UpException">No server delivers a program with this digest.</exception>
     public async Task FetchAsync(string digest, IEnumerable<RestConfig> servers, CancellationToken stopping)
     {
         Directory.CreateDirectory(layout.Programs);
@@ -68,7 +68,7 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
         throw new UpException($"the program {digest[..12]} could not be fetched: {fault}", "kapell upgrade, on a server, begins again");
     }
 
-    /// <summary>Programs of former upgrades only take room.</summary>
+    /// <summary>Deletes programs of earlier upgrades that are older than a day.</summary>
     public void DeleteOld()
     {
         foreach (FileInfo file in Directory.Exists(layout.Programs) ? new DirectoryInfo(layout.Programs).GetFiles() : [])

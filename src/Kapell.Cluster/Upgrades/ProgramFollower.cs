@@ -7,29 +7,31 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Upgrades;
 
 /// <summary>
-/// A machine's part in an upgrade. The description of the cluster says which machine is to run which program, one at a time; the machine
-/// fetches it, and says on its node what it runs. Only a program that somebody has put into a server's folder can be fetched, so that the
-/// right to write the description is not the right to run anything.
+/// A machine's side of a rolling upgrade. cluster-info names one machine and the program's digest; that machine downloads the program and
+/// reports in a Node annotation what it runs. Only programs in a server's folder can be downloaded, so write access to cluster-info does
+/// not allow running arbitrary code.
 /// </summary>
 internal sealed class ProgramFollower(ClusterLayout layout, string machine, TimeProvider time)
 {
-    /// <summary>In the description of the cluster, as <c>SHA256 MACHINE ID</c>; each call of the command has another id.</summary>
+    /// <summary>
+    /// The key in cluster-info with the upgrade order, as <c>SHA256 MACHINE ID</c>. Each run of <c>kapell upgrade</c> has a new id.
+    /// </summary>
     public const string OrderKey = "program";
 
-    /// <summary>On a node: the digest of the program that runs there, or <c>ID failed: REASON</c>.</summary>
+    /// <summary>The Node annotation with the digest of the running program, or <c>ID failed: REASON</c>.</summary>
     public const string Annotation = "kapell.io/program";
 
     private const string Running = "/proc/self/exe";
     private readonly ProgramFolder _programs = new(layout, time);
     private string? _own;
 
-    /// <summary>Says why the last upgrade went back: as <c>ID failed: REASON</c>.</summary>
+    /// <summary>The file with the reason for the last rollback, as <c>ID failed: REASON</c>.</summary>
     public static string FaultFile(ClusterLayout layout) => layout.ConfFile("upgrade-fault");
 
-    /// <param name="client">As this machine's node.</param>
-    /// <param name="servers">Who may have the program.</param>
-    /// <returns>The program to start in the place of this one; null while there is nothing to do.</returns>
-    /// <exception cref="StatusException">The API server refuses or is away.</exception>
+    /// <param name="client">A client that may patch this machine's Node.</param>
+    /// <param name="servers">Returns the API servers that may have the program.</param>
+    /// <returns>The program that is to replace this one; null if there is nothing to do.</returns>
+    /// <exception cref="StatusException">The API server refuses a request or is unavailable.</exception>
     public async Task<NextProgram?> FollowAsync(KubeClient client, Func<IEnumerable<RestConfig>> servers, CancellationToken stopping)
     {
         string order = await OrderAsync(client, stopping);
@@ -67,7 +69,7 @@ internal sealed class ProgramFollower(ClusterLayout layout, string machine, Time
         }
         catch (StatusException e) when (e.IsNotFound || e.Code == 403)
         {
-            return ""; // nobody was ever invited
+            return ""; // cluster-info does not exist, or is not readable
         }
     }
 
@@ -84,6 +86,6 @@ internal sealed class ProgramFollower(ClusterLayout layout, string machine, Time
     }
 }
 
-/// <summary>A program that takes the place of the running one.</summary>
-/// <param name="OrderId">Names the upgrade if it fails.</param>
+/// <summary>A program that replaces the running one.</summary>
+/// <param name="OrderId">The upgrade's id, for reporting a failure.</param>
 internal sealed record NextProgram(string File, string OrderId);
