@@ -7,12 +7,12 @@ using Kapell.Machinery;
 
 namespace Kapell.Cli;
 
-/// <summary>What a command says when it fails: the reason and the next step.</summary>
+/// <summary>Formats the error message of a failed command: the reason and the next step.</summary>
 internal static class CommandFault
 {
     private const string IsItUp = "kapell status shows whether the cluster is up";
 
-    /// <param name="isVerbose">The place of the error follows.</param>
+    /// <param name="isVerbose">True if the caller also prints the stack trace.</param>
     public static string Explain(Exception e, bool isVerbose) => e switch
     {
         UpException or CommandFailedException => e.Message,

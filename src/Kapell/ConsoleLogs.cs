@@ -46,7 +46,7 @@ internal sealed class ConsoleLogs(LogLevel level, TimeProvider time) : ILoggerFa
                 }
                 catch (IOException)
                 {
-                    // Standard error may lead to a full disk, and there is nowhere else to say so. Who logs must go on.
+                    // Standard error may be a file on a full disk. The failure cannot be reported anywhere, and must not stop the caller.
                 }
             }
         }

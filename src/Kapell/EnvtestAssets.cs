@@ -4,8 +4,8 @@ using Kapell.Cli.Node;
 namespace Kapell.Cli;
 
 /// <summary>
-/// <c>kapell envtest-assets DIR</c>: the programs that envtest of controller-runtime starts, as small files that call this one. They keep
-/// working when the folder is copied, and for every way in which kapell was installed.
+/// <c>kapell envtest-assets DIR</c>: writes the programs that controller-runtime's envtest starts, as wrapper scripts that call this one.
+/// They keep working when the folder is copied, and with every way of installing kapell.
 /// </summary>
 internal static class EnvtestAssets
 {
@@ -43,7 +43,7 @@ internal static class EnvtestAssets
 
     private static async Task WriteAsync(string file, string program)
     {
-        string self = Environment.ProcessPath!; // the platforms that .NET runs on all know it
+        string self = Environment.ProcessPath!; // not null on any supported platform
         string[] call = Path.GetFileNameWithoutExtension(self) == "dotnet"
             ? [self, Path.Combine(AppContext.BaseDirectory, "kapell.dll"), program] : [self, program];
         if (OperatingSystem.IsWindows())

@@ -1,9 +1,9 @@
 namespace Kapell.Cli;
 
-/// <summary>The front page of the executable.</summary>
+/// <summary>The text of <c>kapell --help</c>.</summary>
 internal static class HelpText
 {
-    /// <summary>The commands that the page below names.</summary>
+    /// <summary>The names of the commands in <see cref="All"/>.</summary>
     public static IEnumerable<string> Commands => All.Split('\n')
         .Where(static l => l.Length > 2 && l.StartsWith("  ", StringComparison.Ordinal) && char.IsAsciiLetterLower(l[2]))
         .Select(static l => l.Split(' ', StringSplitOptions.RemoveEmptyEntries)[0]);

@@ -20,7 +20,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli;
 
-/// <summary>The one executable: finds the command by the first word, or by the name it was called through, and runs it.</summary>
+/// <summary>
+/// The entry point: chooses the command by the first argument, or by the name that the program was invoked as, and runs it.
+/// </summary>
 internal static class Program
 {
     private const int UsageError = 2;
@@ -39,9 +41,7 @@ internal static class Program
         return code;
     }
 
-    /// <summary>
-    /// Runs one command. Whatever goes wrong is said in one message with the next step; <c>--v=4</c> adds where it happened.
-    /// </summary>
+    /// <summary>Runs one command. Any exception becomes one message with the next step; <c>--v=4</c> adds the stack trace.</summary>
     internal static async Task<int> RunAsync(string command, string[] args, TextWriter output, TextWriter errors)
     {
         bool isVerbose = Verbosity.Take(command, ref args) >= Verbosity.Debug;
@@ -138,15 +138,15 @@ internal static class Program
 
         if (Components.Find(command) is not null && command != "etcd" && args is ["--version"] or ["--version=true"])
         {
-            // As every component of Kubernetes says it.
+            // Print the version in the format of upstream's components.
             await output.WriteLineAsync("Kubernetes " + ReportedVersion.OfProcess().GitVersion);
             return 0;
         }
 
         if (command == "etcd")
         {
-            // Read by the runtime when the first socket is made: what a socket has to say is taken by the thread that hears it. A store
-            // whose calls are all short is the better for it; the other components have handlers that would hold up every other socket.
+            // The runtime reads this variable when the first socket is created, and then runs socket continuations on its polling threads.
+            // That speeds up etcd, whose handlers are short; the other components have handlers that would block all other sockets.
             Environment.SetEnvironmentVariable("DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS", "1");
         }
 
@@ -186,7 +186,7 @@ internal static class Program
         using CancellationTokenSource stopping = new();
         void Stop(PosixSignalContext context)
         {
-            // Whoever asks a second time does not want to wait for calls to end.
+            // A second signal skips the graceful shutdown and ends the process.
             context.Cancel = !stopping.IsCancellationRequested;
             stopping.Cancel();
         }
@@ -201,7 +201,7 @@ internal static class Program
 
         using ConsoleLogs logs = new(LogLevel.Information, MachineClock.Current);
 
-        // Help and version are answers: less, completion and installers read them from standard output.
+        // Help and version go to standard output, where pagers, shell completion and installers read them.
         bool isAnswer = IsHelpWanted(args) || args.Any(static a => a is "--version" or "--version=true" or "--version=raw");
         return await component(args, MachineClock.Current, seed, logs, isAnswer ? output : Console.Error, stopping.Token);
     }

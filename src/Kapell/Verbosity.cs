@@ -3,14 +3,14 @@ using Kapell.Cluster;
 
 namespace Kapell.Cli;
 
-/// <summary>The flag <c>--v</c> for commands that keep no log, and so have none of their own.</summary>
+/// <summary>Handles the flag <c>--v</c> for commands that have no log, and so do not declare it.</summary>
 internal static class Verbosity
 {
-    /// <summary>From here on errors say where they happened.</summary>
+    /// <summary>The verbosity from which errors include their stack trace.</summary>
     public const int Debug = 4;
 
     /// <summary>
-    /// Reads the flag, and takes it out of the arguments of a command that does not know it. <c>lab exec</c> hands its own on.
+    /// Reads the flag, and removes it from the arguments of commands that do not declare it. <c>lab exec</c> passes it on.
     /// </summary>
     public static int Take(string command, ref string[] args)
     {

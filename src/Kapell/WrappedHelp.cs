@@ -2,16 +2,16 @@ using System.Text;
 
 namespace Kapell.Cli;
 
-/// <summary>Breaks the long lines of a text at the width of the terminal. The rest of a line is indented like its beginning.</summary>
+/// <summary>Wraps long lines at the terminal's width. Continuation lines keep the line's indentation.</summary>
 internal sealed class WrappedHelp(TextWriter output, int width) : TextWriter
 {
-    private const int WidthMin = 40; // narrower ones would only stack words
+    private const int WidthMin = 40; // narrower lines would hold single words
     private readonly StringBuilder _line = new();
 
     public override Encoding Encoding => output.Encoding;
 
-    /// <summary>Wraps for a terminal. A file or a pager gets the lines whole.</summary>
-    /// <param name="widthMax">Shorter lines than a wide terminal has, for text that is read as prose.</param>
+    /// <summary>Returns a wrapping writer for a terminal, or the writer itself if the output is redirected.</summary>
+    /// <param name="widthMax">The maximum width even on a wide terminal, for prose.</param>
     public static TextWriter For(TextWriter output, int widthMax = int.MaxValue) =>
         Console.IsOutputRedirected ? output
             : new WrappedHelp(output, Math.Clamp(Console.WindowWidth, WidthMin, Math.Max(WidthMin, widthMax)));
@@ -63,7 +63,7 @@ internal sealed class WrappedHelp(TextWriter output, int width) : TextWriter
             int end = line.LastIndexOf(' ', fitting);
             if (end <= indent.Length)
             {
-                break; // one long word: an address, a path
+                break; // one long word, such as a URL or a path
             }
 
             output.WriteLine(line[..end]);

@@ -48,7 +48,7 @@ internal static class ConsoleCommand
             ? new KeeperClient(KeeperClient.UsualName) : null;
         if (lab is not null)
         {
-            // A lab that is not there is an answer now, not on the page.
+            // Query the lab now, so that a missing lab fails the command instead of the page.
             bool isCluster = (await lab.FactsAsync(CancellationToken.None)).Kind == "cluster";
             file = isCluster ? (await lab.ShellAsync(null, CancellationToken.None)).Environment["KUBECONFIG"] : labName.Value.Length > 0
                 ? "" : file;
@@ -73,7 +73,7 @@ internal static class ConsoleCommand
         ClusterWatch? watch = client is null ? null : new ClusterWatch(client, time);
         ConsoleParts parts = new()
         {
-            Title = lab?.Title ?? client!.Config.Server.Authority, // one of them is there
+            Title = lab?.Title ?? client!.Config.Server.Authority, // lab or client is not null
             Quorum = quorum, Questions = client is null ? null : new ClusterQuestions(client, new Placement(time), time),
             Live = [.. quorum is null ? [] : (ILiveView[])[LiveQuorum.Of(quorum, lab is null ? ClusterLifetime : LabLifetime, time)],
                 .. watch?.Views ?? []],

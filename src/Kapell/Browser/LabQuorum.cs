@@ -6,7 +6,7 @@ using Kapell.WebConsole.Quorum;
 
 namespace Kapell.Cli.Browser;
 
-/// <summary>The store of a lab, for the console.</summary>
+/// <summary>Adapts a lab's etcd members and faults to the console's quorum view.</summary>
 internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
 {
     private static readonly TimeSpan AskAgainAfter = TimeSpan.FromMilliseconds(200);
@@ -15,8 +15,8 @@ internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
     {
         try
         {
-            // The lab waits a second for a member that is killed while it is asked, and the election is over by then. A second request
-            // leaves that member out.
+            // A hedged request. If a member is killed during the first one, the lab waits a second for it, and the page would miss the
+            // election. The second request skips that member.
             Task<LabFacts> first = lab.FactsAsync(cancellation);
             await Task.WhenAny(first, Task.Delay(AskAgainAfter, time, cancellation));
             return FactsOf(await (first.IsCompleted ? first : await Task.WhenAny(first, lab.FactsAsync(cancellation))));

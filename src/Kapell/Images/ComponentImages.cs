@@ -8,8 +8,8 @@ using Kapell.Component.Settings;
 namespace Kapell.Cli.Images;
 
 /// <summary>
-/// <c>kapell images build --components</c>: the images that kubeadm asks for, made of the native program. They share one layer, in which
-/// each of upstream's programs is a link to ours.
+/// <c>kapell images build --components</c>: builds the control plane images that kubeadm needs from the native program. They share one
+/// layer, in which each upstream program name is a symbolic link to kapell.
 /// </summary>
 internal sealed partial class ComponentImages
 {
@@ -50,7 +50,8 @@ internal sealed partial class ComponentImages
             [field] = new JsonArray($"{Folder}/{program}"),
         };
 
-        // kubeadm writes + as _ in a tag, and has coredns in a folder only in upstream's registry. Its pod gives coredns only arguments.
+        // kubeadm writes + as _ in tags, and uses the path coredns/coredns only in upstream's registry. Its coredns pod sets only args, so
+        // that image needs an entrypoint.
         return
         [
             .. Kubernetes.Select(name => (Reference(name, version.Replace('+', '_')), Config("Cmd", name))),
@@ -103,7 +104,7 @@ internal sealed partial class ComponentImages
 
     private string Program()
     {
-        FileInfo given = new(_program.Value.Length > 0 ? _program.Value : Environment.ProcessPath!); // on Linux there is one
+        FileInfo given = new(_program.Value.Length > 0 ? _program.Value : Environment.ProcessPath!); // ProcessPath is not null on Linux
         string file = given.Exists ? (given.ResolveLinkTarget(returnFinalTarget: true) ?? given).FullName
             : throw new FlagException($"--program: there is no file {given.FullName}; ./native makes artifacts/kapell");
         return File.Exists(file + ".dll") || Path.GetFileName(file) == "dotnet"

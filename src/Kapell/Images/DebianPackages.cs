@@ -18,10 +18,10 @@ internal sealed class DebianPackages : IDisposable
 
     public string Root => Path.Combine(_work, "root");
 
-    /// <param name="packages">Fetched themselves.</param>
-    /// <param name="program">A package that is fetched with the libraries that it depends on. Their names
-    /// differ between releases: libssl3, libssl3t64.</param>
-    /// <param name="stopping">Ends the work.</param>
+    /// <param name="packages">Packages to fetch without their dependencies.</param>
+    /// <param name="program">A package to fetch with the libraries that it depends on, whose names differ between releases: libssl3,
+    /// libssl3t64.</param>
+    /// <param name="stopping">Cancels the download.</param>
     /// <exception cref="CommandFailedException">apt-get or dpkg-deb failed; the message says what to do.</exception>
     public async Task FetchAsync(IReadOnlyList<string> packages, string program, CancellationToken stopping)
     {
@@ -37,7 +37,7 @@ internal sealed class DebianPackages : IDisposable
         Directory.CreateDirectory(Root);
         if (!await TryDownloadAsync())
         {
-            // A fresh machine has no package lists yet, and old lists name packages that are gone.
+            // A fresh machine has no package lists yet, and stale lists name versions that no longer exist.
             await HostProcess.MustRunAsync("apt-get", ["update", "-q"], SourcesHint, stopping);
             await HostProcess.MustRunAsync("apt-get", ["download", "-q", .. packages, program, .. await LibrariesAsync(program, stopping)],
                 SourcesHint, stopping, debs);
@@ -53,12 +53,12 @@ internal sealed class DebianPackages : IDisposable
         }
     }
 
-    /// <summary>The content of the one file of that name, wherever the packages put it; links are followed.</summary>
+    /// <summary>Reads the first file of that name anywhere in the unpacked packages, following a symbolic link.</summary>
     public byte[] Find(string name)
     {
         foreach (string path in Directory.EnumerateFileSystemEntries(Root, name, SearchOption.AllDirectories).Order(StringComparer.Ordinal))
         {
-            // An absolute link means a file of the packages, not one of this machine.
+            // Resolve an absolute link inside the unpacked packages, not on this machine.
             string? link = new FileInfo(path).LinkTarget;
             string file = link is null ? path : link.StartsWith('/') ? Root + link : Path.Combine(Path.GetDirectoryName(path)!, link);
             if (new FileInfo(file) is { Exists: true })
@@ -70,7 +70,7 @@ internal sealed class DebianPackages : IDisposable
         throw new FileNotFoundException($"the Debian packages hold no file '{name}'");
     }
 
-    /// <summary>A program's file. Since Debian 13 and Ubuntu 24.04 all lie below <c>usr</c>.</summary>
+    /// <summary>The path of an unpacked program. Since Debian 13 and Ubuntu 24.04 all programs are below <c>usr</c>.</summary>
     public string Program(string name) =>
         ((string[])["usr/bin", "bin", "usr/sbin", "sbin"]).Select(folder => Path.Combine(Root, folder, name)).FirstOrDefault(File.Exists)
         ?? throw new FileNotFoundException($"the Debian packages hold no program '{name}'");
@@ -83,8 +83,8 @@ internal sealed class DebianPackages : IDisposable
             .Where(static d => d.StartsWith("lib", StringComparison.Ordinal) || d.StartsWith("zlib", StringComparison.Ordinal)).Distinct(),
     ];
 
-    /// <summary>The names of all libraries that a program loads, as the packages' own loader works them out.</summary>
-    /// <exception cref="CommandFailedException">One is in none of the packages.</exception>
+    /// <summary>Lists the shared libraries that a program loads, using the unpacked dynamic loader.</summary>
+    /// <exception cref="CommandFailedException">A library is in none of the packages.</exception>
     public async Task<IReadOnlyList<string>> LoadedByAsync(string program, string loader, CancellationToken stopping)
     {
         string folders = string.Join(':',
@@ -95,10 +95,10 @@ internal sealed class DebianPackages : IDisposable
             $"the package {program} needs more than it says", stopping);
         return [.. listed.Output.Split('\n').Where(static l => l.Contains(" => ", StringComparison.Ordinal))
             .Select(static l => l.Trim().Split(' ')[0])
-            .Where(static l => l[0] != '/')]; // the loader itself
+            .Where(static l => l[0] != '/')]; // skip the loader itself
     }
 
-    /// <summary>The packages of libraries that a program depends on, and those that they depend on.</summary>
+    /// <summary>The library packages that a package depends on, transitively.</summary>
     private static async Task<IReadOnlyList<string>> LibrariesAsync(string program, CancellationToken stopping)
     {
         List<string> all = [];

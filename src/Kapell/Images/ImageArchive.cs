@@ -7,8 +7,8 @@ using System.Text.Json.Nodes;
 namespace Kapell.Cli.Images;
 
 /// <summary>
-/// Writes one image as an OCI image layout in a tar file (image-spec v1.0, image-layout.md), which containerd, skopeo and our
-/// registry read. The same root file system gives the same bytes: times, owners and order are fixed.
+/// Writes one image as an OCI image layout in a tar file (image-spec v1.0, image-layout.md), which containerd, skopeo and the local
+/// registry read. The output is reproducible: times, owners and order are fixed.
 /// </summary>
 internal static class ImageArchive
 {
@@ -26,10 +26,10 @@ internal static class ImageArchive
         layout.Complete([descriptor]);
     }
 
-    /// <summary>What an image says of itself, with its one layer.</summary>
+    /// <summary>Builds the OCI image configuration for an image of one layer.</summary>
     /// <param name="config">The OCI runtime config.</param>
     /// <param name="diffId">Digest of the layer before it was compressed.</param>
-    /// <param name="createdBy">The command that made it.</param>
+    /// <param name="createdBy">The command for the image's history.</param>
     public static JsonObject Config(JsonObject config, string diffId, string createdBy) => new()
     {
         ["created"] = "1970-01-01T00:00:00Z",

@@ -15,7 +15,8 @@ internal static class ImageBuilder
     private const int Executable = 0b111_101_101;
 
     /// <summary>
-    /// Debian's busybox crashes when its wget gets a time limit, which many examples give it: this keeps the limit for the whole download.
+    /// A wrapper for wget. Debian's busybox wget crashes on the option -T, which many examples use, so the wrapper applies that timeout to
+    /// the whole download with <c>timeout</c>.
     /// </summary>
     private const string WgetScript = """
         #!/bin/sh
@@ -43,12 +44,12 @@ internal static class ImageBuilder
     private static string Loader =>
         RuntimeInformation.OSArchitecture == Architecture.Arm64 ? "lib/ld-linux-aarch64.so.1" : "lib64/ld-linux-x86-64.so.2";
 
-    /// <summary>What <see cref="BuildAllAsync"/> builds.</summary>
+    /// <summary>The references of the images that <see cref="BuildAllAsync"/> builds.</summary>
     public static IReadOnlyList<string> References { get; } = [PauseReference, BusyboxReference, NginxReference];
 
     public static string PauseFile(string folder) => Path.Combine(folder, "pause.tar");
 
-    /// <summary>Needs nothing from outside on x86-64, so that a sandbox can always start.</summary>
+    /// <summary>Builds the pause image for x86-64. It needs no download, so that a sandbox can always start.</summary>
     public static void BuildPause(string folder)
     {
         Directory.CreateDirectory(folder);
@@ -97,7 +98,10 @@ internal static class ImageBuilder
         output.WriteLine("built " + NginxReference);
     }
 
-    /// <summary>Busybox (the dynamic one: the static one crashes when it resolves names) with the C library, users and resolver.</summary>
+    /// <summary>
+    /// The base layer: busybox, the C library, users and resolver settings. Busybox is linked dynamically, because the static one crashes
+    /// on DNS lookups.
+    /// </summary>
     private static async Task<List<LayerEntry>> BaseAsync(DebianPackages packages, CancellationToken stopping)
     {
         List<LayerEntry> layer = [];

@@ -2,12 +2,12 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Cli.Images;
 
-/// <summary>What a container of an image of Debian packages runs: the image's Entrypoint and Cmd.</summary>
+/// <summary>Chooses Entrypoint and Cmd for an image of Debian packages.</summary>
 internal static class ImageStart
 {
     /// <param name="config">The image's configuration, which is changed.</param>
     /// <param name="entrypoint">Program and arguments that the user chose; empty for the default.</param>
-    /// <param name="command">Text for a shell, or with an entrypoint its default arguments; empty for none.</param>
+    /// <param name="command">A shell command, or the default arguments of an entrypoint; empty for none.</param>
     /// <param name="program">The packages' own program; null when there is none.</param>
     public static void Set(JsonObject config, string entrypoint, string command, string? program)
     {
@@ -25,13 +25,12 @@ internal static class ImageStart
         config["Cmd"] = command.Length > 0 ? new JsonArray("/bin/sh", "-c", "exec " + command) : new JsonArray("/bin/sh");
         if ((command.Length > 0 ? command.Split(' ')[0] : program) is { Length: > 0 } started)
         {
-            // Most charts give a pod arguments only. As with the images of many projects, a first
-            // argument that is an option belongs to the program.
+            // Most charts set only args. As in many official images, a first argument that is an option is passed to the program.
             config["Entrypoint"] = new JsonArray("/bin/sh", "-c", $"case \"$1\" in -*) set -- {started} \"$@\";; esac; exec \"$@\"", "sh");
         }
     }
 
-    /// <summary>The program of a package: the one of its name, or its only one.</summary>
+    /// <summary>Finds a package's main program: the one with the package's name, or its only one.</summary>
     /// <param name="files">The files that dpkg lists for the package.</param>
     public static string? ProgramOf(string package, IEnumerable<string> files)
     {

@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Cli.Images;
 
-/// <summary>Where a blob lies inside an archive: nothing is unpacked, it is served from there.</summary>
+/// <summary>The position of a blob inside an archive, from which it is served without unpacking.</summary>
 internal sealed record BlobPlace(string Archive, long Offset, long Bytes, string MediaType);
 
 /// <summary>
@@ -34,7 +34,7 @@ internal sealed class ImageStore(string folder, Action<string> report)
         }
     }
 
-    /// <param name="host">The registry that the client wanted (<c>docker.io</c>); empty when it did not say.</param>
+    /// <param name="host">The registry that the client asked for, such as <c>docker.io</c>; empty to match any.</param>
     public BlobPlace? FindManifest(string host, string repository, string reference, out string digest)
     {
         lock (_gate)
@@ -75,7 +75,7 @@ internal sealed class ImageStore(string folder, Action<string> report)
         return file;
     }
 
-    /// <summary>Docker's short names are spelled out: <c>nginx</c> is <c>docker.io/library/nginx:latest</c>.</summary>
+    /// <summary>Expands Docker's short names: <c>nginx</c> becomes <c>docker.io/library/nginx:latest</c>.</summary>
     public static string Normalize(string reference)
     {
         int slash = reference.IndexOf('/');

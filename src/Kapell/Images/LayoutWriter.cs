@@ -34,8 +34,8 @@ internal sealed class LayoutWriter : IDisposable
         return Blob(stream, mediaType);
     }
 
-    /// <param name="content">A stream that can seek: it is read twice.</param>
-    /// <param name="mediaType">Of the content.</param>
+    /// <param name="content">A seekable stream, which is read twice.</param>
+    /// <param name="mediaType">The content's media type.</param>
     public JsonObject Blob(Stream content, string mediaType)
     {
         string digest = Convert.ToHexStringLower(SHA256.HashData(content));
@@ -48,7 +48,7 @@ internal sealed class LayoutWriter : IDisposable
         return new JsonObject { ["mediaType"] = mediaType, ["digest"] = "sha256:" + digest, ["size"] = content.Length };
     }
 
-    /// <summary>Joins a configuration and layers to an image with a name.</summary>
+    /// <summary>Writes the manifest of a configuration and its layers, and returns its descriptor with the image's name.</summary>
     public JsonObject Image(string reference, JsonObject config, IEnumerable<JsonObject> layers)
     {
         JsonObject manifest = new()
@@ -59,8 +59,7 @@ internal sealed class LayoutWriter : IDisposable
     }
 
     /// <summary>
-    /// The media type of a layer, by its first bytes. A runtime takes the type at its word, and
-    /// fails when it unpacks a layer of another one.
+    /// Detects a layer's media type from its magic bytes. Runtimes trust the declared type, and fail to unpack a mislabelled layer.
     /// </summary>
     public static string LayerTypeOf(Stream layer)
     {
@@ -80,7 +79,7 @@ internal sealed class LayoutWriter : IDisposable
         return descriptor;
     }
 
-    /// <summary>Ends the file with its list of images.</summary>
+    /// <summary>Writes <c>index.json</c>, which completes the layout.</summary>
     public void Complete(IEnumerable<JsonObject> manifests)
     {
         JsonObject index = new() { ["schemaVersion"] = 2, ["manifests"] = new JsonArray([.. manifests]) };

@@ -10,14 +10,12 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cli.Images;
 
 /// <summary>
-/// A read-only OCI registry on loopback (distribution-spec v1.0, pull only) over an <see cref="ImageStore"/>. containerd asks it
-/// first, with the wanted registry in the query parameter <c>ns</c>.
+/// A read-only OCI registry on loopback (distribution-spec v1.0, pull only) over an <see cref="ImageStore"/>. containerd uses it as its
+/// first mirror, and passes the original registry in the query parameter <c>ns</c>.
 /// </summary>
 internal sealed class MirrorServer(ImageStore images, StandInImages standIns, int port, ILoggerFactory logs) : IAsyncDisposable
 {
-    /// <summary>
-    /// Answers with the images that were served in place of their registries', and the reasons. For <c>kapell status</c>.
-    /// </summary>
+    /// <summary>The path at which <c>kapell status</c> reads which fallback images were served, and why.</summary>
     public const string StandInsPath = "/stand-ins";
 
     private readonly ILogger _log = logs.CreateLogger("mirror");
@@ -27,7 +25,7 @@ internal sealed class MirrorServer(ImageStore images, StandInImages standIns, in
 
     public async Task StartAsync(CancellationToken stopping)
     {
-        // Not CreateSlimBuilder: that one watches every folder below the current one for changed settings.
+        // CreateSlimBuilder would watch every folder below the current one for changed settings.
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(o =>
         {

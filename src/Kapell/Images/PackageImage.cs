@@ -8,22 +8,24 @@ using Kapell.Cli.Node;
 
 namespace Kapell.Cli.Images;
 
-/// <summary>What an image of Debian packages holds and how its containers start.</summary>
-/// <param name="Copies">Folders of this machine and where their content goes.</param>
-/// <param name="Command">Text for the image's shell; empty starts a shell.</param>
-/// <param name="Entrypoint">As in <see cref="ImageStart"/>.</param>
+/// <summary>The content of an image of Debian packages, and how its containers start.</summary>
+/// <param name="Copies">Folders of this machine, each with its target path in the image.</param>
+/// <param name="Command">A command for the image's shell; empty starts a shell.</param>
+/// <param name="Entrypoint">See <see cref="ImageStart.Set"/>.</param>
 internal sealed record PackageImageOptions(
     string Reference, IReadOnlyList<string> Packages, IReadOnlyList<(string Folder, string Target)> Copies, string Command,
     IReadOnlyList<string> Environment, string User,
     string Entrypoint = "")
 {
-    /// <summary>Several images of the same files, each with its OCI runtime config, instead of <see cref="Reference"/>.</summary>
+    /// <summary>
+    /// If set, builds several images that share the layer, each with its OCI runtime config, instead of <see cref="Reference"/>.
+    /// </summary>
     public IReadOnlyList<(string Reference, JsonObject Config)>? Variants { get; init; }
 }
 
 /// <summary>
-/// Makes an image from Debian packages: apt works out what they need on an empty system, and dpkg installs that into a folder. The
-/// packages' own scripts run there, without a network. Nothing is installed on the machine.
+/// Builds an image from Debian packages: apt resolves their dependencies for an empty system, and dpkg installs them into a chroot. The
+/// maintainer scripts run there, without a network. Nothing is installed on the machine.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class PackageImage(PackageImageOptions options, TextWriter output) : IDisposable
@@ -33,7 +35,7 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
     private const string Sources = "check the package's name and this machine's package sources";
     private const string Essential = "?essential";
 
-    // Debian's own images leave the same out: nobody reads them in a container.
+    // Documentation and locales are excluded, as in Debian's slim images.
     private static readonly string[] Unwanted = ["/usr/share/man/*", "/usr/share/info/*", "/usr/share/locale/*", "/usr/share/doc/*"];
 
     private readonly string _work = Directory.CreateTempSubdirectory("kapell-image-").FullName;
@@ -92,13 +94,13 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
             File.CreateSymbolicLink(Path.Combine(Root, folder), "usr/" + folder);
         }
 
-        // dpkg needs a system to run in: unpack all files first, then let it install them properly over that.
+        // dpkg needs a working system in the chroot, so unpack all files first, then install the packages over them.
         const string unpack = "set -e; for deb in kapell-debs/*.deb; do dpkg-deb --fsys-tarfile \"$deb\" | tar -x "
             + "--keep-directory-symlink; done; " +
             "mkdir -p dev; mknod -m 666 dev/null c 1 3; mknod -m 666 dev/zero c 1 5; mknod -m 666 dev/random c 1 8; mknod -m 666 "
                 + "dev/urandom c 1 9; ln -sfn /proc/self/fd dev/fd";
         await HostProcess.MustRunAsync("sh", ["-c", unpack], "is the disk full?", stopping, Root);
-        // Scripts would start services; this is Debian's way to say no.
+        // A policy-rc.d that exits with 101 keeps maintainer scripts from starting services.
         string policy = Path.Combine(Root, "usr/sbin/policy-rc.d");
         await File.WriteAllTextAsync(policy, "#!/bin/sh\nexit 101\n", stopping);
         File.SetUnixFileMode(policy, UnixFileMode.UserRead | UnixFileMode.UserExecute);
@@ -123,8 +125,8 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
         });
 
     /// <summary>
-    /// Copies from inside the image, so that the image's links lead where they do in a container. The target keeps its own rights: those of
-    /// the folder on this machine may keep the image's user out.
+    /// Copies a folder inside the chroot, so that the image's symbolic links resolve as in a container. The target keeps its own mode,
+    /// because the source folder's mode might lock out the image's user.
     /// </summary>
     private async Task CopyAsync(string folder, string target, CancellationToken stopping)
     {

@@ -3,7 +3,8 @@ using System.Net;
 namespace Kapell.Cli.Images;
 
 /// <summary>
-/// Finds out whether an image registry answers. One question at a time for each registry; the answer counts for a few seconds.
+/// Probes whether an image registry is reachable. Concurrent callers share one probe per registry, and its result is cached for ten
+/// seconds.
 /// </summary>
 internal sealed class RegistryProbe(HttpMessageHandler handler, TimeProvider time) : IDisposable
 {
@@ -13,7 +14,7 @@ internal sealed class RegistryProbe(HttpMessageHandler handler, TimeProvider tim
     private readonly Lock _gate = new(); // guards _answers
     private readonly Dictionary<string, (long At, Task<string?> Fault)> _answers = new(StringComparer.Ordinal);
 
-    /// <param name="registry">As image references name it: <c>docker.io</c>.</param>
+    /// <param name="registry">The registry's name as in image references, such as <c>docker.io</c>.</param>
     /// <returns>Null when the registry answers, else the reason why it cannot be used.</returns>
     public Task<string?> FaultAsync(string registry)
     {
@@ -33,13 +34,13 @@ internal sealed class RegistryProbe(HttpMessageHandler handler, TimeProvider tim
 
     private async Task<string?> AskAsync(string registry)
     {
-        // containerd asks the same host for docker.io.
+        // containerd also maps docker.io to this host.
         Uri address = new($"https://{(registry == "docker.io" ? "registry-1.docker.io" : registry)}/v2/");
         using CancellationTokenSource limit = new(Limit, time);
         try
         {
             using HttpResponseMessage answer = await _http.GetAsync(address, HttpCompletionOption.ResponseHeadersRead, limit.Token);
-            // 401 asks for a token, which containerd gets.
+            // 401 means reachable: the registry asks for a token, which containerd obtains.
             return answer.IsSuccessStatusCode || answer.StatusCode == HttpStatusCode.Unauthorized ? null
                 : $"it answers {(int)answer.StatusCode} {answer.ReasonPhrase}";
         }

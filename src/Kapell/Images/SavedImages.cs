@@ -18,9 +18,9 @@ internal sealed class SavedImages : IDisposable
     private SavedImages(FileStream file) => _file = file;
 
     /// <param name="path">The archive; <c>-</c> is the standard input.</param>
-    /// <param name="work">A folder for a copy without gzip.</param>
-    /// <param name="stopping">Ends the reading.</param>
-    /// <exception cref="InvalidDataException">It is no such archive.</exception>
+    /// <param name="work">A folder for temporary, uncompressed copies.</param>
+    /// <param name="stopping">Cancels the reading.</param>
+    /// <exception cref="InvalidDataException">The file is not an image archive, or is damaged.</exception>
     public static async Task<SavedImages> OpenAsync(string path, string work, CancellationToken stopping)
     {
         FileStream file = path == "-" ? await CopyAsync(Console.OpenStandardInput(), work, stopping) : File.OpenRead(path);
@@ -107,7 +107,7 @@ internal sealed class SavedImages : IDisposable
             {
                 using Stream layer = Open(path);
                 string type = LayoutWriter.LayerTypeOf(layer);
-                // The configuration knows the digests of layers that are not packed.
+                // The configuration's diff_ids are digests of uncompressed layers, so only those can be verified against them.
                 layers.Add(Checked(path, layout.Blob(layer, type),
                     type == LayoutWriter.LayerType ? digests.ElementAtOrDefault(layers.Count) : null));
             }
@@ -145,8 +145,8 @@ internal sealed class SavedImages : IDisposable
         return manifests.Count > 0 ? manifests : throw new InvalidDataException("the archive holds no image");
     }
 
-    /// <summary>The blob, when its content has the digest that its name or somebody else states.</summary>
-    /// <exception cref="InvalidDataException">It has another one.</exception>
+    /// <summary>Returns the blob if its digest matches the stated one, or else the one in its file name.</summary>
+    /// <exception cref="InvalidDataException">The digest does not match.</exception>
     private static JsonObject Checked(string path, JsonObject blob, string? stated)
     {
         string name = Path.GetFileNameWithoutExtension(path);

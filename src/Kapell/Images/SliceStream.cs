@@ -1,6 +1,6 @@
 namespace Kapell.Cli.Images;
 
-/// <summary>A part of a file, to read.</summary>
+/// <summary>A read-only stream over a byte range of a file.</summary>
 internal sealed class SliceStream(FileStream file, long offset, long length) : Stream
 {
     private long _position;

@@ -4,11 +4,11 @@ using System.Text.Json.Nodes;
 namespace Kapell.Cli.Images;
 
 /// <summary>
-/// The images <c>pause</c>, <c>busybox</c> and <c>nginx</c> as this machine built them from Debian packages. Each is served under its exact
-/// reference only, and only while the registry of that reference does not answer.
+/// Fallback images: <c>pause</c>, <c>busybox</c> and <c>nginx</c> as built on this machine from Debian packages. Each is served only under
+/// its exact reference, and only while its registry is unreachable.
 /// </summary>
-/// <param name="registries">Null: no registry may be asked (<c>--offline</c>).</param>
-/// <param name="served">Called when an image is first served in place of its registry's, with the reason.</param>
+/// <param name="registries">Null with <c>--offline</c>, which always uses the fallback images.</param>
+/// <param name="served">Called with the image and the reason when a fallback image is first served.</param>
 internal sealed class StandInImages(string folder, RegistryProbe? registries, Action<string> report, Action<string, string> served)
 {
     private static readonly TimeSpan BuildWait = TimeSpan.FromMinutes(1);
@@ -16,14 +16,16 @@ internal sealed class StandInImages(string folder, RegistryProbe? registries, Ac
     private readonly ConcurrentDictionary<string, string> _served = new(StringComparer.Ordinal);
 
     /// <summary>
-    /// The build that is under way. A pod that needs an image of it waits, so that it does not run into the pause after a failed pull.
+    /// The running build of the fallback images. A pull waits for it, so that the pod does not enter the image pull back-off.
     /// </summary>
     public Task Building { get; set; } = Task.CompletedTask;
 
-    /// <summary>A folder inside the folder of the user's archives, because those are served whether the registry answers or not.</summary>
+    /// <summary>
+    /// The subfolder for fallback images. They are kept apart from the user's archives, which are served even if the registry is reachable.
+    /// </summary>
     public static string FolderIn(string images) => Path.Combine(images, "stand-ins");
 
-    /// <returns>The manifest's place and digest; null when the registry is to be asked, or the image is none of these.</returns>
+    /// <returns>The manifest's position and digest; null if the registry is reachable or the image has no fallback.</returns>
     public async Task<(BlobPlace Place, string Digest)?> FindManifestAsync(string host, string repository, string reference,
         CancellationToken stopping)
     {
@@ -41,7 +43,7 @@ internal sealed class StandInImages(string folder, RegistryProbe? registries, Ac
                 return null;
             }
 
-            // Without Debian's packages the build can take minutes to fail; the pull is tried again.
+            // Limit the wait: without a Debian mirror the build can take minutes to fail. The kubelet retries the pull.
             await Task.WhenAny(Building, Task.Delay(BuildWait, stopping));
         }
 
@@ -62,7 +64,7 @@ internal sealed class StandInImages(string folder, RegistryProbe? registries, Ac
 
     public BlobPlace? FindBlob(string digest) => _images.FindBlob(digest);
 
-    /// <summary>What <see cref="Served"/> of a running kapell says; empty when its mirror does not answer.</summary>
+    /// <summary>Reads <see cref="Served"/> from a running kapell; empty if its mirror is unreachable.</summary>
     public static async Task<IReadOnlyDictionary<string, string>> ReadAsync(int mirrorPort, CancellationToken stopping)
     {
         using HttpClient http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = TimeSpan.FromSeconds(2) };
@@ -78,7 +80,7 @@ internal sealed class StandInImages(string folder, RegistryProbe? registries, Ac
         }
     }
 
-    /// <summary>Each image that was served in place of its registry's, with the reason.</summary>
+    /// <summary>The fallback images that were served, each with the reason.</summary>
     public JsonObject Served() =>
         new([.. _served.OrderBy(static s => s.Key, StringComparer.Ordinal)
             .Select(static s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value))]);

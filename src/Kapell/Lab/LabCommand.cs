@@ -7,15 +7,15 @@ using Kapell.Lab.Keeper;
 
 namespace Kapell.Cli.Lab;
 
-/// <summary><c>kapell lab</c>: makes a lab, asks what it is like, and breaks and mends it.</summary>
+/// <summary><c>kapell lab</c>: creates a lab, shows its state, and injects and heals faults.</summary>
 internal static class LabCommand
 {
     private const int UsageError = 2;
 
-    /// <summary>Commands about one machine that take nothing else.</summary>
+    /// <summary>The commands whose only argument is a machine's name.</summary>
     private static readonly string[] Simple = ["kill", "start", "freeze", "wake", "wipe", "readdress", "fill"];
 
-    /// <param name="prepareImages">As for <see cref="LabUpOptions.ParseAsync"/>.</param>
+    /// <param name="prepareImages">See <see cref="LabUpOptions.ParseAsync"/>.</param>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, Func<string, Task> prepareImages, TimeProvider time,
         TextWriter output, TextWriter errors)
     {
@@ -51,7 +51,7 @@ internal static class LabCommand
 
     private static async Task<int> KeepAsync(TimeProvider time, TextWriter output)
     {
-        // Console.In would block in its asynchronous methods too.
+        // Console.In is not used, because even its asynchronous methods block.
         using StreamReader input = new(Console.OpenStandardInput());
         return await KeeperMain.RunAsync(input, output, time);
     }
@@ -87,7 +87,7 @@ internal static class LabCommand
         FlagValue<string> name = flags.String("name", KeeperClient.UsualName, "");
         FlagValue<bool> oneWay = verb == "cut" ? flags.Bool("one-way", false, "") : new FlagValue<bool>(false);
         FlagValue<string> format = verb == "status" ? flags.Choice("output", "text", ["text", "json"], "") : new FlagValue<string>("");
-        // An offset such as -1h is no flag.
+        // A negative offset such as -1h is an argument, not a flag.
         flags.Parse([.. args.Where(static a => !IsNegative(a))]);
         flags.Arguments.AddRange(args.Where(IsNegative));
         KeeperClient lab = new(name.Value);

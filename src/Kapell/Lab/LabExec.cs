@@ -9,12 +9,12 @@ using Kapell.Lab.Processes;
 
 namespace Kapell.Cli.Lab;
 
-/// <summary><c>kapell lab exec NAME COMMAND</c>: the command has this terminal, and its exit code is ours.</summary>
+/// <summary><c>kapell lab exec NAME COMMAND</c>: runs a command on a lab machine with this terminal, and returns its exit code.</summary>
 internal static class LabExec
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args)
     {
-        // Flags behind the machine's name are the command's.
+        // Flags after the machine's name belong to the command.
         int own = 0;
         while (own < args.Count && args[own].StartsWith('-'))
         {
@@ -37,11 +37,11 @@ internal static class LabExec
             start.Environment[variable] = value.Length > 0 ? value : null;
         }
 
-        // Ctrl-C is for the command, which gets it from the terminal too.
+        // Ignore Ctrl-C here: the command receives it from the terminal and decides whether to exit.
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, static signal => signal.Cancel = true);
         try
         {
-            using Process process = Process.Start(start)!; // a new process, always
+            using Process process = Process.Start(start)!; // never null without UseShellExecute
             await process.WaitForExitAsync();
             return process.ExitCode;
         }

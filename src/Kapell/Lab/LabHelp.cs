@@ -1,6 +1,6 @@
 namespace Kapell.Cli.Lab;
 
-/// <summary>The one page of help of <c>kapell lab</c>.</summary>
+/// <summary>The text of <c>kapell lab --help</c>.</summary>
 internal static class LabHelp
 {
     public const string Page = """

@@ -5,14 +5,14 @@ using Kapell.Lab.Facts;
 
 namespace Kapell.Cli.Lab;
 
-/// <summary>The facts of a lab for people and for programs.</summary>
+/// <summary>Formats a lab's status as a table or as JSON.</summary>
 internal static class LabPrinter
 {
     public static string Json(LabFacts facts) => JsonSerializer.Serialize(facts, LabFactsJson.Default.LabFacts) + "\n";
 
     public static string Text(LabFacts facts)
     {
-        // The columns of a cluster or a store: what no machine has is left out.
+        // The columns cover both cluster labs and store labs. A column that is empty for all machines is omitted.
         (string Title, Func<MachineFacts, string> Cell)[] columns =
         [
             ("NAME", static m => m.Name), ("STATE", static m => m.State),

@@ -7,14 +7,14 @@ using Kapell.Lab.Members;
 
 namespace Kapell.Cli.Lab;
 
-/// <summary>What <c>kapell lab up</c> is asked for, and whether this machine can do it.</summary>
+/// <summary>Parses the flags of <c>kapell lab up</c>, and checks that this machine can run such a lab.</summary>
 internal static class LabUpOptions
 {
     private const int ServersMax = 5;
     private const int NodesMax = 50;
 
-    /// <param name="prepareImages">Makes sure that a folder has the images that pods need: machines in a lab
-    /// reach no registry and no archive of packages.</param>
+    /// <param name="prepareImages">Fills a folder with the images that pods need, because lab machines reach no registry and no package
+    /// mirror.</param>
     public static async Task<LabPlan> ParseAsync(IReadOnlyList<string> args, Func<string, Task> prepareImages)
     {
         FlagSet flags = new("kapell lab up", "");
@@ -31,7 +31,7 @@ internal static class LabUpOptions
         }
 
         bool isCluster = flags.WasSet("nodes") || flags.WasSet("servers");
-        // A file, always.
+        // ProcessPath is not null on any supported platform.
         LabPlan plan = new() { Name = name.Value, Folder = LabFolders.Of(name.Value), Executable = Environment.ProcessPath! };
         if (!isCluster)
         {

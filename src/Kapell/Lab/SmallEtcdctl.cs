@@ -7,7 +7,7 @@ using Kapell.Lab;
 namespace Kapell.Cli.Lab;
 
 /// <summary>
-/// The commands of etcdctl that the pages and the tour use, for machines without etcdctl. Output and exit codes are etcdctl's.
+/// A built-in subset of etcdctl for the docs and the tour, used if etcdctl is not installed. Output and exit codes match etcdctl's.
 /// </summary>
 internal static class SmallEtcdctl
 {

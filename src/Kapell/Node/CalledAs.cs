@@ -3,14 +3,14 @@ using Kapell.Base;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// The name by which this program was called: a link or a copy named <c>etcd</c> or <c>kube-apiserver</c> is that program.
+/// The name by which this program was invoked. Through a link or copy named <c>etcd</c> or <c>kube-apiserver</c>, it acts as that program.
 /// </summary>
 internal static class CalledAs
 {
     private const string CommandLine = "/proc/self/cmdline";
 
-    /// <summary>The next step after an error: the same command once more, as it can be typed.</summary>
-    /// <param name="before">A command that runs it: sudo.</param>
+    /// <summary>Formats the current command line, shell-quoted, as the next step of an error message.</summary>
+    /// <param name="before">A command to prepend, such as sudo.</param>
     public static string Again(string before, string command, IEnumerable<string> args)
     {
         string program = Environment.GetEnvironmentVariable("KAPELL_SCRIPT") is { Length: > 0 } script ? script
@@ -28,7 +28,7 @@ internal static class CalledAs
             return Path.GetFileName(told);
         }
 
-        // .NET names its own assembly, and the file that a link leads to; only the kernel still knows the link.
+        // .NET reports only its assembly or the link's target; only /proc/self/cmdline still has the link's name.
         string called = File.Exists(CommandLine) ? File.ReadAllText(CommandLine).Split('\0')[0] : Environment.ProcessPath ?? "";
         string name = Path.GetFileName(called);
         return name.EndsWith(".exe", StringComparison.OrdinalIgnoreCase) ? name[..^".exe".Length] : name;

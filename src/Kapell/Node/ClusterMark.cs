@@ -3,8 +3,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// A random text in a cluster's folder. A process of another mount namespace can have the same paths on its command line and mean another
-/// cluster: the text that it finds there tells.
+/// A random id in a cluster's folder. A process in another mount namespace can have the same paths on its command line but belong to
+/// another cluster; comparing the id through <c>/proc/PID/root</c> tells them apart.
 /// </summary>
 internal static class ClusterMark
 {
@@ -16,8 +16,7 @@ internal static class ClusterMark
         }
     }
 
-    /// <returns>Whether the process sees this very folder. True for clusters that were started
-    /// before there were marks, and have none.</returns>
+    /// <returns>True if the process sees this same folder. Also true for clusters of older releases, which have no id.</returns>
     public static bool IsOf(ClusterLayout layout, int pid) => Read(FileOf(layout)) == Read($"/proc/{pid}/root{FileOf(layout)}");
 
     private static string FileOf(ClusterLayout layout) => Path.Combine(layout.Containerd, "mark");
@@ -30,7 +29,7 @@ internal static class ClusterMark
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return ""; // there is none, or the process has ended
+            return ""; // the file is missing, or the process has exited
         }
     }
 }

@@ -8,9 +8,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// One containerd of the cluster's own, with its own state, socket and configuration, beside whatever else runs on the machine. It
-/// is started in a session of its own, so that neither Ctrl-C nor the end of kapell takes containers down; one that is still
-/// running from before is used again.
+/// Runs a private containerd for the cluster, with its own state, socket and configuration. It runs in its own session (setsid), so that
+/// containers survive Ctrl-C and the exit of kapell. An instance that is still running is adopted.
 /// </summary>
 internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 {
@@ -22,9 +21,9 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 
     private string LogFile => Path.Combine(layout.Logs, "containerd.log");
 
-    /// <param name="masquerade">What pods send to the world gets the node's address. False when
-    /// another part does that, or nobody may.</param>
-    /// <returns>True when one from before was taken over.</returns>
+    /// <param name="masquerade">True if the CNI bridge plugin masquerades pod egress. False if the component routes does that, or
+    /// offline.</param>
+    /// <returns>True if a running instance was adopted.</returns>
     public async Task<bool> StartAsync(NodePrograms programs, int mirrorPort, bool offline, string podCidr, bool masquerade,
         CancellationToken stopping)
     {
@@ -52,8 +51,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         return false;
     }
 
-    /// <summary>As it was last set up, if it does not run.</summary>
-    /// <returns>False when there was none, or its program is gone.</returns>
+    /// <summary>Starts containerd with its last configuration, unless it is running.</summary>
+    /// <returns>False if it was never configured, or is no longer installed.</returns>
     public async Task<bool> StartAgainAsync(CancellationToken stopping)
     {
         if (FindRunning() is not null && await AnswersAsync(stopping))
@@ -89,7 +88,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    /// <summary>Ends containerd; the containers and their shims go on.</summary>
+    /// <summary>Stops containerd. The containers and their shims keep running.</summary>
     public async Task StopAsync(CancellationToken stopping)
     {
         if (FindRunning() is not { } pid)
@@ -103,7 +102,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         limit.CancelAfter(TimeSpan.FromSeconds(10));
         try
         {
-            // Not always our child (taken over from before): ask the kernel, not the runtime.
+            // Poll /proc, because an adopted containerd is not a child of this process.
             while (Directory.Exists($"/proc/{pid}") && !IsZombie(pid))
             {
                 await time.DelayAsync(TimeSpan.FromMilliseconds(20), limit.Token);
@@ -117,7 +116,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         File.Delete(PidFile);
     }
 
-    /// <summary>The process of ours that runs with our configuration file, whoever its parent is now.</summary>
+    /// <summary>The id of the containerd process that runs with this cluster's configuration file; null if there is none.</summary>
     public int? FindRunning()
     {
         if (!File.Exists(PidFile) || !int.TryParse(File.ReadAllText(PidFile), out int pid))
@@ -186,7 +185,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 
     private void WriteMirror(int port, bool offline)
     {
-        // Without a server line containerd goes on to the real registry when the mirror has no such image.
+        // containerd falls back to the real registry when the mirror lacks an image, unless a server line overrides it.
         string folder = Path.Combine(layout.Containerd, "certs.d/_default");
         Directory.CreateDirectory(folder);
         File.WriteAllText(Path.Combine(folder, "hosts.toml"), $"""

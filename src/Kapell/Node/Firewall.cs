@@ -6,15 +6,15 @@ using Kapell.Network.Proxy;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Lets the packets of a cluster's pods pass the machine's other firewalls. The component
-/// <c>routes</c> does so again when one is loaded anew.
+/// Adds rules that let pod traffic through the machine's other firewalls. The component <c>routes</c> restores them when a firewall is
+/// reloaded.
 /// </summary>
 internal static class Firewall
 {
     private const int VxlanPort = 8472;
 
-    /// <param name="mend">False: only look.</param>
-    /// <returns>What keeps pods apart still, each with the next step.</returns>
+    /// <param name="mend">False to only check, without changing rules.</param>
+    /// <returns>The problems that still block pod traffic, each with the next step.</returns>
     public static async Task<IReadOnlyList<string>> OpenAsync(ClusterLayout layout, string podRange, bool mend, CancellationToken stopping)
     {
         try

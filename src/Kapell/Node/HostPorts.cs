@@ -11,16 +11,16 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Keeps the host ports of running pods. Their rules come from the CNI plugin <c>portmap</c>, which runs only when a pod starts. For pods
-/// whose rules another program has removed, the plugin is called again with the settings that the container runtime keeps.
+/// Restores the host ports of running pods. Their rules come from the CNI plugin <c>portmap</c>, which runs only when a pod starts. If
+/// another program removes the rules, the plugin is called again with the settings from libcni's cache.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvider time, ILogger log) : IAsyncDisposable
 {
-    private const string Results = "/var/lib/cni/results"; // of libcni, for all runtimes of the machine
+    private const string Results = "/var/lib/cni/results"; // libcni's cache, shared by all runtimes of the machine
     private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(200);
     private readonly CancellationTokenSource _stopping = new();
-    private readonly SemaphoreSlim _changed = new(1); // the first look is for what happened while kapell did not run
+    private readonly SemaphoreSlim _changed = new(1); // starts signalled, for changes while kapell was down
     private Task _running = Task.CompletedTask;
 
     public void Start() => _running = Task.WhenAll(new RulesetWatch(log).RunAsync(Heard, _stopping.Token), RunAsync(_stopping.Token));
@@ -33,7 +33,7 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvid
         _changed.Dispose();
     }
 
-    /// <summary>A pod with host ports, as libcni remembers it.</summary>
+    /// <summary>A pod with host ports, from libcni's cache of results.</summary>
     internal sealed record Attachment(string File, string ContainerId, string Interface, JsonNode Input)
     {
         /// <returns>Null when the pod has no host ports or belongs to another network.</returns>
@@ -65,7 +65,7 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvid
 
     private void Heard(RulesetChange change)
     {
-        // The plugin writes with iptables, whose tables have these names.
+        // The portmap plugin uses iptables, so only changes of the table nat and lost notifications (an empty name) matter.
         if (change.Table is "" or "nat" && _changed.CurrentCount == 0)
         {
             _changed.Release();

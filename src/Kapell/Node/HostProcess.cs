@@ -5,10 +5,10 @@ namespace Kapell.Cli.Node;
 
 internal sealed record ProcessResult(int ExitCode, string Output, string Error);
 
-/// <summary>A program of the machine was missing or failed; the message names it, what it said and the next step.</summary>
+/// <summary>An external program is missing or has failed. The message has the command, its output and the next step.</summary>
 internal sealed class CommandFailedException(string message) : Exception(message);
 
-/// <summary>Runs programs of the machine to their end, output collected.</summary>
+/// <summary>Runs external programs to completion and captures their output.</summary>
 internal static class HostProcess
 {
     public static async Task<ProcessResult> RunAsync(
@@ -56,7 +56,7 @@ internal static class HostProcess
         }
     }
 
-    /// <exception cref="CommandFailedException">It did not end with 0.</exception>
+    /// <exception cref="CommandFailedException">The exit code is not 0.</exception>
     public static async Task<ProcessResult> MustRunAsync(
         string program, IReadOnlyList<string> arguments, string nextStep, CancellationToken stopping, string? directory = null,
         IReadOnlyDictionary<string, string>? environment = null,
@@ -74,7 +74,7 @@ internal static class HostProcess
         return result;
     }
 
-    /// <summary>Where a program lies, searching PATH and the system folders that a user's PATH may lack.</summary>
+    /// <summary>Finds a program in PATH and in the system folders that a user's PATH may lack.</summary>
     public static string? Find(string program, params string[] moreFolders)
     {
         IEnumerable<string> folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')

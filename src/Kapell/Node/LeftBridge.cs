@@ -4,12 +4,12 @@ using System.Net.NetworkInformation;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// The bridge of a cluster that ended without a <c>kapell down</c>, and whose folder may be gone.
-/// It would keep its range from every other cluster.
+/// Removes the orphaned bridge of a cluster that ended without <c>kapell down</c>, whose folder may be deleted. The bridge would block its
+/// CIDR for every other cluster.
 /// </summary>
 internal static class LeftBridge
 {
-    /// <returns>False when the bridge is in use: a pod hangs on it, or a cluster answers names at its address.</returns>
+    /// <returns>False if the bridge is in use: a pod is attached, or a process such as a DNS server listens on its address.</returns>
     public static async Task<bool> TryRemoveAsync(string name, IPAddress address, CancellationToken stopping)
     {
         IPGlobalProperties machine = IPGlobalProperties.GetIPGlobalProperties();

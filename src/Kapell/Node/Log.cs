@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Node;
 
-/// <summary>Everything that the executable itself logs.</summary>
+/// <summary>The log messages of the executable itself.</summary>
 internal static partial class Log
 {
     [LoggerMessage(1, LogLevel.Information, "asked for {Host}/{Repository}:{Reference}: {Answer}")]

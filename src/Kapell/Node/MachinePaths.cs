@@ -3,21 +3,23 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Where DaemonSets look for a node's files: storage drivers below <c>/var/lib/kubelet</c>, log collectors below <c>/var/log</c>. Only one
-/// cluster of a machine can have these names: the one in the usual folder.
+/// The standard paths at which DaemonSets expect a node's files: <c>/var/lib/kubelet</c> for CSI drivers, <c>/var/log</c> for log
+/// collectors. Only the cluster in the default data folder gets them.
 /// </summary>
 internal static class MachinePaths
 {
     private const string Kubelet = "/var/lib/kubelet";
     private const string PodLogs = "/var/log/pods";
 
-    /// <summary>Logs of an earlier version stay where they are.</summary>
+    /// <summary>
+    /// The standard folder for pod logs; null for other data folders, and if an earlier release keeps its logs in the kubelet's folder.
+    /// </summary>
     public static string? LogsOf(ClusterLayout layout) =>
         IsUsual(layout) && !Directory.Exists(Path.Combine(layout.Kubelet, "pod-logs")) ? PodLogs : null;
 
     /// <summary>
-    /// The resolver settings for pods with <c>dnsPolicy: Default</c>. Where <c>/etc/resolv.conf</c> names only systemd-resolved on the
-    /// loopback, which pods cannot reach, its own file has the servers behind it; kubeadm gives kubelets the same one.
+    /// The resolv.conf for pods with <c>dnsPolicy: Default</c>. If <c>/etc/resolv.conf</c> names only systemd-resolved's loopback stub,
+    /// which pods cannot reach, this is resolved's file with the upstream servers, as with kubeadm.
     /// </summary>
     internal static string ResolverFile(string settings = "/etc/resolv.conf", string behind = "/run/systemd/resolve/resolv.conf")
     {

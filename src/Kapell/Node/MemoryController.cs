@@ -1,14 +1,12 @@
 namespace Kapell.Cli.Node;
 
-/// <summary>
-/// Whether this kernel can limit the memory of containers. That of Raspberry Pi OS starts without, because the firmware asks for that.
-/// </summary>
+/// <summary>Checks that the kernel has the memory cgroup controller. The firmware of a Raspberry Pi disables it by default.</summary>
 internal static class MemoryController
 {
-    /// <returns>Null when it can.</returns>
+    /// <returns>A warning with the remedy; null if the controller is available.</returns>
     public static string? Fault(string cgroups = "/sys/fs/cgroup", string piSettings = "/boot/firmware/cmdline.txt")
     {
-        string controllers = Path.Combine(cgroups, "cgroup.controllers"); // of version 2; version 1 has a folder for each
+        string controllers = Path.Combine(cgroups, "cgroup.controllers"); // cgroup v2; v1 has a folder per controller
         bool isThere = File.Exists(controllers) ? File.ReadAllText(controllers).Split(' ', '\n').Contains("memory")
             : Directory.Exists(Path.Combine(cgroups, "memory"));
         string where = File.Exists(piSettings) ? $"to the line in {piSettings}" : "to the kernel's command line";

@@ -5,21 +5,20 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Answers the names of pods and services while kapell itself is stopped, upgraded or dead, as containers go on too. A shell waits on a
-/// pipe whose other end this process holds. When the process ends, in whatever way, the shell
-/// becomes a DNS server with the last known names.
+/// A standby DNS server for the time when kapell is stopped, upgrading or crashed, while its containers keep running. A shell blocks on a
+/// pipe from this process. When the process exits in any way, the shell execs <c>kapell dns</c> with the cached names.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NameStandby(ClusterLayout layout)
 {
     private const string Script = "read -r _; exec \"$0\" dns \"$@\"";
 
-    private Process? _shell; // held: the collector would close the pipe
+    private Process? _shell; // referenced so that garbage collection does not close the pipe
 
     private string PidFile => Path.Combine(layout.NamesDir, "standby.pid");
 
-    /// <summary>Call when the DNS server of this process answers: the standby of an earlier process ends.</summary>
-    /// <param name="flags">Of <c>kapell dns</c>.</param>
+    /// <summary>Starts the waiting shell, and stops an earlier process's standby. Call it once this process's DNS server answers.</summary>
+    /// <param name="flags">The flags of <c>kapell dns</c>.</param>
     public void Start(IReadOnlyList<string> flags)
     {
         int? before = FindRunning();
@@ -28,27 +27,27 @@ internal sealed class NameStandby(ClusterLayout layout)
         ProcessStartInfo start = new("/bin/sh",
             ["-c", "log=$1; shift; exec setsid /bin/sh -c \"$0\" \"$@\" >\"$log\" 2>&1", Script, log, Environment.ProcessPath!, .. flags])
         {
-            RedirectStandardInput = true, // never written to: its end is the signal
+            RedirectStandardInput = true, // never written to: EOF starts the standby
         };
         _shell = Process.Start(start)!;
         File.WriteAllText(PidFile, _shell.Id + "\n");
         End(before);
     }
 
-    /// <summary>Lets it serve beside this process, which ends soon.</summary>
+    /// <summary>Makes the standby start serving now, because this process is about to exit.</summary>
     public void TakeOver() => _shell?.StandardInput.Close();
 
-    /// <summary>Nobody needs names any more: the cluster's containers are stopped.</summary>
+    /// <summary>Stops the standby, once the cluster has no containers left that need DNS.</summary>
     public void Stop()
     {
         End(FindRunning());
-        if (File.Exists(PidFile)) // a start that failed early made no folder for it
+        if (File.Exists(PidFile)) // after an early failure the folder may be missing
         {
             File.Delete(PidFile);
         }
     }
 
-    /// <summary>The process, whether it waits or serves.</summary>
+    /// <summary>The standby's process id, whether it waits or serves; null if there is none.</summary>
     public int? FindRunning()
     {
         try

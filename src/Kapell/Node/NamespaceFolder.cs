@@ -1,8 +1,8 @@
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Where the networks of pods are mounted. The first <c>ip netns add</c> of a machine mounts this folder onto itself; the networks that are
-/// in it by then would lie under that mount, and their pods could never be deleted. So it is done before the first pod comes.
+/// Makes <c>/run/netns</c> a shared mount before the first pod starts. Otherwise a later <c>ip netns add</c> would bind-mount the folder
+/// onto itself and hide the pods' network namespaces under that mount, so that the pods could never be deleted.
 /// </summary>
 internal static class NamespaceFolder
 {
@@ -19,7 +19,9 @@ internal static class NamespaceFolder
         }
     }
 
-    /// <summary>The folder, or something in it: then it is too late, and a mount would do the harm itself.</summary>
+    /// <summary>
+    /// True if the folder or anything in it is a mount point. In the latter case a bind mount would hide existing namespaces.
+    /// </summary>
     internal static bool IsMountedAlready(IEnumerable<string> mounts) => mounts.Select(static line => line.Split(' ')[4])
         .Any(static place => place == Place || place.StartsWith(Place + "/", StringComparison.Ordinal));
 }

@@ -12,8 +12,8 @@ using Kapell.Network.Proxy;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Takes down what a cluster has running on this machine, and leaves nothing of it but its data: pods with their networks and mounts, its
-/// containerd, its bridge, its rules and its cgroups. Works after a crash too.
+/// Removes everything of a cluster from this machine except its data: pods with their networks and mounts, containerd, the bridge, nftables
+/// rules and cgroups. Also works after a crash.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static partial class NodeCleaner
@@ -45,13 +45,13 @@ internal static partial class NodeCleaner
         return Math.Max(pods, shims);
     }
 
-    /// <summary>Whether pods of the cluster run, or the remains of some.</summary>
+    /// <summary>True if any containerd shim of the cluster is still running.</summary>
     public static bool HasPods(ClusterLayout layout) => Shims(layout).Any();
 
-    /// <summary>Removes the devices and packet rules of a cluster without pods.</summary>
+    /// <summary>Removes the network devices and nftables rules of a cluster without pods.</summary>
     public static async Task RemoveNetworkAsync(ClusterLayout layout, TextWriter output, CancellationToken stopping)
     {
-        // Without pods the bridge serves nobody, and its route would hide another cluster's of the same range.
+        // Delete the unused bridge, because its route would shadow that of another cluster with the same CIDR.
         foreach (string device in ((string[])[layout.Bridge, layout.Tunnel]).Where(HostFacts.HasInterface))
         {
             await HostProcess.RunAsync("ip", ["link", "delete", device], stopping);
@@ -78,7 +78,7 @@ internal static partial class NodeCleaner
         }
     }
 
-    /// <summary>Through the runtime, which knows what belongs to each pod. It is started again for that where it has ended.</summary>
+    /// <summary>Stops the pods through the CRI, which cleans up each pod's resources. Restarts containerd for that if needed.</summary>
     private static async Task<int> StopPodsAsync(ClusterLayout layout, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         if (!Directory.Exists(layout.RunDir))
@@ -108,7 +108,7 @@ internal static partial class NodeCleaner
         }
     }
 
-    // A shim is known by the socket of its containerd on its command line; one shim holds one pod's containers.
+    // Each pod has one shim, which is recognized by its containerd's socket on its command line.
     private static async Task<int> KillShimsAsync(ClusterLayout layout, TimeProvider time, CancellationToken stopping)
     {
         int[] shims = [.. Shims(layout)];
@@ -135,7 +135,7 @@ internal static partial class NodeCleaner
         return shims.Length;
     }
 
-    /// <summary>The files behind which the pods' networks are, as their containers' settings name them.</summary>
+    /// <summary>The paths of the pods' network namespaces, from their containers' OCI configs.</summary>
     private static string[] NetworkNamespaces(ClusterLayout layout)
     {
         if (!Directory.Exists(layout.RunDir))
@@ -156,16 +156,16 @@ internal static partial class NodeCleaner
             }
             catch (Exception e) when (e is JsonException or IOException)
             {
-                // Half written when the machine went down: its pod had no network yet.
+                // The config was half written in a crash, so its pod had no network yet.
             }
         }
 
-        // Mounts are listed by where /var/run leads.
+        // Resolve the symbolic link /var/run, because /proc/self/mounts lists real paths.
         string run = Directory.ResolveLinkTarget("/var/run", returnFinalTarget: true)?.FullName ?? "/var/run";
         return [.. found.Select(p => p.StartsWith("/var/run/", StringComparison.Ordinal) ? run + p["/var/run".Length..] : p)];
     }
 
-    // What stays mounted would be there until the machine starts again, and for ever in the way of who deletes the folder.
+    // Leftover mounts would stay until the next reboot, and prevent deleting the data folder.
     private static async Task UnmountAsync(string[] places, CancellationToken stopping)
     {
         string[] mounts =
@@ -179,7 +179,7 @@ internal static partial class NodeCleaner
         }
     }
 
-    /// <summary>The kernel writes blanks, tabs, line breaks and backslashes as octal numbers.</summary>
+    /// <summary>Decodes a path from /proc/self/mounts, where blanks, tabs, line breaks and backslashes are octal escapes.</summary>
     internal static string Unescape(string path) =>
         Octal().Replace(path, static m => ((char)Convert.ToInt32(m.Groups[1].Value, 8)).ToString());
 

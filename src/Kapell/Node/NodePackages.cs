@@ -3,17 +3,17 @@ using Kapell.Network.Proxy;
 
 namespace Kapell.Cli.Node;
 
-/// <summary>The programs that a node needs and does not bring itself: where they lie.</summary>
+/// <summary>The paths of the external programs that a node needs.</summary>
 internal sealed record NodePrograms(string Containerd, string Runtime, string CniFolder);
 
-/// <summary>Finds them, or installs them when root and on Debian or a distribution that descends from it.</summary>
+/// <summary>Finds a node's external programs, and installs missing ones when running as root on Debian or a derivative.</summary>
 internal static class NodePackages
 {
-    // Debian, Fedora, the project's own archives.
+    // The plugin folders of Debian, Fedora, and the CNI project's release archives.
     private static readonly string[] CniFolders = ["/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin"];
     private static readonly string[] CniPlugins = ["bridge", "host-local", "loopback", "portmap"];
 
-    /// <exception cref="UpException">Something is missing and cannot be installed from here; says what to run.</exception>
+    /// <exception cref="UpException">A program is missing and cannot be installed automatically. The message has the command.</exception>
     public static async Task<(NodePrograms Programs, bool Installed)> EnsureAsync(bool mayInstall, TextWriter output,
         CancellationToken stopping)
     {

@@ -3,8 +3,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// Earlier versions let the bridge plugin hide each pod behind the node's address, also from pods of other nodes. Its rules would outlive
-/// their pods now that another part does this work, and go to the next pod that gets the address.
+/// Removes the per-pod masquerade rules that the CNI bridge plugin made in earlier releases, which also applied to traffic between nodes.
+/// Now that the component routes masquerades, those rules would outlive their pods and affect the next pod with the address.
 /// </summary>
 internal static class OldMasquerade
 {
@@ -13,7 +13,7 @@ internal static class OldMasquerade
         ProcessResult rules = await HostProcess.RunAsync("iptables", ["-w", "-t", "nat", "-S", "POSTROUTING"], stopping);
         foreach (string chain in Chains(rules.Output, layout.Id))
         {
-            // The rule that leads there does nothing then.
+            // Flushing the chain is enough: a jump to an empty chain has no effect.
             await HostProcess.RunAsync("iptables", ["-w", "-t", "nat", "-F", chain], stopping);
         }
     }

@@ -6,13 +6,14 @@ using Kapell.Cluster.Objects;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// The bridge of a node's pods, made before the first pod comes: the cluster's DNS server listens on its address, and packets to services
-/// are routed there, so that they never leave the machine by its default route.
+/// Creates the bridge of a node's pods before the first pod starts. The cluster's DNS server listens on its address, and the service CIDR
+/// is routed to it, so that service traffic never leaves by the default route.
 /// </summary>
 internal static class PodBridge
 {
     /// <summary>
-    /// No network uses these addresses, and simulated nodes give them to their pods: what is sent there must not leave the machine either.
+    /// The reserved range from which simulated pods get their addresses. It is routed to the bridge, so that its traffic stays on the
+    /// machine.
     /// </summary>
     private const string SimulatedPods = "240.0.0.0/4";
 
@@ -29,7 +30,7 @@ internal static class PodBridge
 
         await IpAsync(["address", "replace", $"{gateway}/{prefix}", "dev", name], stopping);
         await IpAsync(["link", "set", name, "up"], stopping);
-        // Several clusters of one machine may have the same range: each has a route of its own metric, which goes with its bridge.
+        // Clusters on one machine may share a service CIDR, so each route gets its own metric. It is deleted with its bridge.
         string metric = (100 + (Convert.ToInt32(name[^4..], 16) % 900)).ToString(CultureInfo.InvariantCulture);
         foreach (string range in (string[])[serviceCidr, SimulatedPods])
         {
@@ -42,7 +43,7 @@ internal static class PodBridge
             await HostProcess.RunAsync(modprobe, ["br_netfilter"], stopping);
         }
 
-        // Or the answer of a pod on the same bridge goes back without the service's address, and the client drops it.
+        // Replies between pods on one bridge skip the reverse NAT without br_netfilter, and the client drops them.
         if (!File.Exists(BridgeFilter))
         {
             throw new UpException("this kernel does not pass packets of bridges to the packet filter, so services would not answer between "
@@ -52,7 +53,7 @@ internal static class PodBridge
         await File.WriteAllTextAsync(BridgeFilter, "1", stopping);
     }
 
-    /// <summary>A bridge holds no pods any more when it is removed, or they lose their network.</summary>
+    /// <summary>Deletes the bridge. Stop its pods first, or they lose their network.</summary>
     public static async Task RemoveAsync(string name, CancellationToken stopping)
     {
         if (HostFacts.HasInterface(name))

@@ -3,14 +3,14 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Node;
 
 /// <summary>
-/// The ranges that clusters of this machine have chosen for their pods, running or not: one small file a cluster. An entry counts as long
-/// as the cluster's own folder says the same.
+/// The registry of the cluster CIDRs on this machine, with one file per cluster, running or not. An entry is valid while the cluster's own
+/// folder has the same CIDR.
 /// </summary>
 internal sealed class PodRangeBook(string folder)
 {
     public static string DefaultFolder => Path.Combine(ClusterLayout.ClusterDataDir, "pod-ranges");
 
-    /// <summary>Held while a range is chosen and written down, so that two clusters that start together choose two.</summary>
+    /// <summary>Locks the registry while a CIDR is chosen and saved, so that clusters that start concurrently get different ones.</summary>
     public async Task<IDisposable> LockAsync(TimeProvider time, CancellationToken stopping)
     {
         Directory.CreateDirectory(folder);
@@ -22,7 +22,7 @@ internal sealed class PodRangeBook(string folder)
             }
             catch (IOException) when (!stopping.IsCancellationRequested)
             {
-                await Task.Delay(TimeSpan.FromMilliseconds(20), time, stopping); // another start holds it for a moment
+                await Task.Delay(TimeSpan.FromMilliseconds(20), time, stopping); // another start holds the lock briefly
             }
         }
     }
@@ -46,14 +46,14 @@ internal sealed class PodRangeBook(string folder)
             }
             else
             {
-                File.Delete(file); // its cluster is gone or has another range
+                File.Delete(file); // stale: the cluster was deleted or has another CIDR
             }
         }
 
         return others;
     }
 
-    /// <summary>What a cluster chose before; empty when it has not.</summary>
+    /// <summary>The CIDR that a cluster has saved; empty if there is none.</summary>
     public static string Kept(ClusterLayout layout)
     {
         string file = layout.ConfFile("cluster-cidr");

@@ -4,14 +4,14 @@ using System.Runtime.InteropServices;
 
 namespace Kapell.Cli.Node;
 
-/// <summary>POSIX signals to a process by id.</summary>
+/// <summary>Sends POSIX signals to a process by id.</summary>
 internal static partial class Signals
 {
     public const int Kill = 9;
     public const int Terminate = 15;
 
-    /// <summary>Windows has no signals: there every one of them ends the process at once, which is as if the machine had stopped.</summary>
-    /// <returns>False when there is no such process or it is not ours to signal.</returns>
+    /// <summary>Sends a signal. Windows has no signals, so there the process is killed at once, without a clean shutdown.</summary>
+    /// <returns>False if the process does not exist, or this user may not signal it.</returns>
     public static bool Send(int pid, int signal) => OperatingSystem.IsWindows() ? End(pid) : kill(pid, signal) == 0;
 
     private static bool End(int pid)

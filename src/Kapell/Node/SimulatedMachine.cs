@@ -4,7 +4,7 @@ using Kapell.Kubelet.Simulation.Fleet;
 
 namespace Kapell.Cli.Node;
 
-/// <summary>The node of a machine that runs no containers (macOS, Windows): pods are given to it, and seem to run.</summary>
+/// <summary>The node on macOS and Windows, where containers are simulated: pods are scheduled to it and reported as running.</summary>
 internal sealed class SimulatedMachine(ClusterOptions options) : IClusterNodes
 {
     private const string PodNetwork = "10.244.0.0/16";

@@ -1,27 +1,27 @@
 namespace Kapell.Cli.Tour;
 
-/// <summary>The lab that a chapter happens in.</summary>
+/// <summary>The kind of lab that a chapter needs.</summary>
 internal enum Scene
 {
-    /// <summary>Five members of a store, as processes: on every system, without root.</summary>
+    /// <summary>Five etcd members as processes, on any system and without root.</summary>
     Store,
 
-    /// <summary>Three servers and a worker node as machines: Linux and root.</summary>
+    /// <summary>Three servers and a worker node as lab machines. Needs Linux and root.</summary>
     Cluster,
 
-    /// <summary>One server and a worker node as machines: Linux and root.</summary>
+    /// <summary>One server and a worker node as lab machines. Needs Linux and root.</summary>
     Server,
 }
 
-/// <summary>One claim about the store or the control plane, caused and checked on a running lab.</summary>
-/// <param name="Name">As on the command line.</param>
-/// <param name="Right">Place of the right answer among <see cref="ChapterText.Choices"/>.</param>
-/// <param name="RunAsync">Throws <see cref="TourException"/> when the claim did not show.</param>
+/// <summary>A chapter of the tour: one claim about etcd or the control plane, demonstrated and checked on a running lab.</summary>
+/// <param name="Name">The chapter's name on the command line.</param>
+/// <param name="Right">The index of the right answer in <see cref="ChapterText.Choices"/>.</param>
+/// <param name="RunAsync">Runs the chapter; throws <see cref="TourException"/> if a check fails.</param>
 internal sealed record Chapter(string Name, Scene Scene, Func<TourTexts, ChapterText> Text, int Right, Func<Stage, Task> RunAsync)
 {
-    /// <summary>Programs that few machines have. Without them the tour leaves the chapter out, and says so.</summary>
+    /// <summary>The external programs that the chapter needs. If one is missing, the tour skips the chapter and says so.</summary>
     public IReadOnlyList<string> Needs { get; init; } = [];
 }
 
-/// <summary>A chapter could not show its claim. The message is the check that did not hold.</summary>
+/// <summary>A check of a chapter has failed. The message is that check.</summary>
 internal sealed class TourException(string check) : Exception(check);

@@ -57,7 +57,7 @@ internal static partial class ClusterChapters
 
     private static async Task CallsAsync(Stage stage)
     {
-        // Servers listen on ports below those that Linux gives to outgoing connections.
+        // Rejecting ports below Linux's ephemeral range blocks all servers, but not the replies to outgoing connections.
         await stage.RunAsync("kapell lab exec node1 nft 'add table inet closed; "
             + "add chain inet closed calls { type filter hook input priority 0; }; "
             + "add rule inet closed calls iifname != lo tcp dport 1-32767 reject with tcp reset'");
@@ -75,7 +75,7 @@ internal static partial class ClusterChapters
         }
     }
 
-    /// <summary>The flag of <c>kubectl run</c> that leaves the scheduler one node to choose.</summary>
+    /// <summary>The <c>kubectl run</c> flag that pins a pod to one node with a node selector.</summary>
     public static string On(string node) => $$$$"""--overrides='{"spec":{"nodeSelector":{"kubernetes.io/hostname":"{{{{node}}}}"}}}'""";
 
     private static async Task HealingAsync(Stage stage)
@@ -147,7 +147,7 @@ internal static partial class ClusterChapters
         await ThreePodsAsync(stage);
         const string Containers = $"{Apply} get pods -l app=web -o jsonpath='{{.items[*].status.containerStatuses[0].containerID}}'";
         string before = (await stage.RunAsync(Containers)).Output.Trim();
-        // A server that has one of the pods. The scheduler spreads them, so there is one.
+        // Pick a server that runs one of the pods. The scheduler spreads them, so there is one.
         string server = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath='{{.items[*].spec.nodeName}}'")).Output
             .Split(' ', StringSplitOptions.TrimEntries).Where(static n => n != "node1").Max(StringComparer.Ordinal) ?? "server2";
         await stage.RunAsync($"kapell lab exec {server} sh -c 'kill -9 $(cat /var/lib/kapell/kapell.pid)'");
@@ -165,7 +165,7 @@ internal static partial class ClusterChapters
         string witness = holder == "server1" ? "server2" : "server1";
         await stage.RunAsync($"kapell lab exec {witness} kubectl get lease kube-controller-manager -n kube-system");
         await stage.RunAsync("kapell lab kill " + holder);
-        // The machine may have led the store too. A write on its way to a dead leader fails, and may have been stored all the same.
+        // Retry, because the killed machine may have been the etcd leader. A write in flight then fails, but may have been committed.
         await stage.UntilAsync("deployment", async () =>
             await stage.RunAsync($"kapell lab exec {witness} kubectl create deployment ten --image=nginx --replicas=10") is var created
             && (created.IsGood || created.Output.Contains("already exists", StringComparison.Ordinal)));
@@ -206,7 +206,7 @@ internal static partial class ClusterChapters
         await stage.RunAsync($"{Apply} rollout status deployment/web --timeout=120s");
     }
 
-    /// <summary>The machine whose controllers work. The identity is NODE_ID.</summary>
+    /// <summary>The machine that holds the controller manager's lease. The holder's identity is NODE_ID.</summary>
     private static async Task<string> HolderAsync(Stage stage, string from) =>
         Holder().Match((await stage.RunQuietlyAsync(
             $"kapell lab exec {from} kubectl get lease kube-controller-manager -n kube-system -o "

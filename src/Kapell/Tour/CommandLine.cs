@@ -3,7 +3,7 @@ using Kapell.Base;
 
 namespace Kapell.Cli.Tour;
 
-/// <summary>Splits a printed command as a shell would: blanks separate words, and quotes hold them together.</summary>
+/// <summary>Splits a command line into words as a shell would, at blanks outside of quotes.</summary>
 internal static class CommandLine
 {
     public static IReadOnlyList<string> Split(string line)

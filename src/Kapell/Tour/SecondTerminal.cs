@@ -2,14 +2,14 @@ using System.Diagnostics;
 
 namespace Kapell.Cli.Tour;
 
-/// <summary>A command that runs beside the others of a chapter, until it is disposed.</summary>
+/// <summary>A background command of a chapter, which runs until it is disposed.</summary>
 internal sealed class SecondTerminal : IDisposable
 {
     private readonly Process _process;
     private readonly Lock _lock = new(); // guards _lines
     private readonly List<string> _lines = [];
 
-    /// <param name="process">Started, with both streams redirected.</param>
+    /// <param name="process">A started process with standard output and error redirected.</param>
     public SecondTerminal(Process process)
     {
         _process = process;
@@ -19,7 +19,7 @@ internal sealed class SecondTerminal : IDisposable
         process.BeginErrorReadLine();
     }
 
-    /// <summary>Both streams so far.</summary>
+    /// <summary>Standard output and standard error so far.</summary>
     public string Output
     {
         get

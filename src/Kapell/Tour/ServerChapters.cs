@@ -1,6 +1,6 @@
 namespace Kapell.Cli.Tour;
 
-/// <summary>Chapters that would leave three servers in no state for the next one: one server and a worker node.</summary>
+/// <summary>Chapters that would disrupt the three-server lab, and so run on one server and a worker node.</summary>
 internal static class ServerChapters
 {
     private const string On = "kapell lab exec server";
@@ -18,7 +18,7 @@ internal static class ServerChapters
     {
         await stage.RunAsync($"{On} kubectl run kept --image=nginx {ClusterChapters.On("node1")}");
         await stage.RunQuietlyAsync($"{On} kubectl wait pod/kept --for=condition=Ready --timeout=120s");
-        // The status would come back from the backup in any case. A file of the container is lost when it starts anew.
+        // The pod's status would be restored from the backup in any case. Only a file in the container proves that it did not restart.
         await stage.RunAsync($"{On} kubectl exec kept -- sh -c 'echo the same container >/mark'");
         await stage.RunAsync($"{On} kapell backup save /tmp/tour.backup");
         await stage.RunAsync($"{On} kubectl create configmap later");

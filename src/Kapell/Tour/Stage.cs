@@ -6,22 +6,22 @@ using Kapell.Lab.Keeper;
 
 namespace Kapell.Cli.Tour;
 
-/// <summary>A command that has ended.</summary>
-/// <param name="Output">Both streams, as they came.</param>
+/// <summary>The result of a finished command.</summary>
+/// <param name="Output">Standard output, followed by standard error.</param>
 internal sealed record Ran(int Code, string Output)
 {
     public bool IsGood => Code == 0;
 }
 
-/// <summary>Runs and prints the commands of a chapter, and its checks.</summary>
-/// <param name="texts">In the reader's language.</param>
+/// <summary>Runs and prints the commands and checks of a chapter.</summary>
+/// <param name="texts">The texts in the reader's language.</param>
 /// <param name="lab">Name of the tour's lab. The commands find it in <see cref="KeeperClient.Variable"/>.</param>
 internal sealed class Stage(TourTexts texts, string lab, TextWriter output, TimeProvider time, CancellationToken stopping)
 {
     private const int LinesMax = 14;
     private const int ColumnsMax = 400;
     private const string ClientLog = "{\"level\":"; // etcdctl logs its retries as JSON
-    // A write that was on its way to a dead leader is never answered: the client tries again after this time.
+    // A write in flight to a dead leader is never answered, so the client retries after this timeout.
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
 
@@ -40,7 +40,7 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         return ran;
     }
 
-    /// <summary>Prints what a second terminal shows, once it has a text.</summary>
+    /// <summary>Waits until a background command's output contains a text, and prints that output.</summary>
     public async Task<string> ShowAsync(SecondTerminal terminal, string text)
     {
         await UntilAsync(text, () => Task.FromResult(terminal.Output.Contains(text, StringComparison.Ordinal)));
@@ -61,7 +61,7 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         }
     }
 
-    /// <summary>Runs a command without a word: for questions that are asked again and again.</summary>
+    /// <summary>Runs a command without printing it or its output, such as for polling.</summary>
     public async Task<Ran> RunQuietlyAsync(string line)
     {
         using Process process = Start(line);
@@ -71,7 +71,7 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         return new Ran(process.ExitCode, said + await errors);
     }
 
-    /// <summary>A command that goes on beside the others, as in a second terminal. The caller ends it.</summary>
+    /// <summary>Starts a background command, shown as running in a second terminal. The caller disposes it.</summary>
     public async Task<SecondTerminal> BeginAsync(string line)
     {
         await output.WriteLineAsync($"  $ {line}   # {texts.InSecondTerminal}");
@@ -80,7 +80,7 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
 
     public Task<LabFacts> FactsAsync() => new KeeperClient(lab).FactsAsync(Stopping);
 
-    /// <summary>The member that leads, once there is one.</summary>
+    /// <summary>Waits for an etcd leader, and returns its name.</summary>
     public async Task<string> LeaderAsync()
     {
         string leader = "";
@@ -88,7 +88,7 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         return leader;
     }
 
-    /// <summary>A client of these members, as one outside of the lab has it.</summary>
+    /// <summary>Creates an etcd client for the named members, or for all if none is named.</summary>
     public async Task<EtcdClient> ClientAsync(params string[] members)
     {
         LabFacts facts = await FactsAsync();
@@ -99,8 +99,8 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         }, Time);
     }
 
-    /// <summary>Prints a fact that holds, or ends the chapter.</summary>
-    /// <param name="fact">One of <see cref="Texts"/>.</param>
+    /// <summary>Prints a passed check, or throws <see cref="TourException"/> for a failed one.</summary>
+    /// <param name="fact">A format string from <see cref="Texts"/>.</param>
     public void Check(bool holds, string fact, params object[] values)
     {
         string said = Clean(string.Format(CultureInfo.InvariantCulture, fact, values));
@@ -112,8 +112,8 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         output.WriteLine("  ✓ " + said);
     }
 
-    /// <summary>Waits for a condition, for two minutes at most: the reader's machine may be busy.</summary>
-    /// <param name="what">Named when it does not come.</param>
+    /// <summary>Waits for a condition, for up to two minutes because the machine may be busy.</summary>
+    /// <param name="what">The condition's name for the timeout message.</param>
     public async Task UntilAsync(string what, Func<Task<bool>> isSo)
     {
         for (long began = Time.GetTimestamp(); !await isSo();)
@@ -127,16 +127,16 @@ internal sealed class Stage(TourTexts texts, string lab, TextWriter output, Time
         }
     }
 
-    /// <summary>Bytes of the store may hold control characters, which a terminal would obey.</summary>
+    /// <summary>Truncates a line and replaces control characters, which raw etcd values may hold and a terminal would interpret.</summary>
     private static string Clean(string text) =>
         string.Concat(text.Take(ColumnsMax).Select(static c => (char.IsControl(c) && c != '\t') || c == '\ufffd' ? '.' : c));
 
     private Process Start(string line)
     {
         IReadOnlyList<string> words = CommandLine.Split(line);
-        string program = words[0] == "kapell" ? Environment.ProcessPath! : words[0]; // a file, always
+        string program = words[0] == "kapell" ? Environment.ProcessPath! : words[0]; // ProcessPath is not null
         ProcessStartInfo start = new(program, words.Skip(1)) { RedirectStandardOutput = true, RedirectStandardError = true };
         start.Environment[KeeperClient.Variable] = lab;
-        return Process.Start(start)!; // a new process, always
+        return Process.Start(start)!; // never null without UseShellExecute
     }
 }

@@ -34,7 +34,7 @@ internal sealed class SteadyWriter : IAsyncDisposable
         }
     }
 
-    /// <summary>Ends the writing. Then says how many confirmed keys there were, and how many of them the store has.</summary>
+    /// <summary>Stops writing, and returns the number of acknowledged keys and how many of them the store has.</summary>
     public async Task<(int Confirmed, int Present)> FinishAsync(CancellationToken stopping)
     {
         await _ending.CancelAsync();
@@ -65,7 +65,7 @@ internal sealed class SteadyWriter : IAsyncDisposable
             }
             catch (EtcdException)
             {
-                // Not confirmed: it may be there or not. The next write has another key.
+                // The write's outcome is unknown, so its key is not counted. The next write uses another key.
                 await Task.Delay(TimeSpan.FromMilliseconds(20), _time, stopping);
                 continue;
             }

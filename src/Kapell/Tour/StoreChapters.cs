@@ -55,7 +55,8 @@ internal static class StoreChapters
         await stage.UntilAsync("writes", () => Task.FromResult(writer.Count > before + 100));
         string next = await stage.LeaderAsync();
         await stage.RunAsync("kapell lab status");
-        stage.Check(next != leader, stage.Texts.NewLeader, leader, next, (await stage.FactsAsync()).Store!.Term); // it has a leader
+        // Store is not null with a leader.
+        stage.Check(next != leader, stage.Texts.NewLeader, leader, next, (await stage.FactsAsync()).Store!.Term);
         (int confirmed, int present) = await writer.FinishAsync(stage.Stopping);
         stage.Check(true, stage.Texts.Gap, (int)writer.LongestGap.TotalMilliseconds);
         stage.Check(confirmed == present, stage.Texts.AllPresent, confirmed, present);
@@ -105,7 +106,7 @@ internal static class StoreChapters
     private static async Task WatchAsync(Stage stage)
     {
         await using EtcdClient client = await stage.ClientAsync("e"), writer = await stage.ClientAsync("a");
-        // Both watches begin at the next revision, so that they miss nothing however late they open.
+        // The two watches begin at the next revision, so that they miss nothing however late they open.
         long from = (await writer.RangeAsync(new EtcdRange("city"u8.ToArray()), stage.Stopping)).Revision + 1;
         using SecondTerminal watching = await stage.BeginAsync($"kapell lab exec d etcdctl watch city --rev={from}");
         await using IEtcdWatch watch = client.Watch("city"u8.ToArray(), from, progressNotify: false);

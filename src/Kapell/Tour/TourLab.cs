@@ -4,10 +4,10 @@ using Kapell.Lab.Keeper;
 
 namespace Kapell.Cli.Tour;
 
-/// <summary>The lab of the tour: made when a chapter needs it, and mended between chapters.</summary>
+/// <summary>The tour's lab, which is created when a chapter needs it and healed between chapters.</summary>
 internal sealed class TourLab(Stage stage, string name)
 {
-    private Scene? _scene; // of the lab that runs
+    private Scene? _scene; // the kind of the running lab
 
     public async Task PrepareAsync(Scene scene)
     {
@@ -18,7 +18,7 @@ internal sealed class TourLab(Stage stage, string name)
         }
         catch (LabException)
         {
-            // There is none yet.
+            // The lab does not exist yet.
         }
 
         if (facts is not null && _scene == scene)
@@ -39,7 +39,7 @@ internal sealed class TourLab(Stage stage, string name)
         }
     }
 
-    /// <summary>Undoes what the last chapter broke, without a word.</summary>
+    /// <summary>Silently heals the last chapter's faults and restarts its killed machines.</summary>
     private async Task MendAsync(LabFacts facts)
     {
         if (facts.Faults.Any(static f => f.Kind != "kill"))

@@ -1,39 +1,39 @@
 namespace Kapell.Cli.Tour;
 
-/// <summary>The words of one chapter.</summary>
-/// <param name="Title">A few words.</param>
+/// <summary>The texts of one chapter.</summary>
+/// <param name="Title">A short heading.</param>
 /// <param name="Story">Two sentences: the situation, and the change that follows.</param>
 /// <param name="Question">The prediction that the reader is asked for.</param>
-/// <param name="Choices">Answers to choose from. <see cref="Chapter.Right"/> is the place of the right one.</param>
-/// <param name="Meaning">The consequence for somebody who runs a cluster.</param>
+/// <param name="Choices">Answers to choose from. <see cref="Chapter.Right"/> is the index of the right one.</param>
+/// <param name="Meaning">The consequence for a cluster's operator.</param>
 internal sealed record ChapterText(string Title, string Story, string Question, IReadOnlyList<string> Choices, string Meaning);
 
-/// <summary>All words of the tour in one language. A language that lacks one does not compile.</summary>
+/// <summary>All texts of the tour in one language. Every property is required, so a missing translation does not compile.</summary>
 internal sealed record TourTexts
 {
-    /// <summary>{0}: how many chapters; {1}: the command that lists them.</summary>
+    /// <summary>The greeting. {0}: the number of chapters; {1}: a command that runs one chapter alone.</summary>
     public required string Welcome { get; init; }
 
     public required string YourGuess { get; init; }
 
     public required string GuessedRight { get; init; }
 
-    /// <summary>{0}: the right answer.</summary>
+    /// <summary>The solution after a wrong or missing guess. {0}: the right answer.</summary>
     public required string RightAnswer { get; init; }
 
     public required string Meaning { get; init; }
 
     public required string PressEnter { get; init; }
 
-    /// <summary>{0}: chapters that passed; {1}: all of them.</summary>
+    /// <summary>The closing summary. {0}: the number of chapters that passed; {1}: the number that ran.</summary>
     public required string Done { get; init; }
 
-    /// <summary>{0}: the check that did not hold.</summary>
+    /// <summary>The message for a failed chapter. {0}: the failed check.</summary>
     public required string NotShown { get; init; }
 
     public required string NeedsRoot { get; init; }
 
-    /// <summary>{0}: a chapter that was left out; {1}: the programs that it lacks.</summary>
+    /// <summary>The message for a skipped chapter. {0}: its name; {1}: the missing programs.</summary>
     public required string NeedsPrograms { get; init; }
 
     public required string LabStarts { get; init; }
@@ -87,7 +87,7 @@ internal sealed record TourTexts
     public required CheckTexts Checks { get; init; }
 }
 
-/// <summary>The facts that a chapter checks. Numbers in braces are filled in.</summary>
+/// <summary>The format strings of the chapters' checks.</summary>
 internal sealed record CheckTexts
 {
     public required string ReadEverywhere { get; init; }

@@ -7,8 +7,7 @@ using Kapell.Cluster.Servers;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// A backup as a cluster of its own, in which nothing runs: its store and its API server, on free ports of the loopback, for as long as
-/// somebody reads there.
+/// A temporary cluster restored from a backup, for reading its objects: only etcd and the API server, on free loopback ports.
 /// </summary>
 internal sealed class AsideCluster : IAsyncDisposable
 {
@@ -20,7 +19,7 @@ internal sealed class AsideCluster : IAsyncDisposable
 
     public KubeClient Client { get; }
 
-    /// <summary>The moment whose objects this cluster has.</summary>
+    /// <summary>The point in time to which the cluster was restored.</summary>
     public DateTimeOffset Time { get; private init; }
 
     /// <param name="folder">An empty folder, which is deleted at the end.</param>

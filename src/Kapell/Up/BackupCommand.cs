@@ -5,7 +5,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell backup</c>: copies of all that makes the cluster, in encrypted files.</summary>
+/// <summary><c>kapell backup</c>: saves, lists and uploads the cluster's encrypted backups, and shows the recovery phrase.</summary>
 internal static class BackupCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
@@ -35,7 +35,7 @@ internal static class BackupCommand
                 Directory.CreateDirectory(layout.Backups);
                 string file = Path.GetFullPath(
                     flags.Arguments.Count > 1 ? flags.Arguments[1] : Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
-                // A server has written it.
+                // A server's ready file always has etcdPort.
                 BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(file, (int)facts["etcdPort"]!, volumes.Value, stopping);
                 output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} "
                     + $"KiB{(volumes.Value ? ", with volumes" : "")}");
@@ -117,7 +117,7 @@ internal static class BackupCommand
         }
     }
 
-    /// <summary>On a terminal alone: logs and scripts would keep it.</summary>
+    /// <summary>Prints the recovery phrase, only on a terminal, so that it does not end up in logs.</summary>
     private static int ShowPhrase(ClusterLayout layout, TextWriter output)
     {
         if (!Directory.Exists(layout.Etcd))

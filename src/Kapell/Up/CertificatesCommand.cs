@@ -9,7 +9,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell certificates</c>: until when all certificates are good, and the exchange of the authorities.</summary>
+/// <summary><c>kapell certificates</c>: lists the expiry dates of all certificates, and rotates the CAs and keys.</summary>
 internal static class CertificatesCommand
 {
     private const string Rotate = "rotate-authority";
@@ -53,11 +53,11 @@ internal static class CertificatesCommand
         return await ListAsync(layout, facts, time, output, stopping);
     }
 
-    /// <returns>False when somebody may still use the former keys.</returns>
+    /// <returns>False if the old keys stay trusted, because pods or nodes may still use them.</returns>
     public static Task<bool> RotateAsync(ClusterLayout layout, JsonNode facts, bool mustFinish, TimeProvider time,
         TextWriter output, CancellationToken stopping)
     {
-        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!; // a server has written them
+        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!; // always in a server's ready file
         return new KeyRotation(layout, etcdPort, securePort, () => ServerDuties.Connect(layout, securePort, time), time, output)
             .RunAsync(mustFinish, stopping);
     }

@@ -6,8 +6,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// <c>--detach</c> of <c>up</c> and <c>join</c>: starts itself in a session of its own and shows
-/// its steps until the node is Ready or it has ended.
+/// <c>--detach</c> of <c>up</c> and <c>join</c>: runs the command again in its own session, and shows its output until the node is Ready or
+/// the process exits.
 /// </summary>
 internal static class Detached
 {
@@ -61,7 +61,9 @@ internal static class Detached
         }
     }
 
-    /// <summary>Where this start's lines begin. What an earlier one said stays: it may name the cause of this start.</summary>
+    /// <summary>
+    /// Returns the log offset at which this start's output begins. Earlier output is kept, because it may explain a restart.
+    /// </summary>
     internal static long Begin(string log)
     {
         if (File.Exists(log) && new FileInfo(log).Length > LogBytesMax)
@@ -86,7 +88,7 @@ internal static class Detached
         }
         catch (System.Text.Json.JsonException)
         {
-            return false; // being written right now
+            return false; // the file is being written
         }
     }
 }

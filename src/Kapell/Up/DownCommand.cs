@@ -56,7 +56,9 @@ internal static class DownCommand
         return 0;
     }
 
-    /// <summary>A server that others need must not go without a word. Signals and service managers do not ask.</summary>
+    /// <summary>
+    /// Returns a refusal if stopping this server would lose the etcd quorum. Signals and service managers bypass this check.
+    /// </summary>
     private static async Task<string?> WhyNotAsync(ClusterLayout layout, TimeProvider time)
     {
         if (await StatusCommand.ReadyFactsAsync(layout) is not { } facts || facts["etcdPort"] is not { } port)
@@ -91,7 +93,7 @@ internal static class DownCommand
             if (File.Exists($"/proc/{pid}/stat") && File.ReadAllText($"/proc/{pid}/stat") is var stat
                 && stat.Contains(") Z ", StringComparison.Ordinal))
             {
-                break; // ended; its parent has not asked yet
+                break; // a zombie: exited, but not yet reaped
             }
         }
 

@@ -27,7 +27,7 @@ internal static class Foreground
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // Asked to stop: whoever started the parts stops them, in order.
+            // A requested stop is a normal exit. The caller stops the components by disposing them.
         }
     }
 }

@@ -13,8 +13,8 @@ internal static class InviteCommand
     private static readonly TimeSpan ServerLifeMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan LifeMax = TimeSpan.FromDays(3650);
 
-    /// <param name="output">Gets the command and nothing else, so that a script can take it.</param>
-    /// <param name="remarks">What there is to say about it.</param>
+    /// <param name="output">Receives only the join command, so that a script can capture it.</param>
+    /// <param name="remarks">Receives the explanations for the user.</param>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextWriter remarks,
         CancellationToken stopping)
     {
@@ -87,7 +87,7 @@ internal static class InviteCommand
             && uri.UserInfo.Length == 0 && uri.Fragment.Length == 0 ? uri
             : throw new FlagException($"--server=\"{text}\": write it like https://192.0.2.10:6443");
 
-    /// <summary>How the cluster was started, once it is ready.</summary>
+    /// <summary>Reads the ready file of a running server, and throws if the folder has none.</summary>
     public static async Task<JsonNode> RunningAsync(ClusterLayout layout, CancellationToken stopping)
     {
         if (!Directory.Exists(layout.DataDir))
@@ -95,7 +95,7 @@ internal static class InviteCommand
             throw new UpException($"{layout.DataDir} holds no cluster", "name its folder with --data-dir, or make one with kapell up");
         }
 
-        _ = Directory.GetFiles(layout.DataDir); // throws where we may not look; a lock we cannot see would read as none
+        _ = Directory.GetFiles(layout.DataDir); // throws without access, so that a hidden lock is not taken for none
         if (InstanceLock.Holder(layout) is null)
         {
             throw new UpException($"no kapell runs on {layout.DataDir}", $"kapell up --data-dir {layout.DataDir}");
@@ -115,7 +115,7 @@ internal static class InviteCommand
         facts["serviceCidr"] is { } services && PodRangeBook.Kept(layout) is { Length: > 0 } pods
         ? new NodeSettings
         {
-            // A list of names.
+            // The list of disabled components has no null entries.
             ClusterCidr = pods, ServiceCidr = services.ToString(),
             Disabled = [.. (facts["disabled"]?.AsArray() ?? []).Select(static d => d!.ToString())],
             SeccompDefault = (bool?)facts["seccompDefault"] ?? false,

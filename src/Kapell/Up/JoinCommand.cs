@@ -58,7 +58,7 @@ internal static class JoinCommand
         return 0;
     }
 
-    /// <summary>Once its folder holds the cluster's keys, the machine is a server like the first one.</summary>
+    /// <summary>Joins as a server unless that is already done, and then continues as <c>kapell up</c>.</summary>
     private static async Task<int> RunServerAsync(ClusterLayout layout, JoinOptions options, TimeProvider time, TextWriter output)
     {
         if (!ServerJoin.IsDone(layout))

@@ -5,19 +5,19 @@ using Kapell.Cluster.Joining;
 
 namespace Kapell.Cli.Up;
 
-/// <summary>What <c>kapell join</c> was asked for.</summary>
-/// <param name="Request">Null: take up again what this machine joined before.</param>
-/// <param name="IsServer">The machine becomes one more server of the cluster, not a worker node.</param>
-/// <param name="Flags">What the node is to remember for that, as name and text.</param>
+/// <summary>The parsed flags of <c>kapell join</c>.</summary>
+/// <param name="Request">Null to restart a node that has joined before.</param>
+/// <param name="IsServer">True if the machine joins as a server, false if as a worker node.</param>
+/// <param name="Flags">The flags to save for later starts, by name.</param>
 internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request, IReadOnlyDictionary<string, string> Flags, bool Detach,
     bool Install, bool IsServer)
 {
     private const string NodeName = "node-name";
 
-    /// <summary>These are for one start only.</summary>
+    /// <summary>Flags that apply to one start only, and are not saved.</summary>
     private static readonly string[] Passing = ["token", "ca-hash", "control-plane", "detach", "data-dir", "install", "ready-timeout"];
 
-    /// <summary>Null when only the help was wanted, which has been printed.</summary>
+    /// <summary>Parses the arguments. Returns null after printing the help for <c>--help</c>.</summary>
     public static JoinOptions? Parse(IReadOnlyList<string> args, TextWriter output)
     {
         FlagSet flags = new("kapell join [https://HOST:PORT]",
@@ -49,8 +49,8 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
 
         JoinRequest? request = RequestOf(flags.Arguments, token.Value, hash.Value);
         JoinedFile before = new(new ClusterLayout(node.DataDir));
-        // A new invitation may change the other flags. The folder stays the same node's, whatever the
-        // machine is called by now: it has its volumes.
+        // A new invitation resets the saved flags, except the node's name: the volumes belong to that node, even if the host name has
+        // changed.
         foreach ((string name, string text) in before.ReadFlags()
             .Where(f => flags.Names.Contains(f.Key) && !flags.WasSet(f.Key) && (request is null || f.Key == NodeName)))
         {

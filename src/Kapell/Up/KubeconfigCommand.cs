@@ -14,8 +14,8 @@ internal static class KubeconfigCommand
     private static readonly TimeSpan LifeMin = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan LifeMax = TimeSpan.FromDays(365);
 
-    /// <param name="output">Gets the file and nothing else.</param>
-    /// <param name="remarks">What there is to say about it.</param>
+    /// <param name="output">Receives only the kubeconfig.</param>
+    /// <param name="remarks">Receives the hints for the user.</param>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextWriter remarks,
         CancellationToken stopping)
     {
@@ -58,7 +58,7 @@ internal static class KubeconfigCommand
         return 0;
     }
 
-    /// <summary>All that would make a file that no reader of YAML takes, or a user that others rely on.</summary>
+    /// <summary>Rejects names that would break the YAML or impersonate a system user, and lifetimes out of range.</summary>
     private static void Check(FlagSet flags, string user, IReadOnlyList<string> groups, TimeSpan life)
     {
         if (flags.Arguments.Count > 0)
@@ -86,11 +86,11 @@ internal static class KubeconfigCommand
         }
     }
 
-    /// <summary>Those that are ready stand first.</summary>
+    /// <summary>Lists the kubeconfig's contexts: the virtual IP first, then the ready servers, then the remaining ones.</summary>
     private static async Task<IReadOnlyList<(string Name, string Url)>> ServersAsync(ClusterLayout layout, JsonNode facts,
         CancellationToken stopping)
     {
-        int port = (int)facts["securePort"]!; // a server has written it
+        int port = (int)facts["securePort"]!; // always in a server's ready file
         IReadOnlyList<(string Url, string Name)> members = new MemberFiles(layout).KnownServers;
         if (members.Count == 0)
         {

@@ -4,12 +4,12 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell logs [PART]</c>: what the parts of a cluster have logged, whether it runs or not.</summary>
+/// <summary><c>kapell logs [PART]</c>: prints the components' log files, whether or not the cluster is running.</summary>
 internal static class LogsCommand
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Runs to the end of the logs; with <c>--follow</c> until <paramref name="stopping"/>.</summary>
+    /// <summary>Prints the logs to their end, or with <c>--follow</c> until <paramref name="stopping"/> is cancelled.</summary>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell logs [PART]",
@@ -80,8 +80,8 @@ internal static class LogsCommand
         }
     }
 
-    /// <summary>One part's log, read on from where the last reading ended.</summary>
-    /// <param name="part">Put before each line; empty when only one log is shown, with lines of any form.</param>
+    /// <summary>One component's log file. Each read continues where the last one ended.</summary>
+    /// <param name="part">The prefix of each line; empty if only this log is shown, which also keeps lines without a timestamp.</param>
     private sealed class LogFile(string path, string part)
     {
         private const int StampLength = 24; // 2026-01-31T12:00:00.000Z
@@ -91,14 +91,14 @@ internal static class LogsCommand
         public List<(string Stamp, string Text)> Read()
         {
             using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-            file.Position = _position <= file.Length ? _position : 0; // a shorter file is a new one
+            file.Position = _position <= file.Length ? _position : 0; // a shorter file means that the log was rotated
             using StreamReader reader = new(file);
             List<(string, string)> lines = [];
             while (reader.ReadLine() is { } line)
             {
                 bool hasStamp = line.Length > StampLength && char.IsAsciiDigit(line[0]) && line[StampLength - 1] == 'Z';
                 _stamp = hasStamp ? line[..StampLength] : _stamp;
-                if (part.Length == 0 || _stamp.Length > 0) // other programs' lines have no order among ours
+                if (part.Length == 0 || _stamp.Length > 0) // lines without a timestamp cannot be merged
                 {
                     lines.Add((_stamp, part.Length == 0 ? line : $"{part,-18} {line}"));
                 }

@@ -11,12 +11,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Up;
 
-/// <summary>This machine as a node: its programs, a containerd of the cluster's own, and the registry of local images.</summary>
+/// <summary>This machine as a node: its external programs, the cluster's private containerd, and the registry of local images.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class MachineNode(ClusterOptions options, bool mayInstall, ClusterLayout layout, TimeProvider time, TextWriter output)
 : IClusterNodes
 {
-    /// <summary>How long the start waits for images when Debian's packages come slowly or not at all.</summary>
+    /// <summary>How long the start waits for the fallback images if the Debian mirror is slow or unreachable.</summary>
     private static readonly TimeSpan BuildWait = TimeSpan.FromSeconds(30);
 
     private readonly NameStandby _names = new(layout);
@@ -28,7 +28,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     private HostPorts? _hostPorts;
     private CancellationTokenSource? _ending;
     private Task<string> _starting = Task.FromResult("");
-    private bool _hasNetwork; // made or taken over by this process
+    private bool _hasNetwork; // the network was set up or adopted by this process
     private NodePrograms? _programs;
 
     public IReadOnlyList<NodeSeat> Seats =>
@@ -107,15 +107,15 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
 
     public async Task MoveAsync(string podRange, CancellationToken stopping)
     {
-        await StopPodsAsync(); // the kubelet starts them again
-        await PodBridge.RemoveAsync(layout.Bridge, stopping); // with its old address
+        await StopPodsAsync(); // the kubelet restarts the pods
+        await PodBridge.RemoveAsync(layout.Bridge, stopping); // drops the old gateway address
         await PodBridge.EnsureAsync(layout.Bridge, podRange, options.ServiceCidr, stopping);
         await StartContainerdAsync(podRange, stopping);
     }
 
     public void KeepNames(IReadOnlyList<string> flags) => _names.Start(flags);
 
-    public void LeaveNetwork() => _hasNetwork = false; // a machine without pods would remove it
+    public void LeaveNetwork() => _hasNetwork = false; // or DisposeAsync removes the network of a machine without pods
 
     public void HandOverNames() => _names.TakeOver();
 
@@ -123,7 +123,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     {
         if (_ending is not null)
         {
-            // Another part of the cluster may have failed while this one was still starting.
+            // Cancel the start, which may still be running if another component has failed.
             await _ending.CancelAsync();
             await ((Task)_starting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _ending.Dispose();
@@ -154,7 +154,9 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
         }
     }
 
-    /// <summary>Waits for the images that are being built only when no registry has them: the first pod needs them then.</summary>
+    /// <summary>
+    /// Waits for the build of the fallback images only if docker.io is unreachable, because then the first pod needs them.
+    /// </summary>
     private async Task<string> ImagesAsync()
     {
         string? silent = _registries is null ? "--offline" : await _registries.FaultAsync("docker.io");
@@ -163,7 +165,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
             return "docker.io answers";
         }
 
-        if (await Task.WhenAny(_building, time.DelayAsync(BuildWait, _ending!.Token)) != _building) // StartAsync made it
+        if (await Task.WhenAny(_building, time.DelayAsync(BuildWait, _ending!.Token)) != _building) // set by StartAsync
         {
             return $"pause, busybox and nginx are still being built; see {Path.Combine(layout.Logs, "mirror.log")}";
         }
@@ -181,12 +183,11 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
         output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z the registry of {image} does not answer ({why}): pods get the image "
             + $"that this machine built");
 
-    /// <summary>Also for one that runs: it reads the pods' network again.</summary>
-    // Both made by StartAsync.
+    /// <summary>Starts or adopts containerd. A running instance reloads the rewritten CNI configuration by itself.</summary>
     private Task<bool> StartContainerdAsync(string podRange, CancellationToken stopping) => _containerd!.StartAsync(
         _programs!, _mirror!.Port, options.Offline, podRange, masquerade: !options.Offline && !options.Runs("routes"), stopping);
 
-    /// <returns>Why it failed; null when all is built.</returns>
+    /// <returns>The error message, or null on success.</returns>
     private static async Task<string?> BuildImagesAsync(string folder, ILogger log, CancellationToken stopping)
     {
         try

@@ -16,7 +16,7 @@ internal sealed class NodeFlags
     private FlagValue<int>? _kubelet, _mirror, _verbosity;
     private FlagValue<string>? _metrics;
 
-    /// <param name="dataDirHelp">What lies in the data folder.</param>
+    /// <param name="dataDirHelp">The help text of <c>--data-dir</c>.</param>
     public NodeFlags(FlagSet flags, string dataDirHelp)
     {
         _dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, dataDirHelp);
@@ -32,14 +32,14 @@ internal sealed class NodeFlags
             "The node's IPv4 address, where the other nodes reach it; empty: the first that is no container's.");
     }
 
-    /// <summary>The name of a node that is given none.</summary>
+    /// <summary>The default node name, derived from the host name.</summary>
     public static string MachineName => Environment.MachineName.ToLowerInvariant().Replace('_', '-');
 
     public string DataDir => Path.GetFullPath(_dataDir.Value);
 
     public FlagValue<bool> Detach { get; }
 
-    /// <summary>Missing packages may be installed.</summary>
+    /// <summary>True if missing packages may be installed.</summary>
     public FlagValue<bool> Install { get; }
 
     public void AddPorts(FlagSet flags)
@@ -57,17 +57,18 @@ internal sealed class NodeFlags
         _verbosity = flags.Int("v", 0, "Log verbosity: 0 information, 4 and above debug.");
     }
 
-    /// <exception cref="FlagException">With what is wrong.</exception>
+    /// <exception cref="FlagException">A flag's value is invalid.</exception>
     public ClusterOptions Read()
     {
         CheckNodeName(_node.Value);
         CheckIpv4("node-ip", _address.Value);
-        CheckIpv4("metrics-address", _metrics!.Value); // whoever reads has added the ports
+        CheckIpv4("metrics-address", _metrics!.Value); // AddPorts has run
         return new ClusterOptions
         {
             DataDir = DataDir, Offline = _offline.Value, Images = Path.GetFullPath(_images.Value), NodeName = _node.Value,
             NodeIp = _address.Value, MetricsAddress = _metrics.Value,
-            KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value, // whoever reads has added them
+            // Callers run AddPorts and AddLogs before Read.
+            KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value,
             LogLevel = _verbosity!.Value >= 4 ? LogLevel.Debug : LogLevel.Information,
         };
     }
@@ -81,7 +82,7 @@ internal sealed class NodeFlags
         }
     }
 
-    /// <summary>The API server would refuse such a node, and the start would only see that it does not come.</summary>
+    /// <summary>Validates the name early: if the API server refused it, the start would only time out waiting for the node.</summary>
     private static void CheckNodeName(string name)
     {
         if (Names.IsDns1123Subdomain(name) is { Count: > 0 } faults)

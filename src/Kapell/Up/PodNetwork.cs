@@ -7,8 +7,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// The range of addresses for a cluster's pods. Two clusters of one machine must not share one: both bridges would claim the same
-/// route and the pods of one of them could not be reached. What was chosen is kept in the data folder.
+/// Chooses the cluster CIDR, and saves it in the data folder. Two clusters on one machine must not share one: both bridges would claim the
+/// same route, and one cluster's pods would be unreachable.
 /// </summary>
 /// <param name="sharesNetwork">Whether a process is in this one's network namespace. Clusters in different ones may share a range.</param>
 internal sealed class PodNetwork(ClusterLayout layout, PodRangeBook book, Func<int, bool> sharesNetwork, TimeProvider time)
@@ -16,7 +16,7 @@ internal sealed class PodNetwork(ClusterLayout layout, PodRangeBook book, Func<i
     private const int First = 244;
     private const int Last = 254;
 
-    /// <param name="wanted">What --cluster-cidr says; empty leaves the choice to us.</param>
+    /// <param name="wanted">The value of --cluster-cidr; empty to choose automatically.</param>
     /// <exception cref="UpException">The range is in use on this machine.</exception>
     public async Task<string> ChooseAsync(string wanted, CancellationToken stopping)
     {
@@ -39,7 +39,7 @@ internal sealed class PodNetwork(ClusterLayout layout, PodRangeBook book, Func<i
 
         if (chosen.Length == 0)
         {
-            // A bridge of ours may be left from a data folder that was deleted: it cannot take another address.
+            // Prefer the CIDR of this cluster's bridge, which may be left from a deleted data folder and keeps its address.
             IEnumerable<string> all = Enumerable.Range(First, Last - First + 1).Select(Default)
                 .Where(c => !foreign.Any(o => Overlap(c, o)) && !others.Any(o => Overlap(c, o.Range)));
             chosen = all.OrderByDescending(c => Addresses().Any(a => a.Name == layout.Bridge && Overlap(c, a))).FirstOrDefault()

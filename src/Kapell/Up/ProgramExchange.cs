@@ -8,21 +8,23 @@ using Kapell.Cluster.Upgrades;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// Puts a new program in the place of the running one and goes on as that program, with the same process id, flags and terminal, so that
-/// neither a service manager nor a shell notices. <see cref="UpgradeGuard"/> watches, and brings the former program back.
+/// Replaces the program file and execs it, keeping process id, flags and terminal, so that neither a service manager nor a shell notices.
+/// <see cref="UpgradeGuard"/> rolls back if the new program fails.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static partial class ProgramExchange
 {
-    /// <summary>Call when everything in this process has stopped. Returns only if the program cannot be started.</summary>
+    /// <summary>
+    /// Replaces the running program. Call it after all components have stopped. It never returns, and throws if the exec fails.
+    /// </summary>
     public static int Run(ClusterLayout layout, NextProgram next, TextWriter output)
     {
-        string own = Environment.ProcessPath!; // on Linux there is one
+        string own = Environment.ProcessPath!; // ProcessPath is not null on Linux
         string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         try
         {
             File.Copy(own, FormerOf(own), overwrite: true);
-            string beside = own + ".next"; // one file system: the exchange is one step
+            string beside = own + ".next"; // on the same file system, so that the rename is atomic
             File.Copy(next.File, beside, overwrite: true);
             File.Move(beside, own, overwrite: true);
             File.Delete(ProgramFollower.FaultFile(layout));
@@ -41,7 +43,7 @@ internal static partial class ProgramExchange
 
     public static string FormerOf(string program) => program + ".former";
 
-    /// <summary>The guard is the former program, which is known to work.</summary>
+    /// <summary>Starts the guard from the previous program, which is known to work.</summary>
     private static void StartGuard(ClusterLayout layout, string own, string order, IReadOnlyList<string> command)
     {
         ProcessStartInfo start = new("/bin/sh",
@@ -53,7 +55,7 @@ internal static partial class ProgramExchange
         using Process guard = Process.Start(start)!;
     }
 
-    /// <summary>Whether systemd has started this process, as packaging/kapell.service says.</summary>
+    /// <summary>True if this process runs in one of Kapell's systemd units, such as packaging/kapell.service.</summary>
     private static bool HasManager()
     {
         string groups = File.ReadAllText("/proc/self/cgroup");

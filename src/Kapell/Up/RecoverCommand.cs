@@ -6,7 +6,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell recover</c>: goes on with this server after the majority was lost.</summary>
+/// <summary><c>kapell recover</c>: continues the cluster with this server alone, after etcd has lost its quorum.</summary>
 [SupportedOSPlatform("linux")]
 internal static class RecoverCommand
 {

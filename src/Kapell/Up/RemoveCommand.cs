@@ -10,7 +10,7 @@ using Kapell.Etcd.Client;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell remove NODE</c>: takes a machine out of the cluster for good.</summary>
+/// <summary><c>kapell remove NODE</c>: removes a machine from the cluster permanently.</summary>
 internal static class RemoveCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
@@ -43,12 +43,12 @@ internal static class RemoveCommand
             throw new UpException($"{name} is this machine, and cannot remove itself", "run the command on another server");
         }
 
-        int etcdPort = (int)facts["etcdPort"]!; // a server has written it
+        int etcdPort = (int)facts["etcdPort"]!; // always in a server's ready file
         StoreMembers members = new(layout, etcdPort, time);
         StoreNotes notes = new(members, etcdPort, KeyExchange.Prefix, time);
         try
         {
-            // Written down first: whatever fails from here on, the same command still knows it.
+            // Record first that a key rotation is due, so that a rerun after any later failure still rotates the keys.
             bool knowsKeys = !keep.Value && (await members.ReportAsync(stopping)).Servers.Any(s => s.Name == name);
             if (knowsKeys)
             {
@@ -59,7 +59,7 @@ internal static class RemoveCommand
             await new NodeRemoval(client, members, time, output).RunAsync(name, timeout.Value, stopping);
             if (knowsKeys)
             {
-                await notes.WriteAsync(KeyExchange.Due, name, null, stopping); // an exchange that began meanwhile gave it the new keys
+                await notes.WriteAsync(KeyExchange.Due, name, null, stopping); // again: a concurrent rotation may have sent it new keys
             }
         }
         catch (Exception e) when (e is RpcException or EtcdException)

@@ -12,7 +12,7 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell restore FILE</c>: makes a server's data folder out of a backup.</summary>
+/// <summary><c>kapell restore FILE</c>: restores a server's data folder from a backup.</summary>
 [SupportedOSPlatform("linux")]
 internal static class RestoreCommand
 {
@@ -113,7 +113,9 @@ internal static class RestoreCommand
         : !Directory.Exists(source) ? throw new UpException($"there is no {source}", "kapell backup list, on a server, shows its backups")
         : ClusterBackup.Choose(source, phrase, at ?? throw new FlagException($"{source} is a folder: name a backup in it, or add --at"));
 
-    /// <summary>This server knows the phrase of its own backups.</summary>
+    /// <summary>
+    /// Copies objects from a backup into the running cluster (<c>--only</c>), by default with this server's recovery phrase.
+    /// </summary>
     private static async Task<int> RestoreObjectsAsync(ClusterLayout layout, string file, DateTimeOffset? at, string only,
         TimeProvider time, TextWriter output, TextReader input)
     {
@@ -127,7 +129,7 @@ internal static class RestoreCommand
         string folder = Path.Combine(layout.DataDir, "restore-aside");
         if (Directory.Exists(folder))
         {
-            Directory.Delete(folder, recursive: true); // of a call that was cut off
+            Directory.Delete(folder, recursive: true); // left by an interrupted restore
         }
 
         try
@@ -136,7 +138,7 @@ internal static class RestoreCommand
                 : Phrase(output, input);
             await using AsideCluster aside =
                 await AsideCluster.OpenAsync(folder, Chosen(file, phrase, at), phrase, at, time, CancellationToken.None);
-            using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // a server has written it
+            using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // always in a server's ready file
             int made = await new ObjectRestore(aside.Client, present, output).RunAsync(words[0], words.ElementAtOrDefault(1) ?? "",
                 words.ElementAtOrDefault(2) ?? "", CancellationToken.None);
             output.WriteLine($"{CountedNoun.Of(made, "object")} restored, as of {aside.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z");

@@ -7,15 +7,15 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// Chooses the addresses of a cluster's services: a range that this machine has no address in and no route to, kept for as long as the
-/// cluster lives. Clusters of one machine may share a range, because each leads its pods' packets to its own services.
+/// Chooses the service CIDR: a range in which this machine has no address and no route, kept for the cluster's lifetime. Clusters on one
+/// machine may share it, because each translates only its own pods' traffic.
 /// </summary>
 internal static class ServiceRange
 {
-    /// <summary>What every cluster had that was made before there was a choice.</summary>
+    /// <summary>The preferred service CIDR, which is also that of all clusters from releases without a choice.</summary>
     private const string First = "10.96.0.0/12";
 
-    // None of these overlaps a range that pods get (10.244.0.0 to 10.254.255.255).
+    // No candidate overlaps the automatic cluster CIDRs (10.244.0.0 to 10.254.255.255).
     private static readonly string[] Candidates =
     [
         First, .. Enumerable.Range(7, 8).Select(static i => $"10.{i * 16}.0.0/12"),
@@ -23,9 +23,9 @@ internal static class ServiceRange
     ];
 
     /// <param name="layout">The cluster's folder.</param>
-    /// <param name="wanted">What the user asked for; empty leaves the choice.</param>
-    /// <param name="networks">The machine's, see <see cref="Networks"/>.</param>
-    /// <returns>The range, and what is wrong with it; empty when nothing is.</returns>
+    /// <param name="wanted">The value of --service-cidr; empty to choose automatically.</param>
+    /// <param name="networks">The machine's networks; see <see cref="Networks"/>.</param>
+    /// <returns>The range, and a warning if it overlaps a network; otherwise that is empty.</returns>
     /// <exception cref="UpException">There is no free range.</exception>
     public static (string Range, string Fault) Choose(ClusterLayout layout, string wanted,
         IReadOnlyList<(IPNetwork Range, string Device)> networks)
@@ -58,7 +58,7 @@ internal static class ServiceRange
         .. File.Exists("/proc/net/route") ? Routes(File.ReadAllText("/proc/net/route")) : [],
     ];
 
-    /// <param name="table">The content of <c>/proc/net/route</c>: numbers in the order of the machine's bytes.</param>
+    /// <param name="table">The content of <c>/proc/net/route</c>, with addresses in host byte order.</param>
     internal static IEnumerable<(IPNetwork Range, string Device)> Routes(string table) =>
         table.Split('\n').Skip(1).Select(static l => l.Split('\t'))
         .Where(static c => c.Length > 7).Select(static c => (Range(Hex(c[1]), uint.PopCount(Hex(c[7]))), c[0])).Where(IsForeign);

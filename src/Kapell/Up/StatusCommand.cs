@@ -16,8 +16,8 @@ using Kapell.Machinery;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// <c>kapell status</c>: is it up, are its parts well, what runs. Exit code 0 when all is well, 3
-/// when it is not running, 1 when something is ill.
+/// <c>kapell status</c>: shows whether the cluster is up, its components' health, and its nodes and pods. The exit code is 0 if it is
+/// healthy, 1 if unhealthy, and 3 if not running.
 /// </summary>
 internal static class StatusCommand
 {
@@ -54,7 +54,7 @@ internal static class StatusCommand
     {
         if (Directory.Exists(layout.DataDir))
         {
-            _ = Directory.GetFiles(layout.DataDir); // throws where we may not look; a lock we cannot see would read as none
+            _ = Directory.GetFiles(layout.DataDir); // throws without access, so that a hidden lock is not taken for none
         }
 
         (bool valid, IReadOnlyList<string> dates) = CertificateDates.Read(layout, time);
@@ -96,7 +96,7 @@ internal static class StatusCommand
         bool ours = MayRead(layout.PkiFile("super-admin.key"));
         using ClusterClient api = new(layout, "ca", ours ? "super-admin" : "", securePort);
         using ClusterClient? store = ours ? new(layout, "etcd-ca", "apiserver-etcd-client", etcdPort) : null;
-        Task<(bool, string)> ready = api.TryGetAsync("/readyz", CancellationToken.None); // both at once: each may be silent
+        Task<(bool, string)> ready = api.TryGetAsync("/readyz", CancellationToken.None); // in parallel with etcd: either may time out
         bool well = store is null
             || Show(output, "store", $"https://127.0.0.1:{etcdPort}", await store.TryGetAsync("/health", CancellationToken.None));
         if (ours)
@@ -159,7 +159,7 @@ internal static class StatusCommand
         return well && nodes is not null;
     }
 
-    /// <summary>A node of another machine's cluster knows only itself.</summary>
+    /// <summary>Shows the status of a worker node, which reports only on itself.</summary>
     private static async Task<bool> ShowJoinedAsync(ClusterLayout layout, JsonNode facts, TextWriter output)
     {
         bool well = await ShowContainersAsync(output, layout, facts);
@@ -190,7 +190,7 @@ internal static class StatusCommand
         JsonNode? ready = node?["status"]?["conditions"]?.AsArray().FirstOrDefault(c => (string?)c?["type"] == "Ready");
         bool good = (string?)ready?["status"] == "True";
         string[] pressures = [.. (node?["status"]?["conditions"]?.AsArray() ?? [])
-            // Each has a type.
+            // Every condition has a type.
             .Where(static c => (string?)c?["status"] == "True" && c["type"]!.ToString().EndsWith("Pressure", StringComparison.Ordinal))
             .Select(static c => c!["type"]!.ToString())];
         string room = pressures.Length > 0 ? $", and takes no more pods: {string.Join(", ", pressures)}" : "";

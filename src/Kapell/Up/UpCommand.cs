@@ -6,7 +6,7 @@ using Kapell.Cluster.Upgrades;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell up</c>: in the foreground, or by starting itself in the background and watching until it is ready.</summary>
+/// <summary><c>kapell up</c>: runs a server in the foreground, or with <c>--detach</c> in the background.</summary>
 internal static class UpCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)

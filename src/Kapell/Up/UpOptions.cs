@@ -5,24 +5,24 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cli.Up;
 
-/// <summary>What <c>kapell up</c> was asked for.</summary>
+/// <summary>The parsed flags of <c>kapell up</c>.</summary>
 internal sealed record UpOptions
 {
     private const int SimulatedNodesMax = 20_000;
 
-    /// <summary>These are for one start only. The ranges of pods and services have files of their own.</summary>
+    /// <summary>Flags that are not saved for the next start. The cluster and service CIDRs are saved in their own files.</summary>
     private static readonly string[] Passing = ["detach", "data-dir", "install", "ready-timeout", "cluster-cidr", "service-cidr", "v"];
 
     public required ClusterOptions Cluster { get; init; }
     public required bool Detach { get; init; }
 
-    /// <summary>Missing packages may be installed.</summary>
+    /// <summary>True if missing packages may be installed.</summary>
     public required bool Install { get; init; }
 
-    /// <summary>Flags that this start took over from the last one, as somebody would write them.</summary>
+    /// <summary>The saved flags that this start reuses, as <c>--name=value</c>.</summary>
     public required IReadOnlyList<string> TakenOver { get; init; }
 
-    /// <summary>Null when only the help was wanted, which has been printed.</summary>
+    /// <summary>Parses the arguments. Returns null after printing the help for <c>--help</c>.</summary>
     public static UpOptions? Parse(IReadOnlyList<string> args, TextWriter output)
     {
         FlagSet flags = new("kapell up",
@@ -106,7 +106,7 @@ internal sealed record UpOptions
         (int nodes, int nodesMax) = Range(simulated.Value);
         ClusterOptions node = common.Read();
         Dictionary<string, string> keep = flags.Names.Except(Passing).Where(flags.WasSet).ToDictionary(static n => n, flags.TextOf);
-        keep["node-name"] = node.NodeName; // the machine may get another name, and the node keeps its volumes
+        keep["node-name"] = node.NodeName; // always saved: the host name may change, but volumes belong to the node
         return new UpOptions
         {
             Detach = common.Detach.Value, Install = common.Install.Value, TakenOver = takenOver,
@@ -121,7 +121,7 @@ internal sealed record UpOptions
         };
     }
 
-    /// <returns>The second number is 0 when there is only one.</returns>
+    /// <returns>The numbers of <c>MIN:MAX</c>; the maximum is 0 if only one number is given.</returns>
     private static (int Min, int Max) Range(string text)
     {
         int[] numbers = [.. text.Split(':')

@@ -9,7 +9,7 @@ using Kapell.Cluster.Upgrades;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell upgrade FILE</c>: gives a new program to all machines of the cluster, one after another.</summary>
+/// <summary><c>kapell upgrade FILE</c>: a rolling upgrade of all machines to a new program.</summary>
 [SupportedOSPlatform("linux")]
 internal static class UpgradeCommand
 {
@@ -37,14 +37,16 @@ internal static class UpgradeCommand
         JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
         string file = Path.GetFullPath(flags.Arguments[0]);
         output.WriteLine($"{await VersionAsync(file, stopping)} takes the place of kapell {BuildFacts.Version}");
-        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!; // a server has written them
+        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!; // always in a server's ready file
         StoreMembers members = new(layout, etcdPort, time);
         await new ClusterUpgrade(layout, new ServerHealth(layout, members, securePort, time),
             () => ServerDuties.Connect(layout, securePort, time), time, output).RunAsync(file, stopping);
         return 0;
     }
 
-    /// <summary>What the program calls itself. It must run on this machine, alone in an empty folder.</summary>
+    /// <summary>
+    /// Runs the new program's <c>version</c> from an empty folder, which proves that it is self-contained and runs on this machine.
+    /// </summary>
     private static async Task<string> VersionAsync(string file, CancellationToken stopping)
     {
         if (!File.Exists(file))

@@ -9,20 +9,17 @@ using Kapell.Cluster.Upgrades;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// Runs beside a machine that has just exchanged its program. If the new one ends or does not become ready in time, the guard puts the
-/// former one back and starts it.
+/// A watchdog process for an upgrade. If the new program exits or does not become ready in time, it restores and starts the previous one.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class UpgradeGuard
 {
-    /// <summary>Longer than a server waits for the others at its start, which are up during an upgrade.</summary>
+    /// <summary>How long the new program may take to become ready: ample, because the other servers stay up during an upgrade.</summary>
     private static readonly TimeSpan ReadyMax = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(200);
 
-    /// <param name="args">
-    /// The data folder, the process, its program file, the id of the upgrade, <c>service</c> if a service manager starts it again, and the
-    /// flags of the process, which may have ended by now.
-    /// </param>
+    /// <param name="args">The data folder, the process id, its program file, the upgrade's id, <c>service</c> if a service manager restarts
+    /// it, and the arguments of the process, which may have exited by now.</param>
     public static async Task<int> RunAsync(string[] args, TimeProvider time, TextWriter output)
     {
         if (args is not [var dataDir, var process, var program, var order, var manager, .. var command]
@@ -43,7 +40,7 @@ internal static class UpgradeGuard
         PrivateFile.WritePublic(ProgramFollower.FaultFile(layout), Encoding.UTF8.GetBytes($"{order} failed: it {fault}\n"));
         File.Copy(ProgramExchange.FormerOf(program), program + ".next", overwrite: true);
         File.Move(program + ".next", program, overwrite: true);
-        Signals.Send(pid, Signals.Kill); // for a service manager this is a failure, after which it starts the unit again
+        Signals.Send(pid, Signals.Kill); // a service manager sees a failure, and restarts the unit
         while (IsAlive(pid))
         {
             await Task.Delay(LookEvery, time);
@@ -60,7 +57,7 @@ internal static class UpgradeGuard
         return 1;
     }
 
-    /// <returns>Empty once the new program is ready.</returns>
+    /// <returns>Why the new program failed; empty once it is ready.</returns>
     private static async Task<string> FaultAsync(ClusterLayout layout, int pid, TimeProvider time)
     {
         for (long began = time.GetTimestamp(); time.GetElapsedTime(began) < ReadyMax;)

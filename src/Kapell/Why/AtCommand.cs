@@ -8,12 +8,12 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
 
-/// <summary><c>kapell at TIME get ...</c>: runs kubectl against the API server's answers of an earlier moment.</summary>
+/// <summary><c>kapell at TIME get ...</c>: runs kubectl against the cluster's state at an earlier time.</summary>
 internal static class AtCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
-        // Flags behind the time are kubectl's.
+        // Flags after the time belong to kubectl.
         int own = 0;
         while (own < args.Count && args[own].StartsWith('-'))
         {
@@ -43,7 +43,7 @@ internal static class AtCommand
         {
             ProcessStartInfo start = new("kubectl",
                 ["--kubeconfig", file, "--server", server, "--cache-dir", cache.FullName, .. args.Skip(own + 1)]);
-            using Process kubectl = Process.Start(start)!; // a new process, always
+            using Process kubectl = Process.Start(start)!; // never null without UseShellExecute
             await kubectl.WaitForExitAsync();
             return kubectl.ExitCode;
         }

@@ -4,7 +4,7 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
 
-/// <summary><c>kapell changes</c>: what is different since a moment, and who changed it last.</summary>
+/// <summary><c>kapell changes</c>: lists the objects that have changed since a given time, and their writers.</summary>
 internal static class ChangesCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)

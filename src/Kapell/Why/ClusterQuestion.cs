@@ -7,7 +7,7 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
 
-/// <summary>What the commands that ask a cluster have in common: its kubeconfig, and what they say when it does not answer.</summary>
+/// <summary>Shared code of the commands that query a cluster: finding the kubeconfig, and error messages.</summary>
 internal static class ClusterQuestion
 {
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(10);
@@ -15,13 +15,13 @@ internal static class ClusterQuestion
     public static FlagValue<string> KubeconfigFlag(FlagSet flags) =>
         flags.String("kubeconfig", "", "Kubeconfig of the cluster; empty takes $KUBECONFIG, then that of kapell up.");
 
-    /// <summary>The file that counts: the flag's, the variable's, or that of <c>kapell up</c>.</summary>
+    /// <summary>Chooses the kubeconfig: the flag's, else that of <c>KUBECONFIG</c>, else that of <c>kapell up</c>.</summary>
     public static string FileOf(string named) => named.Length > 0 ? named
         : Environment.GetEnvironmentVariable("KUBECONFIG")?.Split(':')[0] is { Length: > 0 } wanted ? wanted
         : new ClusterLayout(ClusterLayout.DefaultDataDir).Kubeconfig;
 
     /// <summary>Splits KIND/NAME.</summary>
-    /// <param name="usualKind">The kind of a NAME that stands alone; null refuses it.</param>
+    /// <param name="usualKind">The default kind for a bare NAME; null to refuse a bare name.</param>
     public static (string Kind, string Name) Split(string named, string? usualKind) => named.Split('/') switch
     {
         [{ Length: > 0 } name] when usualKind is not null => (usualKind, name),
@@ -33,8 +33,8 @@ internal static class ClusterQuestion
         await KnownKind.FindAsync(client, word, stopping)
             ?? throw new FlagException($"the cluster has no kind \"{word}\"; kubectl api-resources lists its kinds");
 
-    /// <param name="agent">The program's name in the API server's logs.</param>
-    /// <param name="notFound">The next step when the object is not there.</param>
+    /// <param name="agent">The user agent of the requests.</param>
+    /// <param name="notFound">The next step to suggest if the object does not exist.</param>
     public static async Task AskAsync(string file, string agent, string notFound, TimeProvider time, Func<KubeClient, Task> ask)
     {
         string server = "";

@@ -5,7 +5,7 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Cli.Why;
 
-/// <summary>Tells a pod's life in plain words, from what the API server keeps of it. Pure.</summary>
+/// <summary>Formats a pod's timeline for <c>kapell why</c>, from the pod, its events and the scheduler's verdicts. Does no I/O.</summary>
 internal static class PodStory
 {
     private const int NodesShown = 10;

@@ -9,7 +9,7 @@ using Kapell.Story.Texts;
 
 namespace Kapell.Cli.Why;
 
-/// <summary><c>kapell why KIND/NAME</c>: where an object stands, and why. It only reads, with the rights of the kubeconfig.</summary>
+/// <summary><c>kapell why KIND/NAME</c>: explains an object's state. It only reads, with the permissions of the kubeconfig.</summary>
 internal static class WhyCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
@@ -61,7 +61,7 @@ internal static class WhyCommand
         return 0;
     }
 
-    /// <returns>False if the pod is not there.</returns>
+    /// <returns>False if the pod does not exist.</returns>
     private static async Task<bool> TellPodAsync(KubeClient client, ObjectKey key, TimeProvider time, TextWriter output,
         CancellationToken stopping)
     {

@@ -4,7 +4,7 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
 
-/// <summary>Writes as lines of a terminal: time, revision, writer, object, and the fields that tell most.</summary>
+/// <summary>Formats history entries as terminal lines: time, revision, writer, object, and the most relevant fields.</summary>
 internal static class WriteLines
 {
     private const int LinesMax = 40;
@@ -15,7 +15,7 @@ internal static class WriteLines
         [answer.Writes.Count > LinesMax ? $"the newest {LinesMax} writes:" : "written:",
             .. Of([.. answer.Writes.TakeLast(LinesMax)], now)];
 
-    /// <summary>Times are UTC. All lines have the date if one is not of today.</summary>
+    /// <summary>Formats one line per write, with times in UTC. All lines include the date if any write is not from today.</summary>
     public static IEnumerable<string> Of(IReadOnlyList<ObjectWrite> writes, DateTimeOffset now)
     {
         string format = writes.All(w => w.At.UtcDateTime.Date == now.UtcDateTime.Date) ? "HH:mm:ss" : "yyyy-MM-dd HH:mm:ss";
@@ -24,7 +24,7 @@ internal static class WriteLines
             + $"{("r" + w.Revision).PadRight(revision)}  {w.Author.PadRight(author)}  {Deed(w)}");
     }
 
-    /// <summary>Such as <c>created deployment/web</c>.</summary>
+    /// <summary>Describes one write, such as <c>created deployment/web</c>.</summary>
     private static string Deed(ObjectWrite write)
     {
         if (write.Message.Length > 0)
