@@ -6,7 +6,7 @@ using Kapell.Machinery;
 namespace Kapell.Testing;
 
 /// <summary>
-/// Writes objects of any kind, as <c>kubectl apply --server-side</c> does. Definitions and namespaces go before what needs them.
+/// Applies objects of any kind, as <c>kubectl apply --server-side</c> does. CustomResourceDefinitions and namespaces go first.
 /// </summary>
 internal sealed class Applier(KubeClient client, TimeProvider time)
 {
@@ -16,7 +16,7 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
     private static readonly RequestOptions Apply = new() { FieldManager = Manager, Force = true, FieldValidation = "Strict" };
     private readonly Dictionary<(string GroupVersion, string Kind), (GroupVersionResource Resource, bool Namespaced)> _known = [];
 
-    /// <param name="ns">For objects that name no namespace.</param>
+    /// <param name="ns">The namespace of objects that name none.</param>
     /// <exception cref="StatusException">The API server refuses an object.</exception>
     public async Task ApplyAsync(IEnumerable<JsonObject> objects, string ns, CancellationToken cancellation)
     {
@@ -40,8 +40,8 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
     private static string GroupVersionOf(JsonObject definition) =>
         $"{definition["spec"]!["group"]}/{definition["spec"]!["versions"]!.AsArray().First(v => (bool)v!["served"]!)!["name"]}";
 
-    /// <summary>How URLs name a kind.</summary>
-    /// <param name="patience">A definition that was written a moment ago is not served yet.</param>
+    /// <summary>Resolves a kind to its resource through discovery.</summary>
+    /// <param name="patience">How long to retry, because a new CustomResourceDefinition is not served at once.</param>
     private async Task<(GroupVersionResource Resource, bool Namespaced)> FindAsync(
         string groupVersion, string kind, TimeSpan patience, CancellationToken cancellation)
     {

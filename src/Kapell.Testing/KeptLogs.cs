@@ -24,7 +24,7 @@ internal sealed class KeptLogs(string source, string parent, string name)
             Directory.CreateDirectory(_target);
             foreach (string file in Directory.Exists(source) ? Directory.GetFiles(source) : [])
             {
-                // The files are open for writing, and Windows opens them only for a reader that shares that.
+                // The files are still open for writing, so on Windows the reader needs FileShare.ReadWrite.
                 using FileStream from = new(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
                 using FileStream to = File.Create(Path.Combine(_target, Path.GetFileName(file)));
                 from.CopyTo(to);
@@ -48,7 +48,7 @@ internal sealed class KeptLogs(string source, string parent, string name)
         }
     }
 
-    /// <summary>Brings kept logs up to date, before their source is deleted.</summary>
+    /// <summary>Updates the kept copies, if there are any, before the source folder is deleted.</summary>
     public void Complete()
     {
         if (_target is not null)

@@ -9,8 +9,8 @@ internal static class ManifestFiles
 {
     private static readonly string[] Endings = [".yaml", ".yml", ".json"];
 
-    /// <param name="place">A file, or a folder whose files are all read, those of its folders too.</param>
-    /// <exception cref="FileNotFoundException">There is nothing to read.</exception>
+    /// <param name="place">A file, or a folder that is read recursively.</param>
+    /// <exception cref="FileNotFoundException">The file is missing, or the folder has no manifests.</exception>
     public static IReadOnlyList<JsonObject> Read(string place)
     {
         string[] files = !Directory.Exists(place) ? [place]
@@ -21,7 +21,7 @@ internal static class ManifestFiles
             : [.. files.SelectMany(f => Parse(File.ReadAllBytes(f), f))];
     }
 
-    /// <exception cref="FormatException">It is no object of Kubernetes; names the file.</exception>
+    /// <exception cref="FormatException">A document is not a Kubernetes object. The message names the source.</exception>
     public static IReadOnlyList<JsonObject> Parse(ReadOnlySpan<byte> text, string source)
     {
         List<JsonNode?> documents;

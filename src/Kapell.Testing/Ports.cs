@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace Kapell.Testing;
 
 /// <summary>
-/// Free ports of the loopback. On Linux they stay reserved until this is disposed, so no other program can take one before the cluster
-/// does, or while a part starts again: a port that is only bound can still be listened on. Elsewhere another program may be faster.
+/// Reserves free loopback ports. On Linux they stay bound until disposal, so that no other program takes one before a component starts or
+/// while it restarts; the component can still listen on a port that is only bound. Other systems release them at once.
 /// </summary>
 internal sealed class Ports : IDisposable
 {
@@ -29,7 +29,7 @@ internal sealed class Ports : IDisposable
 
     public IReadOnlyList<int> Numbers { get; }
 
-    /// <summary>False when another program has taken one of them.</summary>
+    /// <summary>False if another program has taken one of the ports.</summary>
     public bool AreFree()
     {
         try

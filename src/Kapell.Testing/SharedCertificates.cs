@@ -3,12 +3,12 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Testing;
 
 /// <summary>
-/// The certificates and keys of this process's first cluster, for those after it: to make new ones takes longer than all else.
+/// Caches the certificates and keys of this process's first cluster for later ones, because key generation dominates the start time.
 /// </summary>
 internal static class SharedCertificates
 {
     private static readonly Lock Gate = new();
-    private static Dictionary<string, byte[]>? _files; // under the gate
+    private static Dictionary<string, byte[]>? _files; // guarded by Gate
 
     public static void CopyTo(ClusterLayout layout)
     {

@@ -8,7 +8,7 @@ using Kapell.Kubelet.Simulation.Fleet;
 
 namespace Kapell.Testing;
 
-/// <summary>Nodes whose containers exist only as numbers: they need no rights and no programs.</summary>
+/// <summary>Nodes with simulated containers, which need no privileges and no container runtime.</summary>
 internal sealed class SimulatedNodes(IReadOnlyList<int> ports, SimulationRules rules, TimeProvider time) : IClusterNodes
 {
     private const string PodNetwork = "10.200.0.0/16";

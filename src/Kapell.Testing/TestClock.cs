@@ -1,11 +1,11 @@
 namespace Kapell.Testing;
 
 /// <summary>
-/// The real time plus what a test has jumped. A jump fires every timer that is due after it, once, as after a machine has slept.
+/// The real time plus an offset that a test can advance. A jump fires each overdue timer once, as after a machine's suspend.
 /// </summary>
 internal sealed class TestClock : TimeProvider
 {
-    private readonly Lock _gate = new(); // around the fields below and those of the timers
+    private readonly Lock _gate = new(); // guards the fields below and those of the timers
     private readonly HashSet<JumpingTimer> _timers = [];
     private TimeSpan _jumped;
 

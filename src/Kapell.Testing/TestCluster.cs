@@ -10,8 +10,8 @@ using Kapell.Machinery;
 namespace Kapell.Testing;
 
 /// <summary>
-/// A Kubernetes cluster in this process: store, API server, controllers, scheduler and nodes whose containers are simulated. It needs no
-/// rights, no other program and no network. Several can run at once. Nothing is left of it after <see cref="DisposeAsync"/>.
+/// A Kubernetes cluster in this process: etcd, API server, controllers, scheduler and nodes with simulated containers. It needs no
+/// privileges, no other program and no network. Several can run at once. <see cref="DisposeAsync"/> removes all its files.
 /// </summary>
 /// <example>
 /// <code>
@@ -40,7 +40,7 @@ public sealed class TestCluster : IAsyncDisposable
     private KubeClient? _client;
     private DateTime _read;
     private int _disposed;
-    private int _begun; // so much had been said when the cluster was ready
+    private int _begun; // the length of the output when the cluster became ready
 
     private TestCluster(TestClusterOptions options)
     {
@@ -50,7 +50,7 @@ public sealed class TestCluster : IAsyncDisposable
         _logs = new KeptLogs(Layout.Logs, options.LogFolder, _folder.Name);
     }
 
-    /// <summary>Where the API server listens, on this machine's loopback.</summary>
+    /// <summary>The API server's URL, on this machine's loopback.</summary>
     public Uri Server => new($"https://127.0.0.1:{_ports.Numbers[0]}");
 
     /// <summary>The path of the administrator's kubeconfig, for Kubernetes clients and <c>kubectl --kubeconfig</c>.</summary>
@@ -60,20 +60,20 @@ public sealed class TestCluster : IAsyncDisposable
     public string Kubeconfig => File.ReadAllText(KubeconfigPath);
 
     /// <summary>
-    /// What the containers of an image do: <c>cluster.Rules.ForImage("worker", "exit=1,after=30s")</c>. Without a rule they run until they
-    /// are stopped, and are ready at once.
+    /// The rules for the behavior of simulated containers, by image: <c>cluster.Rules.ForImage("worker", "exit=1,after=30s")</c>. Without a
+    /// rule a container is ready at once and runs until it is stopped.
     /// </summary>
     public SimulationRules Rules { get; } = new();
 
-    /// <summary>The cluster's time. Give it to your own code, so that both go on together with <see cref="AdvanceAsync"/>.</summary>
+    /// <summary>The cluster's clock. Pass it to the code under test, so that <see cref="AdvanceAsync"/> moves the time of both.</summary>
     public TimeProvider Clock => _clock;
 
     internal ClusterLayout Layout { get; }
 
-    /// <summary>What the composition has said so far.</summary>
+    /// <summary>The output that the cluster's host has written so far.</summary>
     internal string Said => _said.ToString();
 
-    /// <summary>With the kubeconfig as it is now: its certificate is renewed when the clock has moved on.</summary>
+    /// <summary>An administrator's client, recreated when the kubeconfig changes: a clock jump can renew its certificate.</summary>
     internal KubeClient Client
     {
         get
@@ -91,9 +91,9 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts a cluster. The first one of a process takes some seconds, as its code is compiled; later ones less than one.
+    /// Starts a cluster. The first one in a process takes some seconds for JIT compilation; later ones take less than a second.
     /// </summary>
-    /// <exception cref="TestClusterException">It did not start, or refuses a manifest.</exception>
+    /// <exception cref="TestClusterException">The cluster did not start, or refused a manifest.</exception>
     public static async Task<TestCluster> StartAsync(TestClusterOptions? options = null, CancellationToken cancellation = default)
     {
         options ??= new TestClusterOptions();
@@ -114,7 +114,7 @@ public sealed class TestCluster : IAsyncDisposable
                 await cluster.DisposeAsync();
                 if (e is UpException && start < StartsMax && !cluster._ports.AreFree())
                 {
-                    continue; // another program was faster
+                    continue; // another program took a port: retry with new ones
                 }
 
                 if (e is OperationCanceledException or TestClusterException)
@@ -127,7 +127,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Creates a client with the administrator's rights. The cluster disposes it at its own end.</summary>
+    /// <summary>Creates a client with the administrator's rights, which is disposed with the cluster.</summary>
     public KubeClient CreateClient()
     {
         // Request timeouts run on the real clock, or a jump would fail every call in flight.
@@ -137,14 +137,14 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Copies the log files of all components to a folder that stays, now and again at the disposal, and returns that folder. Call it when
-    /// a test has failed. The folder is below <see cref="TestClusterOptions.LogFolder"/>, or else below the temporary folder.
+    /// Copies the log files of all components to a permanent folder, now and again on disposal, and returns that folder. Call it when a
+    /// test has failed. The folder is below <see cref="TestClusterOptions.LogFolder"/>, or else below the temporary folder.
     /// </summary>
     public string KeepLogs() => _logs.Keep();
 
-    /// <summary>Creates a namespace with a new name, so that tests can share a cluster without affecting each other.</summary>
-    /// <param name="prefix">How its name begins.</param>
-    /// <returns>Its name.</returns>
+    /// <summary>Creates a namespace with a unique name, so that tests can share a cluster without affecting each other.</summary>
+    /// <param name="prefix">The prefix of the name.</param>
+    /// <returns>The namespace's name.</returns>
     public async Task<string> CreateNamespaceAsync(string prefix = "test", CancellationToken cancellation = default)
     {
         string name = $"{prefix}-{Interlocked.Increment(ref _namespaces)}";
@@ -152,7 +152,7 @@ public sealed class TestCluster : IAsyncDisposable
             cancellation);
         if (!_options.ApiServerOnly)
         {
-            // Pods need it, and a controller makes it.
+            // Pods need the default service account, which a controller creates asynchronously.
             await UntilAsync(() => Client.GetAsync(Resources.ServiceAccounts, new ObjectKey(name, "default"), cancellation),
                 static _ => true, cancellation: cancellation);
         }
@@ -160,28 +160,27 @@ public sealed class TestCluster : IAsyncDisposable
         return name;
     }
 
-    /// <summary>Applies the objects of a file, or of all files of a folder.</summary>
-    /// <param name="path">YAML or JSON.</param>
+    /// <summary>Applies the objects of a file, or of all files of a folder, with server-side apply.</summary>
+    /// <param name="path">A YAML or JSON file, or a folder of them.</param>
     /// <param name="ns">The namespace of objects that name none.</param>
     /// <exception cref="TestClusterException">The API server refuses an object.</exception>
     public Task ApplyFileAsync(string path, string ns = "default", CancellationToken cancellation = default) =>
         ApplyAsync(ManifestFiles.Read(path), ns, cancellation);
 
-    /// <summary>Applies the objects of a text.</summary>
+    /// <summary>Applies the objects of a YAML or JSON text with server-side apply.</summary>
     /// <param name="yaml">One or more documents of YAML or JSON.</param>
     /// <param name="ns">The namespace of objects that name none.</param>
     /// <exception cref="TestClusterException">The API server refuses an object.</exception>
     public Task ApplyAsync(string yaml, string ns = "default", CancellationToken cancellation = default) =>
         ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(yaml), "the text"), ns, cancellation);
 
-    /// <summary>A kubeconfig for another user, who may do only what roles of the cluster allow.</summary>
-    /// <returns>Its content.</returns>
-    // Started before anybody has this object.
+    /// <summary>Creates a kubeconfig for another user, who has only the permissions that RBAC bindings grant.</summary>
+    /// <returns>The text of the kubeconfig.</returns>
     public string KubeconfigFor(string user, params IReadOnlyList<string> groups) => _host!.KubeconfigOf(user, groups);
 
     /// <summary>
-    /// Moves the cluster's time on, by minutes or years, and waits until the API server answers again. Timers that are due after it fire
-    /// once. Read <see cref="Kubeconfig"/> again after more than half a year: the certificate in it is new then.
+    /// Advances the cluster's clock, by minutes or years, and waits until the API server answers again. Overdue timers fire once. After a
+    /// jump of more than half a year, read <see cref="Kubeconfig"/> again: its certificate is renewed.
     /// </summary>
     public async Task AdvanceAsync(TimeSpan by, CancellationToken cancellation = default)
     {
@@ -191,12 +190,12 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Polls, by the real clock, until what <paramref name="read"/> returns satisfies <paramref name="holds"/>.</summary>
-    /// <param name="read">May throw, for something that is not there yet, say; it is tried again then.</param>
-    /// <param name="holds">Whether the test can go on.</param>
-    /// <param name="timeout">A minute when it is not given.</param>
-    /// <returns>What was read last.</returns>
-    /// <exception cref="TimeoutException">It did not come; the message holds what was read last, and
-    /// what <see cref="DescribeAsync"/> says.</exception>
+    /// <param name="read">Reads the value. If it throws, such as for an object that does not exist yet, it is retried.</param>
+    /// <param name="holds">The condition to wait for.</param>
+    /// <param name="timeout">The default is one minute.</param>
+    /// <returns>The value that satisfies the condition.</returns>
+    /// <exception cref="TimeoutException">The condition was not met in time. The message has the last value and the output of
+    /// <see cref="DescribeAsync"/>.</exception>
     public async Task<T> UntilAsync<T>(Func<Task<T>> read, Func<T, bool> holds, TimeSpan? timeout = null,
         CancellationToken cancellation = default)
     {
@@ -255,7 +254,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>What the composition said, and the last warnings and errors of each part.</summary>
+    /// <summary>The host's output since the start, and the last warnings and errors of each component.</summary>
     internal string Report()
     {
         IEnumerable<string> lines = !Directory.Exists(Layout.Logs) ? []
@@ -266,7 +265,7 @@ public sealed class TestCluster : IAsyncDisposable
         return $"{Said[_begun..]}{string.Join('\n', lines)}";
     }
 
-    /// <summary>Stops all parts and removes their files.</summary>
+    /// <summary>Stops all components and removes their files.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -275,7 +274,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
 
         await _stop.CancelAsync();
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // tests have seen its failure already
+        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // a failure has already reached the test
         _client?.Dispose();
         foreach (KubeClient client in _given)
         {
@@ -339,7 +338,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Lines of a log, each with its file's name before it.</summary>
+    /// <summary>The matching lines of a log, each prefixed with the file's name.</summary>
     internal static IEnumerable<string> LogLines(string file, Func<string, bool> which)
     {
         using StreamReader reader = new(new FileStream(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete));

@@ -2,27 +2,27 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Testing;
 
-/// <summary>The settings of a <see cref="TestCluster"/>. The defaults give one node and everything that runs pods.</summary>
+/// <summary>The settings of a <see cref="TestCluster"/>. The defaults give one node, with scheduler and controllers.</summary>
 public sealed record TestClusterOptions
 {
     internal const int NodesMax = 50;
 
-    /// <summary>How many nodes run pods: <c>node-1</c>, <c>node-2</c> and so on. With 0 pods stay Pending.</summary>
+    /// <summary>The number of nodes, named <c>node-1</c>, <c>node-2</c> and so on. The default is 1; with 0, pods stay Pending.</summary>
     public int Nodes { get; init; } = 1;
 
     /// <summary>
-    /// Only the API server and its store, as with envtest: nothing acts on what is written, so the test itself plays controllers, scheduler
-    /// and nodes. Starts faster.
+    /// True to run only the API server and etcd, as envtest does. The cluster starts faster, and no controller, scheduler or kubelet acts
+    /// on the objects.
     /// </summary>
     public bool ApiServerOnly { get; init; }
 
     /// <summary>
-    /// Files or folders of YAML and JSON that are applied before the test begins, such as the definitions of your custom resources. Those
-    /// come first and are served when <see cref="TestCluster.StartAsync"/> returns.
+    /// Files or folders of YAML and JSON that are applied at the start. CustomResourceDefinitions are applied first, and are served when
+    /// <see cref="TestCluster.StartAsync"/> returns.
     /// </summary>
     public IReadOnlyList<string> Manifests { get; init; } = [];
 
-    /// <summary>Admission plugins of the API server beside those that are always on, such as <c>AlwaysPullImages</c>.</summary>
+    /// <summary>Admission plugins to enable in addition to the default ones, such as <c>AlwaysPullImages</c>.</summary>
     public IReadOnlyList<string> AdmissionPlugins { get; init; } = [];
 
     /// <summary>APIs to switch on or off, such as <c>api/beta=true</c>. Beta APIs are off by default.</summary>

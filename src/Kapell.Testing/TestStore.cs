@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Testing;
 
 /// <summary>
-/// An etcd of one member in this process, on a free port of the loopback and without TLS. Any etcd client can use it. Several can run at
-/// once. Nothing is left of it after <see cref="DisposeAsync"/>.
+/// A single-member etcd in this process, on a free loopback port and without TLS. Any etcd client can use it. Several can run at once.
+/// <see cref="DisposeAsync"/> removes all its files.
 /// </summary>
 /// <example>
 /// <code>
@@ -68,7 +68,7 @@ public sealed class TestStore : IAsyncDisposable
         }
     }
 
-    /// <summary>Stops the member and keeps its data, so that a test sees what its code does in an outage.</summary>
+    /// <summary>Stops the member and keeps its data, to simulate an outage.</summary>
     public async Task StopAsync()
     {
         using Component? member = Interlocked.Exchange(ref _member, null);
@@ -98,7 +98,7 @@ public sealed class TestStore : IAsyncDisposable
         }
     }
 
-    /// <summary>Copies the store's log to a folder that stays, now and again at the disposal, and returns that folder.</summary>
+    /// <summary>Copies the store's log to a permanent folder, now and again on disposal, and returns that folder.</summary>
     public string KeepLogs() => _logs.Keep();
 
     /// <summary>Stops the store and removes its data.</summary>

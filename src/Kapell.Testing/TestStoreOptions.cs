@@ -5,7 +5,7 @@ namespace Kapell.Testing;
 /// <summary>The settings of a <see cref="TestStore"/>.</summary>
 public sealed record TestStoreOptions
 {
-    /// <summary>Gets the store's log entries from the level Information on. The store does not dispose it.</summary>
+    /// <summary>Receives the store's log entries of level Information and above. The store does not dispose the factory.</summary>
     public ILoggerFactory? Logs { get; init; }
 
     /// <summary>
