@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Aspire.Hosting;
 
-/// <summary>An etcd of one member in the AppHost's process. Its connection string is <c>Endpoints=http://127.0.0.1:PORT</c>.</summary>
+/// <summary>A single-member etcd in the AppHost's process. Its connection string is <c>Endpoints=http://127.0.0.1:PORT</c>.</summary>
 public sealed class EtcdResource : InProcessResource
 {
     internal EtcdResource(string name)

@@ -17,7 +17,7 @@ public abstract class InProcessResource : Resource, IResourceWithConnectionStrin
 
     internal abstract Task<StartedResource> StartAsync(ILoggerFactory logs, CancellationToken cancellation);
 
-    /// <summary>A value that is known once the resource has its ports.</summary>
+    /// <summary>A connection string that resolves once the resource has started and knows its ports.</summary>
     internal sealed class LateValue(string resource) : IValueProvider, IManifestExpressionProvider
     {
         public TaskCompletionSource<string> Source { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -29,5 +29,5 @@ public abstract class InProcessResource : Resource, IResourceWithConnectionStrin
     }
 }
 
-/// <summary>A running cluster or store, as the AppHost uses it.</summary>
+/// <summary>The connection string, URL and health check of a running cluster or store.</summary>
 internal sealed record StartedResource(string ConnectionString, string Url, IHealthCheck Health, IAsyncDisposable Instance);

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Aspire.Hosting;
 
-/// <summary>Writes the entries of all components to the one console log of a resource, each with its category before it.</summary>
+/// <summary>Writes the entries of all components to a resource's console log, each prefixed with its category.</summary>
 internal sealed class ResourceLogs(ILogger console) : ILoggerFactory
 {
     public ILogger CreateLogger(string categoryName) => new Prefixed(console, categoryName);

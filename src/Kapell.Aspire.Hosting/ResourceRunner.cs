@@ -57,7 +57,7 @@ internal sealed class ResourceRunner : IHealthCheck, IHostedLifecycleService, IA
         {
             await start.Notifications.PublishUpdateAsync(_resource, static s => s with { State = KnownResourceStates.Starting });
 
-            // Aspire handles WaitFor of this resource in this event.
+            // Aspire implements this resource's WaitFor dependencies in a handler of this event.
             await start.Eventing.PublishAsync(new BeforeResourceStartedEvent(_resource, start.Services), either.Token);
             StartedResource started = _started = await _resource.StartAsync(new ResourceLogs(start.Logger), either.Token);
             _resource.ConnectionString.Source.SetResult(started.ConnectionString);
