@@ -65,7 +65,7 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
             if (time.GetElapsedTime(began) > options.ReadyTimeout)
             {
                 string why = found is null ? "it did not register"
-                    : (string?)ready?["status"] == "True" ? "the service account default/default was not made; see controller-manager.log"
+                    : (string?)ready?["status"] == "True" ? "the service account default/default is missing; see controller-manager.log"
                     : (string?)ready?["message"] ?? "it reports no Ready condition";
                 throw new UpException($"node {node} is not Ready after {options.ReadyTimeout.TotalSeconds:0} s: {why}",
                     "see " + Path.Combine(layout.Logs, "kubelet.log"));
@@ -93,7 +93,7 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
             }
             else if (time.GetElapsedTime(since) > options.ReadyTimeout)
             {
-                throw new UpException($"only {there} of {wanted} nodes came, and no more for {options.ReadyTimeout.TotalSeconds:0} s",
+                throw new UpException($"only {there} of {wanted} nodes registered, and no more for {options.ReadyTimeout.TotalSeconds:0} s",
                     "see " + Path.Combine(layout.Logs, "simulated-nodes.log"));
             }
         }

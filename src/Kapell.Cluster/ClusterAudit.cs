@@ -21,7 +21,7 @@ internal static class ClusterAudit
           - {group: "", resources: [events]}
           - {group: events.k8s.io, resources: [events]}
           - {group: coordination.k8s.io, resources: [leases]}
-        # These are written down even when they only read: they show secrets, or lead into pods and nodes.
+        # Reads of these resources are logged too: they reveal secrets, or give access to pods and nodes.
         - level: Metadata
           resources:
           - {group: "", resources: [secrets, pods/exec, pods/attach, pods/portforward, pods/proxy, services/proxy, nodes/proxy]}

@@ -22,7 +22,8 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     private static readonly TimeSpan MajorityPatience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan WarnAgainAfter = TimeSpan.FromHours(1);
     private readonly ClusterLayout _layout = new(options.DataDir);
-    private readonly RunningParts _parts = new(new ClusterLayout(options.DataDir), options.LogLevel, time, output, options.LogCopies);
+    private readonly RunningParts _parts =
+        new(new ClusterLayout(options.DataDir), options.LogLevel, time, output, options.LogCopies);
     private readonly ServerIdentity _identity = new(new ClusterLayout(options.DataDir), options, time);
     private readonly KeyFollower _keys = new(new ClusterLayout(options.DataDir), options.NodeName, options.EtcdPort, options.Durable, time);
     private InstanceLock? _lock;
@@ -192,7 +193,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     }
 
     private UpException Removed() => new($"server {options.NodeName} was removed from the cluster, or another machine has taken its place",
-        "kapell invite --control-plane, on another server, prints the command that takes this machine in again; it needs an empty "
+        "kapell invite --control-plane, on another server, prints the command that joins this machine again; it needs an empty "
             + "--data-dir");
 
     /// <summary>Issues a kubeconfig for any user and groups. The cluster must have started.</summary>
@@ -265,7 +266,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         _certificates!.Ensure(); // set by StartAsync
         await _parts.RestartAsync(part => KeyFollower.Concerns(step, part));
         await _keys.DoneAsync(exchange, step, CancellationToken.None);
-        await _parts.SayAsync($"the cluster exchanges its keys ({exchange.Id}): step {step} is done here");
+        await _parts.SayAsync($"key rotation {exchange.Id}: this server has completed step {step}");
         return true;
     }
 
@@ -388,7 +389,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
         if (await NodeWarning.SendAsync(client, options.NodeName, "StoreDiskLow", room.Warning, time.GetUtcNow(),
             CancellationToken.None) is { } refusal)
         {
-            await _parts.SayAsync($"the event about it could not be written: {refusal.Trim()}");
+            await _parts.SayAsync($"the event about the low disk space could not be written: {refusal.Trim()}");
         }
     }
 

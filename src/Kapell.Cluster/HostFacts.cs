@@ -63,8 +63,8 @@ internal static class HostFacts
         }
         catch (SocketException e)
         {
-            throw new UpException($"this machine has no way to {server.Authority}: {e.Message}",
-                "is its network up, and the cluster's address right?");
+            throw new UpException($"this machine has no route to {server.Authority}: {e.Message}",
+                "check this machine's network and the cluster's address");
         }
 
         return ((IPEndPoint)socket.LocalEndPoint!).Address.ToString(); // a connected socket has a local endpoint

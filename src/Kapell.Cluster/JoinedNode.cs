@@ -166,7 +166,7 @@ internal sealed class JoinedNode(
 
     private UpException Outdated(ClusterFacts before) =>
         NodeKubeconfig.NodeName(_layout) is { } earlier && earlier != options.NodeName ? Renamed(earlier)
-        : new UpException($"the certificate that the cluster at {before.Server} gave to node {options.NodeName} is no longer good: "
+        : new UpException($"the certificate that the cluster at {before.Server} gave to node {options.NodeName} is no longer valid: "
             + $"{_certificates.FaultOf(NodeCertificates.Client)}",
             $"run kapell invite on a machine of the cluster, and the command that it prints here: node {options.NodeName} keeps its pods "
                 + $"and volumes");
@@ -217,7 +217,7 @@ internal sealed class JoinedNode(
     {
         using KubeClient own = Own();
         bool isTaken = false;
-        await UntilAsync("the cluster does not say which nodes it has", AskCluster, async () =>
+        await UntilAsync("the node cannot be read from the API server", AskCluster, async () =>
         {
             isTaken = await _node.IsTakenAsync(own, hasMovedOn: false, stopping);
             return "";
@@ -231,7 +231,7 @@ internal sealed class JoinedNode(
     }
 
     private Task<string> RequestAsync(KubeClient client, string name, IReadOnlyList<string> names, CancellationToken stopping) =>
-        UntilAsync("the cluster signs no certificate for this node", AskCluster, async () =>
+        UntilAsync("the cluster has not issued a certificate to this node", AskCluster, async () =>
         {
             await _certificates.RequestAsync(client, name, names, stopping);
             return "made";
@@ -243,7 +243,7 @@ internal sealed class JoinedNode(
     {
         using KubeClient own = Own();
         const string Next = "is the cluster up, and is there room in its --cluster-cidr? See, there: kubectl describe node ";
-        return await UntilAsync("the cluster gives no addresses to this node's pods", Next + options.NodeName,
+        return await UntilAsync("the cluster has not assigned a pod CIDR to this node", Next + options.NodeName,
             () => _node.RegisterAsync(own, address, stopping), stopping);
     }
 
@@ -395,7 +395,7 @@ internal sealed class JoinedNode(
             if (node is not null && _node.IsLost(node))
             {
                 _isLost = true;
-                throw new UpException($"another machine runs node {options.NodeName} since this one was silent, so the pods here are "
+                throw new UpException($"another machine runs node {options.NodeName} since this one was unreachable, so the pods here are "
                     + $"stopped",
                     "stop the node there with kapell down; or join this machine again under another name, with an empty --data-dir: kapell "
                         + "invite");
@@ -427,7 +427,7 @@ internal sealed class JoinedNode(
         {
             _isLost = true;
             throw new UpException($"{e.Message}, so the pods here are stopped",
-                "kapell invite, on a server, prints the command that takes this machine in again");
+                "kapell invite, on a server, prints the command that joins this machine again");
         }
         catch (Exception e) when (!_isLost && (e is UpException || IsOfCluster(e)))
         {
@@ -474,7 +474,7 @@ internal sealed class JoinedNode(
         {
             ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [KeyUsers.Annotation] = mark } },
         }, stopping);
-        await _parts.SayAsync($"the cluster exchanges its keys: this node follows ({mark})");
+        await _parts.SayAsync($"key rotation: this node has completed a step ({mark})");
         return !isOver;
     }
 

@@ -33,7 +33,7 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         IReadOnlyList<(string Url, string Name, EtcdStatus? Status)> all = await _members.AskAllAsync(stopping);
         if (all.FirstOrDefault(static m => m.Status is { Leader: not 0 }) is { Status: not null } lives)
         {
-            throw new UpException($"the cluster lives: the store on {lives.Name} has a leader",
+            throw new UpException($"the cluster needs no recovery: the store on {lives.Name} has a leader",
                 "kapell up brings this server back; kapell status shows the others");
         }
 

@@ -98,7 +98,7 @@ internal sealed class ServerDuties : IAsyncDisposable
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException or SocketException)
             {
-                await say($"the addresses of the other servers cannot be found or written down, and it is tried again: {e.Message}");
+                await say($"the addresses of the other servers cannot be discovered or saved, and it is tried again: {e.Message}");
                 isKnown = true; // retry at the slower interval
             }
 

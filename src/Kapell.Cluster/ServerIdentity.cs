@@ -106,7 +106,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         if (await _members.ReadFromOthersAsync(StartKey, plan.ClientUrl, stopping) is { } stored
             && StartMarks.IsOlderCopy(stored, Starts()))
         {
-            throw new UpException($"a copy of this server's disk was started later ({stored}), so this one gives way",
+            throw new UpException($"a copy of this server's disk was started later ({stored}), so this one stops",
                 "make this machine another server: kapell invite --control-plane, with another --node-name and an empty --data-dir");
         }
 
@@ -145,8 +145,8 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
             }
             catch (RpcException e) when (time.GetElapsedTime(began) > options.ReadyTimeout)
             {
-                throw new UpException($"this server's store is outdated, and the others do not take it back: {e.Status.Detail}",
-                    "kapell status, on one of the others, shows how they are");
+                throw new UpException($"this server's store is outdated, and the other servers do not let it rejoin: {e.Status.Detail}",
+                    "kapell status, on another server, shows their health");
             }
             catch (RpcException) when (!stopping.IsCancellationRequested)
             {

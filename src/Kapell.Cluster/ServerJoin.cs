@@ -109,7 +109,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         }
 
         throw new UpException($"no server answered the request {name} in {PatienceMax.TotalSeconds:0} s",
-            "is the cluster well? kapell status, on a server, shows it. Then run the same command again");
+            "is the cluster healthy? kapell status, on a server, shows it. Then run the same command again");
     }
 
     private async Task RequestAsync(KubeClient guest, ECDsa key, string name, CancellationToken stopping)
@@ -149,7 +149,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
 
             if (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException($"the cluster gives no addresses to the pods of this machine: {why.Trim()}",
+                throw new UpException($"the cluster has not assigned a pod CIDR to this machine: {why.Trim()}",
                     "run the same command again");
             }
 
@@ -172,9 +172,9 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
             }
             catch (RpcException e) when (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException($"the store takes no new member: {e.Status.Detail}",
-                    "does no firewall stand between the servers (ports 2379, 2380 and 6443)? kapell status, on a server, shows whether a "
-                        + "majority lives");
+                throw new UpException($"the store refuses to add a member: {e.Status.Detail}",
+                    "are the ports 2379, 2380 and 6443 open between the servers? kapell status, on a server, shows whether the store has " +
+                        "a quorum");
             }
             catch (RpcException) when (!stopping.IsCancellationRequested)
             {

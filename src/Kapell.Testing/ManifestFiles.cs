@@ -49,7 +49,7 @@ internal static class ManifestFiles
             else
             {
                 throw new FormatException(
-                    $"{source}: this is no object of Kubernetes, as it has no apiVersion and kind: {Begin(document.ToJsonString())}");
+                    $"{source}: this is not a Kubernetes object, as it has no apiVersion and kind: {Begin(document.ToJsonString())}");
             }
         }
 

@@ -250,7 +250,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
         {
-            return $"the API server does not say more: {e.Message}\n{Report()}";
+            return $"the API server cannot be queried: {e.Message}\n{Report()}";
         }
     }
 

@@ -16,12 +16,12 @@ internal static class CommandFault
     public static string Explain(Exception e, bool isVerbose) => e switch
     {
         UpException or CommandFailedException => e.Message,
-        IOException => $"{e.Message}\n  next: is the disk full or the folder not yours?",
+        IOException => $"{e.Message}\n  next: is the disk full, or does the folder belong to another user?",
         UnauthorizedAccessException => $"{e.Message}\n  next: run it as the user who started the cluster, or with sudo",
         KubeconfigException => $"{e.Message}\n  next: name another file with --kubeconfig or KUBECONFIG",
         StatusException or TimeoutException => $"{e.Message}\n  next: {IsItUp}",
         HttpRequestException or SocketException => $"the cluster does not answer: {e.GetBaseException().Message}\n  next: {IsItUp}",
-        JsonException => $"what was read is no JSON: {e.Message}\n  next: {IsItUp}",
+        JsonException => $"what was read is not valid JSON: {e.Message}\n  next: {IsItUp}",
         _ => $"{e.GetBaseException().Message}{(isVerbose ? "" : "\n  next: the same command with --v=4 shows where it happened")}",
     };
 }

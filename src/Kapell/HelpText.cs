@@ -18,17 +18,17 @@ internal static class HelpText
           up                  bring it up (needs root), and run it until Ctrl-C
           join                make this machine a node of another one's cluster
           down                stop it and its containers; the data stays
-          status              is it up, are its parts well
-          logs [PART]         what the parts have logged
+          status              show whether it is up and healthy
+          logs [PART]         show the logs of its components
           invite              print the command that another machine joins with, as a node or as one more server
           kubeconfig          print the file that lets kubectl on another machine use the cluster
-          certificates        until when they are good; exchange the authorities
-          upgrade FILE        give a new kapell to all machines, one after another
-          remove NODE         take a machine out of the cluster for good
-          recover             go on with one server after the majority was lost
-          backup              save the cluster; list the backups; show the phrase that opens them
-          restore FILE        make a server out of a backup
-          why KIND/NAME       where a pod, deployment, service, claim or node stands, why, and who wrote what
+          certificates        list their expiry dates; rotate the CAs and keys
+          upgrade FILE        roll out a new kapell to all machines, one at a time
+          remove NODE         drain a machine and remove it from the cluster
+          recover             continue with one server after quorum loss
+          backup              save the cluster; list the backups; show the recovery phrase
+          restore FILE        restore a server from a backup
+          why KIND/NAME       explain the state of a pod, deployment, service, claim or node, and who wrote what
           changes             what has changed since a moment, and who changed it
           at TIME get ...     kubectl get, from the past: at "10 minutes ago" get pods
           images              build, import or list the images that the local registry serves
@@ -36,7 +36,7 @@ internal static class HelpText
         Several machines on this one, to learn and to test:
           lab                 a store of five members, or a cluster; cut, delay, kill and heal its machines
           tour                see what a cluster does when something breaks, chapter by chapter
-          console             a page in the browser: who leads, who may fail, and buttons that break and mend a lab
+          console             a web page with the leader, the quorum, and buttons that inject and heal faults in a lab
 
         One component alone, with upstream's flags (also when called through a link of the upstream name):
           etcd                                        the store
@@ -44,16 +44,16 @@ internal static class HelpText
           controller-manager  kube-controller-manager
           scheduler           kube-scheduler
           kubelet
-          proxy               kube-proxy              addresses of services lead to their pods
-          apiserver-balancer                          one address on each node that leads to a living API server
-          virtual-ip                                  one address for clients outside, at one of several servers
-          routes                                      pods of all nodes reach each other
-          dns                                         names of services and pods
+          proxy               kube-proxy              routes service addresses to pods
+          apiserver-balancer                          a load balancer on each node for the API servers
+          virtual-ip                                  a floating IP address for external clients, held by one server
+          routes                                      the pod network between nodes
+          dns                                         cluster DNS for services and pods
           story                                       keeps what changed, and earlier states of all objects
           cluster-autoscaler                          adds and removes nodes, through upstream's externalgrpc protocol
 
         Members of a running store:
-          member replace      a dead voting member by a new one
+          member replace      replace a dead voting member with a new one
 
         Tests in Go:
           envtest-assets      fills a folder for KUBEBUILDER_ASSETS

@@ -95,7 +95,7 @@ internal static class Program
                 return await CertificatesCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "upgrade":
                 return Platform.IsLinux ? await UpgradeCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None)
-                    : throw new UpException("programs are exchanged on Linux", "kapell down, and kapell up with the new program");
+                    : throw new UpException("rolling upgrades need Linux", "kapell down, and kapell up with the new program");
             case "upgrade-guard" when Platform.IsLinux:
                 return await UpgradeGuard.RunAsync(args, MachineClock.Current, output);
             case "status":

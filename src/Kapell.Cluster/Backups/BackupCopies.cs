@@ -33,7 +33,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         catch (Exception e) when (e is IOException or HttpRequestException)
         {
             throw new UpException($"{place} cannot be used: {e.Message}",
-                $"does the bucket exist, and may the user of {KeyIdVariable} write, read and delete there?");
+                $"check that the bucket exists, and that the key in {KeyIdVariable} may write, read and delete in it");
         }
 
         PrivateFile.Write(File, Encoding.UTF8.GetBytes(new JsonObject
@@ -91,7 +91,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         }
         catch (Exception e) when (e is IOException or HttpRequestException)
         {
-            throw new UpException($"{copy} cannot be read: {e.Message}", $"set {KeyIdVariable} and {SecretVariable} to a user who may");
+            throw new UpException($"{copy} cannot be read: {e.Message}",
+                $"set {KeyIdVariable} and {SecretVariable} to credentials that may read it");
         }
     }
 

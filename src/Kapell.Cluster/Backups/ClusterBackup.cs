@@ -72,7 +72,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         using FileStream source = File.OpenRead(file);
         using TarReader tar = new(new GZipStream(SealedFile.Read(source, phrase), CompressionMode.Decompress));
         string Next(string name) => tar.GetNextEntry() is { } entry && entry.Name == name ? TextOf(entry)
-            : throw new InvalidDataException("the backup is not whole");
+            : throw new InvalidDataException("the backup is incomplete");
         return (ReadFacts(Next(About)), ClusterState.FromJson(Encoding.UTF8.GetBytes(Next(State))));
     }
 
@@ -120,7 +120,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
         if (at < facts.Time)
         {
-            throw new InvalidDataException($"the backup is from {KubeTime.Format(facts.Time)}, which is after the wanted moment");
+            throw new InvalidDataException($"the backup is from {KubeTime.Format(facts.Time)}, which is after the requested time");
         }
 
         foreach (BackupLogRecord record in at is null ? [] : new BackupLog(file, phrase).Read(facts.Revision).TakeWhile(r => r.Time <= at))
@@ -157,7 +157,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
         if (!File.Exists(snapshot))
         {
-            throw new InvalidDataException("the backup is not whole");
+            throw new InvalidDataException("the backup is incomplete");
         }
 
         if (Platform.IsLinux)

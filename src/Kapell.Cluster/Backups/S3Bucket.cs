@@ -70,7 +70,7 @@ internal sealed class S3Bucket : IDisposable
         }
         catch (Exception e) when (e is XmlException or FormatException or NullReferenceException)
         {
-            throw new IOException($"{_place.Host} does not answer as S3 does: {e.Message}", e);
+            throw new IOException($"{_place.Host} sent no valid S3 response: {e.Message}", e);
         }
     }
 

@@ -38,7 +38,7 @@ internal static class SealedFile
         if (from.ReadAtLeast(head, head.Length, throwOnEndOfStream: false) < head.Length
             || !head.AsSpan(0, Magic.Length).SequenceEqual(Magic))
         {
-            throw new InvalidDataException("it is no backup of a cluster");
+            throw new InvalidDataException("it is not a Kapell backup");
         }
 
         return new Reader(from, KeyOf(phrase, head[Magic.Length..]));

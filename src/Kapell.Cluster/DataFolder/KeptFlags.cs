@@ -34,7 +34,7 @@ internal sealed class KeptFlags(ClusterLayout layout)
         }
         catch (UnauthorizedAccessException e)
         {
-            throw new UpException($"{layout.DataDir} is closed to you: {e.Message}",
+            throw new UpException($"{layout.DataDir} is not readable for this user: {e.Message}",
                 "run it as the user who started the cluster (sudo kapell up)");
         }
     }

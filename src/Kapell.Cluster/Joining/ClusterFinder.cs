@@ -29,14 +29,14 @@ internal static class ClusterFinder
     {
         if (!server.IsAbsoluteUri || server.Scheme != Uri.UriSchemeHttps)
         {
-            throw new UpException($"\"{server}\" is no address of an API server", "write it like https://192.0.2.10:6443");
+            throw new UpException($"\"{server}\" is not the https URL of an API server", "write it like https://192.0.2.10:6443");
         }
 
         BootstrapToken word = BootstrapToken.Parse(token)
-            ?? throw new UpException("the token has not the form ID.SECRET (6 and 16 letters and digits)", InviteAgain);
+            ?? throw new UpException("the token does not have the form ID.SECRET (6 and 16 letters and digits)", InviteAgain);
         if (authorityHash.Length > 0 && !AuthorityHash.IsWellFormed(authorityHash))
         {
-            throw new UpException($"\"{authorityHash}\" is no hash of an authority", "write it like sha256: and 64 hexadecimal digits");
+            throw new UpException($"\"{authorityHash}\" is not a CA hash", "write it like sha256: and 64 hexadecimal digits");
         }
 
         string place = server.GetLeftPart(UriPartial.Authority);
@@ -49,14 +49,14 @@ internal static class ClusterFinder
             authorities = [.. authorities.Where(a => AuthorityHash.Names(authorityHash, a))];
             if (authorities.Count == 0)
             {
-                throw new UpException($"the cluster at {place} has another authority than {authorityHash}",
+                throw new UpException($"the cluster at {place} has another CA than {authorityHash}",
                     "is it the right address? If the cluster was made anew, " + InviteAgain);
             }
         }
 
         KubeObject info = await ReadAsync(config with { Authorities = authorities, BearerToken = token }, time, stopping);
         NodeSettings settings = NodeSettings.Read(info.Root.Get("data").Text(NodeSettings.FileName))
-            ?? throw new UpException($"the cluster at {place} does not say which addresses its nodes use", InviteAgain);
+            ?? throw new UpException($"the cluster at {place} publishes no pod and service CIDRs in cluster-info", InviteAgain);
         return new ClusterFacts(place, Authorities(info, place).ExportCertificatePems() + "\n", settings);
     }
 
@@ -64,9 +64,9 @@ internal static class ClusterFinder
     private static KubeObject Checked(KubeObject info, BootstrapToken token, string server) => ClusterInfo.IsSigned(info, token) switch
     {
         true => info,
-        false => throw new UpException($"the secret half of token {token.Id} is not the one that the cluster at {server} knows",
+        false => throw new UpException($"the secret of token {token.Id} does not match the one in the cluster at {server}",
             "copy the whole command again, or " + InviteAgain),
-        null => throw new UpException($"the cluster at {server} does not know token {token.Id}, or its time is over", InviteAgain),
+        null => throw new UpException($"the cluster at {server} does not know token {token.Id}, or it has expired", InviteAgain),
     };
 
     /// <summary>Parses the CA certificates in cluster-info.</summary>
@@ -82,11 +82,11 @@ internal static class ClusterFinder
         }
         catch (Exception e) when (e is StatusException or JsonException or FormatException or CryptographicException)
         {
-            throw new UpException($"the description of the cluster at {server} cannot be read: {e.Message}", InviteAgain);
+            throw new UpException($"cluster-info of the cluster at {server} cannot be read: {e.Message}", InviteAgain);
         }
 
         return authorities.Count > 0 ? authorities
-            : throw new UpException($"the description of the cluster at {server} names no authority", InviteAgain);
+            : throw new UpException($"cluster-info of the cluster at {server} has no CA certificate", InviteAgain);
     }
 
     private static async Task<KubeObject> ReadAsync(RestConfig config, TimeProvider time, CancellationToken stopping)
@@ -99,13 +99,13 @@ internal static class ClusterFinder
         }
         catch (StatusException e) when (e.Code == 401 && config.BearerToken.Length > 0)
         {
-            throw new UpException($"the API server at {server} does not accept the token: its time is over, or it is only for signing",
+            throw new UpException($"the API server at {server} does not accept the token: it has expired, or it is only for signing",
                 InviteAgain);
         }
         catch (StatusException e) when (e.Code is 401 or 403 or 404)
         {
             // cluster-info and anonymous access to it exist only after the first kapell invite.
-            throw new UpException($"the cluster at {server} invites nobody: {e.Message}", InviteAgain);
+            throw new UpException($"the cluster at {server} has no open invitation: {e.Message}", InviteAgain);
         }
         catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.SecureConnectionError && !config.InsecureSkipTlsVerify)
         {
@@ -116,7 +116,7 @@ internal static class ClusterFinder
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException or JsonException)
         {
             throw new UpException($"no API server answers at {server}: {e.GetBaseException().Message}",
-                "is the address right, does kapell up run there, and does no firewall stand between?");
+                "is the address right, does kapell up run there, and is the port open in the firewall?");
         }
     }
 }

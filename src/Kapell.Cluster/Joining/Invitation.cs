@@ -40,8 +40,8 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         server ??= known;
         if (!own.MatchesHostname(server.IdnHost))
         {
-            throw new UpException($"the API server's certificate does not name {server.IdnHost}, so no other machine would believe it "
-                + $"there", $"leave --server out for {known.Authority}");
+            throw new UpException($"the API server's certificate does not name {server.IdnHost}, so other machines would reject it at " +
+                "that address", $"leave --server out for {known.Authority}");
         }
 
         string authorities = await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping);
@@ -61,8 +61,8 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
     {
         if (refusal is not null)
         {
-            throw new UpException($"the API server did not take the invitation: {refusal.Trim()}",
-                "kapell status shows whether the cluster is well");
+            throw new UpException($"the API server refused to store the invitation: {refusal.Trim()}",
+                "kapell status shows whether the cluster is healthy");
         }
     }
 
@@ -95,8 +95,8 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             // The API server writes its address a moment after its start.
             if (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException("the API server does not say at which address it is",
-                    "kapell status shows whether the cluster is well");
+                throw new UpException("the API server has not published its address in the service kubernetes",
+                    "kapell status shows whether the cluster is healthy");
             }
 
             await time.DelayAsync(LookEvery, stopping);
@@ -192,7 +192,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             }
             catch (UpException e) when (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException($"the cluster does not take its own invitation: {e.Why}",
+                throw new UpException($"the cluster does not accept the new token: {e.Why}",
                     $"if an older kapell started the cluster, stop it and start it again; else see "
                         + $"{Path.Combine(layout.Logs, "controller-manager.log")}");
             }

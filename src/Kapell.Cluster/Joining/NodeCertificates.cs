@@ -31,7 +31,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
     public string FaultOf(string name) => Read(name) is not { } certificate ? "it is missing or damaged"
         : certificate.NotAfter.ToUniversalTime() <= time.GetUtcNow().UtcDateTime
         ? $"it expired on {certificate.NotAfter.ToUniversalTime():yyyy-MM-dd}"
-        : "another authority signed it";
+        : "another CA signed it";
 
     /// <summary>True if two thirds of the certificate's lifetime have passed, so that it is due for renewal.</summary>
     public bool IsOld(string name) => Read(name) is { } certificate
@@ -89,7 +89,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
 
             if (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException($"nobody approved the certificate request {key.Name} in {PatienceMax.TotalSeconds:0} s",
+                throw new UpException($"the certificate request {key.Name} was not approved in {PatienceMax.TotalSeconds:0} s",
                     $"on the cluster: kubectl describe csr {key.Name}; kubectl certificate approve {key.Name}; then run this command "
                         + $"again");
             }

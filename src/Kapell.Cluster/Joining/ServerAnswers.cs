@@ -35,7 +35,7 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
                 if (e.Message != lastTrouble)
                 {
                     lastTrouble = e.Message;
-                    await say($"UDP port {port}, where other machines ask for this server's address, is not served: {e.Message}");
+                    await say($"UDP port {port}, for the discovery of this server by other machines, cannot be opened: {e.Message}");
                 }
             }
 

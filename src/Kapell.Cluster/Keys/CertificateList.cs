@@ -69,7 +69,7 @@ internal sealed class CertificateList(ClusterLayout layout, TimeProvider time)
     private async Task<CertificateFacts> AskAsync(string machine, string name, string address, int port, CancellationToken stopping)
     {
         DateTime? until = null;
-        string fault = "it showed none";
+        string fault = "it presented no certificate";
         using CancellationTokenSource patience = new(AnswersWithin, time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(patience.Token, stopping);
         try

@@ -17,7 +17,7 @@ namespace Kapell.Cluster.Keys;
 internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int securePort, Func<KubeClient> connect, TimeProvider time,
     TextWriter output)
 {
-    private const string Again = "run the same command again: it goes on from here";
+    private const string Again = "run the same command again: it resumes from here";
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan ServerMax = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan NodesMax = TimeSpan.FromMinutes(2);
@@ -62,11 +62,11 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         }, stopping);
         if (removed is not null)
         {
-            output.WriteLine($"{removed} was removed during this exchange and may know its keys, so they are exchanged once more");
+            output.WriteLine($"{removed} was removed during this rotation and may know its keys, so they are rotated once more");
             return await RunAsync(mustFinish, stopping);
         }
 
-        output.WriteLine("the former keys are worth nothing any more. Kubeconfigs that were copied elsewhere: kapell kubeconfig prints new "
+        output.WriteLine("the former keys are no longer trusted. Kubeconfigs that were copied elsewhere: kapell kubeconfig prints new "
             + "ones");
         return true;
     }
@@ -81,7 +81,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
                 ? all.TryGetValue(KeyExchange.Due, out StoreNote? due) ? $"{due.Text} was removed and knew the cluster's keys" : null
                 : KeyExchange.Parse(note.Text).UsedSince is { } since
                 ? $"the former keys are still accepted; the new ones are in use since {since.UtcDateTime:yyyy-MM-dd HH:mm}Z"
-                : "an exchange of the keys is not complete";
+                : "a key rotation is not complete";
         }
         catch (EtcdException)
         {
@@ -102,10 +102,10 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
         foreach (string node in away)
         {
-            output.WriteLine($"  node {node}, which is away: start it, or kapell remove {node}");
+            output.WriteLine($"  node {node}, which is not Ready: start it, or kapell remove {node}");
         }
 
-        output.WriteLine("  next: start these again, then run the same command; --finish ends the former keys in any case");
+        output.WriteLine("  next: start these again, then run the same command; --finish retires the former keys in any case");
     }
 
     /// <summary>
@@ -121,7 +121,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
             && (keys.Id == under.Id || notes.Any(n => n.Key.StartsWith(KeyExchange.DoneBy(""), StringComparison.Ordinal)
                 && n.Value.Text.StartsWith(under.Id, StringComparison.Ordinal))))
         {
-            output.WriteLine("goes on with the exchange that was begun before");
+            output.WriteLine("resuming the key rotation that was begun earlier");
             return under;
         }
 
@@ -132,7 +132,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         };
         keys.Make(fresh.Id, notes.ContainsKey(KeyExchange.Due) ? BackupPhrase.New() : ""); // a removed server knew the phrase too
         return await _notes.WriteAsync("", fresh.ToString(), note?.Revision ?? 0, t) ? fresh
-            : throw new UpException("another command has just begun an exchange of the keys", Again);
+            : throw new UpException("another command has just begun a key rotation", Again);
     }, stopping);
 
     /// <summary>Has the servers perform a step one at a time. The etcd leader goes last, so that leadership changes only once.</summary>
@@ -185,7 +185,8 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
             if (time.GetElapsedTime(began) > ServerMax)
             {
-                throw new UpException($"{server} does not take the new keys", $"see kapell status and kapell logs there; then {Again}");
+                throw new UpException($"{server} has not completed its step of the key rotation",
+                    $"see kapell status and kapell logs there; then {Again}");
             }
 
             await time.DelayAsync(LookEvery, stopping);
@@ -219,8 +220,8 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
             if (time.GetElapsedTime(began) > NodesMax)
             {
-                throw new UpException($"{string.Join(", ", ready)} did not follow to the new keys",
-                    $"is kapell there as new as here? kapell logs, there, may say more. Then {Again}");
+                throw new UpException($"{string.Join(", ", ready)} did not complete a step of the key rotation",
+                    $"does it run the same version of kapell? kapell logs, there, may say more. Then {Again}");
             }
 
             await time.DelayAsync(LookEvery, stopping);
@@ -228,15 +229,15 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     }
 
     private Task<ServerReport> UntilWellAsync(CancellationToken stopping) =>
-        new ServerHealth(layout, _members, securePort, time).UntilWellAsync("the keys are exchanged", stopping);
+        new ServerHealth(layout, _members, securePort, time).UntilWellAsync("keys are rotated", stopping);
 
     private Task<KeyExchange> WriteAsync(KeyExchange exchange, CancellationToken stopping) => RetryAsync(async t =>
     {
         StoreNote? now = (await _notes.ReadAsync(isFresh: true, t)).GetValueOrDefault("");
         return now is null || KeyExchange.Parse(now.Text).Id != exchange.Id
-            ? throw new UpException("another command has ended this exchange of the keys", Again)
+            ? throw new UpException("another command has ended this key rotation", Again)
             : now.Text == exchange.ToString() || await _notes.WriteAsync("", exchange.ToString(), now.Revision, t) ? exchange
-            : throw new UpException("another command leads the exchange of the keys at the same time",
+            : throw new UpException("another command is running the same key rotation",
                 "wait for it, or end it; then " + Again);
     }, stopping);
 

@@ -31,5 +31,5 @@ internal static class Cidr
         IPNetwork.TryParse(cidr, out IPNetwork network)
             && network.BaseAddress.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork
             ? network
-            : throw new UpException($"\"{cidr}\" is no IPv4 range", "write it like 10.244.0.0/16");
+            : throw new UpException($"\"{cidr}\" is not an IPv4 CIDR", "write it like 10.244.0.0/16");
 }

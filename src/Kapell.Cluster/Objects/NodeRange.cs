@@ -31,8 +31,8 @@ internal static class NodeRange
         {
             return IsPartOf(given, network) ? (given, "")
                 : throw new UpException($"node {node} has the pods' range {given}, which is not part of {network}",
-                $"start with a range that it is part of, such as --cluster-cidr={Around(given)}; or give the node up, with its volumes: "
-                    + $"kubectl delete node {node}");
+                $"start with a range that it is part of, such as --cluster-cidr={Around(given)}; or delete the node, which loses its " +
+                    $"volumes: kubectl delete node {node}");
         }
 
         HashSet<string> taken = [.. all.OfType<JsonObject>().Select(RangeOf).OfType<string>()];

@@ -39,7 +39,7 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
 
     /// <summary>
     /// True if a kubelet on another machine keeps the node alive. After a restart of this machine the
-    /// annotation is no proof, so the heartbeat decides.
+    /// annotation proves nothing, so the heartbeat decides.
     /// </summary>
     /// <param name="hasMovedOn">True to assume that the same machine id means this machine before a reboot. Clones are then not
     /// detected.</param>

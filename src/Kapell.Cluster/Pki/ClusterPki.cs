@@ -67,7 +67,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         if (!File.Exists(layout.PkiFile(EncryptionFile)))
         {
             PrivateFile.Write(layout.PkiFile(EncryptionFile), Encoding.UTF8.GetBytes(EncryptionConfig()), durable);
-            made.Add($"{EncryptionFile} (the key that opens the secrets in the store: a backup of the store is worth little without it)");
+            made.Add($"{EncryptionFile} (the key that encrypts the secrets in the store: a snapshot's secrets are unreadable without it)");
         }
 
         foreach (string file in Directory.GetFiles(layout.Pki, "*.crt"))
@@ -187,7 +187,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
             throw new UpException($"{reading} cannot be read: {e.Message}",
-                $"put it back from a copy, or remove it: a new authority is made, and what the old one signed stays good while {name}.crt "
+                $"put it back from a copy, or remove it: a new CA is created, and certificates of the old one stay valid while {name}.crt "
                     + $"is there");
         }
 

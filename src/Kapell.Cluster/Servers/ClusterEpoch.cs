@@ -19,7 +19,7 @@ internal sealed record ClusterEpoch(int Number, string Id)
         string[] words = text.Trim().Split(' ');
         return int.TryParse(words[0], NumberStyles.None, CultureInfo.InvariantCulture, out int number) && number > 0
             ? new ClusterEpoch(number, words.ElementAtOrDefault(1) ?? "")
-            : throw new FormatException($"\"{text}\" is no epoch of a cluster");
+            : throw new FormatException($"\"{text}\" is not a cluster epoch");
     }
 
     /// <summary>

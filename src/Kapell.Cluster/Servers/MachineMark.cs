@@ -37,7 +37,7 @@ internal sealed class MachineMark(ClusterLayout layout, string folder)
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return $"{File} cannot be written, so kapell up with an empty data folder would found a second cluster here: {e.Message}";
+            return $"{File} cannot be written, so kapell up with an empty data folder would create a second cluster here: {e.Message}";
         }
     }
 }

@@ -99,7 +99,7 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
 
             if (time.GetElapsedTime(began) > patience)
             {
-                throw new UpException($"{moving.Length} pods on {node.Name} do not go, such as "
+                throw new UpException($"{moving.Length} pods on {node.Name} were not evicted in time, such as "
                     + $"{moving[0].Key}{(why.Length > 0 ? ": " + why : "")}", "run the same command again, with a longer --timeout");
             }
 

@@ -11,7 +11,7 @@ internal sealed class ServerHealth(ClusterLayout layout, StoreMembers members, i
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
 
-    /// <param name="work">The operation, for the error message, such as "the keys are exchanged".</param>
+    /// <param name="work">The operation, for the error message, such as "keys are rotated".</param>
     /// <exception cref="UpException">A server stays unhealthy.</exception>
     public async Task<ServerReport> UntilWellAsync(string work, CancellationToken stopping)
     {
@@ -27,8 +27,8 @@ internal sealed class ServerHealth(ClusterLayout layout, StoreMembers members, i
             if (time.GetElapsedTime(began) > Patience)
             {
                 string names = silent.Length == 0 ? "" : $"; not answering: {string.Join(", ", silent)}";
-                throw new UpException($"{work} only while all servers are well{names}",
-                    "start them, or take out those that are lost with kapell remove; then run the same command again, and it goes on");
+                throw new UpException($"{work} only while all servers are healthy{names}",
+                    "start them, or take out those that are lost with kapell remove; then run the same command again to resume");
             }
 
             await time.DelayAsync(LookEvery, stopping);

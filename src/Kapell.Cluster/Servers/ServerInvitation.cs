@@ -55,7 +55,7 @@ internal static class ServerInvitation
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            return "the invitation was taken back";
+            return "the invitation was revoked";
         }
 
         string used = Value(secret, UsedBy);

@@ -32,14 +32,14 @@ internal sealed class ClusterUpgrade(ClusterLayout layout, ServerHealth health, 
     {
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
         string id = RandomNumberGenerator.GetHexString(8, lowercase: true);
-        ServerReport report = await health.UntilWellAsync("programs are exchanged", stopping);
+        ServerReport report = await health.UntilWellAsync("machines are upgraded", stopping);
         string[] servers = [.. report.Servers.OrderBy(static s => s.Leads).Select(static s => s.Name)];
         KubeList nodes = await AskAsync((c, t) => c.ListAsync(Resources.Nodes, "", t), stopping);
         KubeObject[] workers = [.. nodes.Items.Where(n => n.Annotations.ContainsKey("kapell.io/machine") && !servers.Contains(n.Name))];
         string[] away = [.. workers.Where(static n => !n.IsReady()).Select(static n => n.Name)];
         foreach (string machine in servers.Concat(workers.Select(static n => n.Name).Except(away)))
         {
-            await health.UntilWellAsync("programs are exchanged", stopping);
+            await health.UntilWellAsync("machines are upgraded", stopping);
             long began = time.GetTimestamp();
             await OrderAsync($"{digest} {machine} {id}", stopping);
             await UntilDoneAsync(machine, digest, id, stopping);
@@ -51,7 +51,7 @@ internal sealed class ClusterUpgrade(ClusterLayout layout, ServerHealth health, 
         await OrderAsync(null, stopping);
         if (away.Length > 0)
         {
-            output.WriteLine($"away, and still with the former program: {string.Join(", ", away)}\n  next: start them; then {Again}");
+            output.WriteLine($"not Ready, and so not upgraded: {string.Join(", ", away)}\n  next: start them; then {Again}");
         }
     }
 
@@ -76,8 +76,8 @@ internal sealed class ClusterUpgrade(ClusterLayout layout, ServerHealth health, 
             if (time.GetElapsedTime(began) > MachineMax)
             {
                 await OrderAsync(null, stopping);
-                throw new UpException($"{machine} does not exchange its program",
-                    $"is kapell there as new as here? A package of it can be installed there by hand. Then {Again}");
+                throw new UpException($"{machine} has not upgraded in time",
+                    $"does it run the same version of kapell? A package of it can be installed there by hand. Then {Again}");
             }
 
             await time.DelayAsync(LookEvery, stopping);

@@ -92,7 +92,7 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
         if (await DigestOfAsync(partial, stopping) != digest)
         {
             File.Delete(partial);
-            throw new UpException("what came is another program than the one that was named", "try again");
+            throw new UpException("the downloaded program has another SHA-256 than the upgrade names", "try again");
         }
 
         PrivateFile.SetMode(partial, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);

@@ -22,11 +22,11 @@ internal static class ConsoleCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
         FlagSet flags = new("kapell console",
-            "Opens a page that shows why things do not run, what has changed, and who leads. The link works once, and on this machine "
-                + "only.");
+            "Serves a web page that shows why workloads do not run, what has changed, and the store's leader. The link works once, and " +
+                "on this machine only.");
         FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
         FlagValue<string> labName = flags.String("lab", "",
-            "The lab to show, with buttons that break and mend it. Without a cluster, the one that kapell lab up made.");
+            "The lab to show, with buttons that inject and heal faults. Without --kubeconfig, the one that kapell lab up made.");
         FlagValue<int> port = flags.Int("port", 0, "Port on 127.0.0.1; 0 takes a free one.");
         flags.Examples.Add("kapell up --detach && kapell console");
         flags.Examples.Add("kapell lab up --members 5 && kapell console --lab lab");

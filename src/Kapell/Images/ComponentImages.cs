@@ -29,7 +29,7 @@ internal sealed partial class ComponentImages
         flags.Group("build --components");
         _wanted = flags.Bool("components", false,
             "Build etcd, kube-apiserver, kube-controller-manager, kube-scheduler, kube-proxy, coredns and pause for kubeadm.");
-        _program = flags.String("program", "", "The native kapell that goes into them; this one by default.");
+        _program = flags.String("program", "", "The native kapell to put into the images; this one by default.");
         _repository = flags.String("image-repository", Upstream, "The same as kubeadm's flag of this name.");
         _version = flags.String("kubernetes-version", "v1.34.3", "The tag of the four kube-* images, and the version that they report.");
         _etcd = flags.String("etcd-tag", "3.6.5-0", "The tag of etcd; see kubeadm config images list.");

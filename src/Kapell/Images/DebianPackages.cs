@@ -92,7 +92,7 @@ internal sealed class DebianPackages : IDisposable
         string file = Directory.EnumerateFileSystemEntries(Root, loader, SearchOption.AllDirectories)
             .First(static f => new FileInfo(f).LinkTarget is null);
         ProcessResult listed = await HostProcess.MustRunAsync(file, ["--library-path", folders, "--list", Program(program)],
-            $"the package {program} needs more than it says", stopping);
+            $"the package {program} has undeclared dependencies", stopping);
         return [.. listed.Output.Split('\n').Where(static l => l.Contains(" => ", StringComparison.Ordinal))
             .Select(static l => l.Trim().Split(' ')[0])
             .Where(static l => l[0] != '/')]; // skip the loader itself

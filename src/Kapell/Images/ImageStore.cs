@@ -143,7 +143,7 @@ internal sealed class ImageStore(string folder, Action<string> report)
 
         if (index is null)
         {
-            throw new InvalidDataException("it holds no index.json, so it is no OCI image layout");
+            throw new InvalidDataException("it holds no index.json, so it is not an OCI image layout");
         }
 
         foreach (JsonNode item in (index["manifests"]?.AsArray() ?? []).OfType<JsonNode>())

@@ -12,19 +12,19 @@ internal static class ImagesCommand
     {
         FlagSet flags = new(
             "kapell images (build [NAME]|import FILE|list)",
-            "Fills the folder of images that kapell up serves, or lists what lies there. Pods find an image there at once, also while the "
+            "Fills the folder of images that kapell up serves, or lists its images. Pods find an image there at once, also while the "
                 + "cluster runs.\n" +
             "build makes pause, busybox and nginx, which pods then get even if their registry answers; with a name, it makes an image from "
                 + "Debian packages and your files.\n" +
             "import takes what docker save, podman save and skopeo copy write; - is the standard input.");
         FlagValue<string> dir = flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
         flags.Group("build NAME");
-        FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with all that they need.");
+        FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with their dependencies.");
         FlagValue<IReadOnlyList<string>> copies = flags.List("copy", [], "DIR:/path puts the content of a folder into the image.",
             static c =>
             TryCopy(c, out _) ? null : $"\"{c}\" is not DIR:/path");
         FlagValue<string> command = flags.String("command", "",
-            "What containers run unless the pod says something else; a shell reads it.");
+            "The default command of the containers; a shell interprets it.");
         FlagValue<string> entrypoint = flags.String("entrypoint", "",
             "Program that gets a pod's args, as in a Dockerfile; --command then holds its default arguments. Without it, args that begin "
                 + "with an option go to the package's program.");

@@ -146,7 +146,7 @@ internal static class LabCommand
         }
         catch (FormatException)
         {
-            throw new FlagException($"\"{text}\" is no time; write it like 50ms, 10s or 1h30m");
+            throw new FlagException($"\"{text}\" is not a duration; write it like 50ms, 10s or 1h30m");
         }
     }
 

@@ -12,16 +12,16 @@ internal static class LabHelp
         A lab:
           up --members 5        a store alone: members a to e, as processes of yours; needs no root
           up --nodes 2          a cluster: a server and two more machines (Linux, root); --memory 512M limits each
-          status                who leads, how many may still fail, what is broken on purpose; --output json
+          status                the leader, how many members may still fail, and the injected faults; --output json
           exec NAME COMMAND     run a command on a machine: kapell lab exec a etcdctl put x 1
           env                   variables for clients outside: eval "$(kapell lab env)"
           down                  end it; nothing is left
 
         What can happen to a machine:
           kill NAME             the power fails; start NAME: it is back with the data that it had
-          freeze NAME           it stands still, but holds its connections; wake NAME: it goes on
+          freeze NAME           it is suspended, but keeps its connections; wake NAME: it resumes
           cut NAME,NAME         these reach each other, but no other machine. --one-way: they hear the others, which do not hear them
-          delay NAME 50ms       all from and to it takes longer
+          delay NAME 50ms       adds latency to all traffic from and to it
           wipe NAME             the disk of a killed machine is replaced by an empty one
           readdress NAME        it gets another address
           clock NAME +1h        move the wall clock that Kapell reads there; timers and other programs keep the true time
@@ -29,7 +29,7 @@ internal static class LabHelp
           heal                  ends cuts and delays, sets clocks right and frees disks
         Clients reach every machine at any time.
 
-        Example: two of five are cut off. They refuse writes, the others accept them, and after the cut all have one truth.
+        Example: two of five are cut off. They refuse writes, the others accept them, and after the cut all have the same value.
           kapell lab up --members 5
           kapell lab cut a,b
           kapell lab exec a etcdctl put x 1

@@ -180,7 +180,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         string[] lines = File.Exists(LogFile) ? File.ReadAllLines(LogFile) : [];
         string? fault = lines.LastOrDefault(
             l => l.Contains("level=fatal") || l.Contains("level=error") || l.StartsWith("containerd:", StringComparison.Ordinal));
-        return fault ?? lines.LastOrDefault() ?? "(it said nothing)";
+        return fault ?? lines.LastOrDefault() ?? "(its log is empty)";
     }
 
     private void WriteMirror(int port, bool offline)

@@ -96,14 +96,14 @@ internal static partial class NodeCleaner
             (int stopped, IReadOnlyList<string> failures) = await NodeCleanup.StopPodsAsync(layout.ContainerdSocket, time, stopping);
             foreach (string failure in failures)
             {
-                output.WriteLine($"pod {failure}; what it has running is ended without the runtime");
+                output.WriteLine($"pod {failure}; its processes are killed without the runtime");
             }
 
             return stopped;
         }
         catch (Exception e) when (e is UpException or RpcException or IOException)
         {
-            output.WriteLine($"the container runtime does not help: {e.Message}\npods are ended without it");
+            output.WriteLine($"the container runtime cannot stop the pods: {e.Message}\npods are ended without it");
             return 0;
         }
     }

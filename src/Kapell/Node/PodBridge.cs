@@ -46,7 +46,7 @@ internal static class PodBridge
         // Replies between pods on one bridge skip the reverse NAT without br_netfilter, and the client drops them.
         if (!File.Exists(BridgeFilter))
         {
-            throw new UpException("this kernel does not pass packets of bridges to the packet filter, so services would not answer between "
+            throw new UpException("this kernel does not pass bridged packets to netfilter, so services would not answer between "
                 + "pods", "modprobe br_netfilter");
         }
 

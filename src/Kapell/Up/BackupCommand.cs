@@ -11,14 +11,14 @@ internal static class BackupCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell backup save|list|copy-to|phrase",
-            "Every server saves the cluster every six hours into DIR/backups, and keeps a week: store, authorities, encryption keys and "
+            "Every server saves the cluster every six hours into DIR/backups, and keeps a week: store, CAs, encryption keys and "
                 + "settings, and a log of the changes in between, all encrypted.\n" +
             "  save [FILE]   save it now, into a file of your choice\n  list          the backups of this server, and the copies\n"
                 + "  copy-to URL   copy each backup of this server into a bucket of S3 or MinIO, https://HOST/BUCKET/FOLDER. The variables "
-                + "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION say who you are; \"none\" ends it\n"
-                + "  phrase        the recovery phrase that opens all of them. Keep it apart from the machines");
+                + "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION hold the credentials; \"none\" stops the copying\n"
+                + "  phrase        show the recovery phrase that decrypts all backups. Keep it apart from the machines");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
-        FlagValue<bool> volumes = flags.Bool("backup-volumes", false, "With save: also the folders of this machine's local claims.");
+        FlagValue<bool> volumes = flags.Bool("backup-volumes", false, "With save: include this machine's local-path volumes.");
         flags.Examples.Add("kapell backup save /mnt/usb/cluster.backup --backup-volumes");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -67,7 +67,8 @@ internal static class BackupCommand
                 JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
                 if (!Uri.TryCreate(flags.Arguments[1], UriKind.Absolute, out Uri? place) || !S3Bucket.IsPlace(place))
                 {
-                    throw new FlagException($"\"{flags.Arguments[1]}\" is no bucket: write it like https://HOST/BUCKET/FOLDER");
+                    throw new FlagException($"\"{flags.Arguments[1]}\" is not the URL of a bucket: write it like " +
+                        "https://HOST/BUCKET/FOLDER");
                 }
 
                 await new BackupCopies(layout, time).SetAsync(place, stopping);
@@ -93,7 +94,8 @@ internal static class BackupCommand
         }
         catch (Exception e) when (e is IOException or HttpRequestException)
         {
-            output.WriteLine($"it was not copied: {e.Message}\n  next: kapell backup save tries again, or the server in ten minutes");
+            output.WriteLine($"the backup was not copied to the bucket: {e.Message}\n" +
+                "  next: kapell backup save tries again, or the server in ten minutes");
         }
     }
 
@@ -131,7 +133,7 @@ internal static class BackupCommand
         }
 
         output.WriteLine($"{BackupPhrase.Ensure(layout)}\n\nWith this phrase and one backup, kapell restore brings the cluster back on any "
-            + $"machine. Keep it where the machines are not.");
+            + $"machine. Keep it apart from the cluster's machines.");
         PrivateFile.WritePublic(layout.PhraseShownFile, []);
         return 0;
     }

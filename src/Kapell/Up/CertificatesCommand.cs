@@ -17,12 +17,12 @@ internal static class CertificatesCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new($"kapell certificates [{Rotate}]",
-            "Lists the certificates of all machines with their dates. Kapell renews them by itself. Run it on a server.\n" +
-            $"  {Rotate}   exchange the authorities, the key for tokens and the key for stored secrets, one server after another. "
-                + "Former keys are accepted until nobody uses them any more. After any failure the same command goes on");
+            "Lists the certificates of all machines with their expiry dates. Kapell renews them by itself. Run it on a server.\n" +
+            $"  {Rotate}   rotate the CAs, the service account key and the encryption key for secrets, one server at a time. Former keys " +
+            "are accepted until they are no longer in use. After any failure the same command resumes");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
         FlagValue<bool> finish = flags.Bool("finish", false,
-            $"With {Rotate}: end the former keys, also where a pod or a node that is away may still use them.");
+            $"With {Rotate}: retire the former keys even if a pod, or a node that is down, may still use them.");
         flags.Examples.Add("kapell certificates " + Rotate);
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -80,7 +80,7 @@ internal static class CertificatesCommand
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
         {
             isWhole = false;
-            output.WriteLine($"the other machines are not known now: {e.GetBaseException().Message}\n  next: kapell status");
+            output.WriteLine($"the other machines cannot be listed now: {e.GetBaseException().Message}\n  next: kapell status");
         }
 
         DateTime now = time.GetUtcNow().UtcDateTime;

@@ -48,7 +48,7 @@ internal static class Detached
             if (IsWaiting(layout, child.Id))
             {
                 output.WriteLine($"it goes on in the background, and is ready as soon as there is a majority\n  next: start the other "
-                    + $"servers; kapell status --data-dir {layout.DataDir} shows how it stands");
+                    + $"servers; kapell status --data-dir {layout.DataDir} shows the progress");
                 return 0;
             }
 

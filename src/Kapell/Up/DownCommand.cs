@@ -14,9 +14,9 @@ internal static class DownCommand
             "Stops the cluster of a data folder and its containers. The data stays: kapell up brings everything back.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
         FlagValue<bool> keep = flags.Bool("keep-containers", false, "Leave the containers running; the next kapell up takes them over.");
-        FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if no majority of the servers is left then.");
+        FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if the store loses its quorum.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromSeconds(60),
-            "How long the parts may take to stop before they are killed.");
+            "How long the components may take to stop before they are killed.");
         flags.Examples.Add("kapell down --data-dir /tmp/one");
         flags.Parse(args);
         if (flags.HelpWanted)

@@ -20,7 +20,7 @@ internal static class InviteCommand
     {
         FlagSet flags = new("kapell invite",
             "Prints the command that another machine joins the cluster of a data folder with. Run it where kapell up runs.\n" +
-            "The first time it also gives those who join, and nodes, the rights that they need: kubectl get clusterrolebindings shows "
+            "The first time it also creates the RBAC bindings for joining machines and nodes: kubectl get clusterrolebindings shows "
                 + "them.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
         FlagValue<bool> isForServer = flags.Bool("control-plane", false,
@@ -69,15 +69,14 @@ internal static class InviteCommand
             await remarks.FlushAsync(stopping);
             output.WriteLine(command);
             await output.FlushAsync(stopping);
-            remarks.WriteLine($"It is good until {command.Expires.UtcDateTime:yyyy-MM-dd HH:mm} UTC, for "
-                + $"{(isForServer.Value ? "one machine, which gets the cluster's keys" : "any number of machines")}. To take it back "
-                + $"before:");
+            remarks.WriteLine($"It is good until {command.Expires.UtcDateTime:yyyy-MM-dd HH:mm} UTC, for " +
+                $"{(isForServer.Value ? "one machine, which gets the cluster's keys" : "any number of machines")}. To revoke it earlier:");
             remarks.WriteLine($"  kubectl -n kube-system delete secret {command.SecretName}");
             return 0;
         }
         catch (UnauthorizedAccessException e)
         {
-            throw new UpException($"{layout.DataDir} is closed to you: {e.Message}",
+            throw new UpException($"{layout.DataDir} is not readable for this user: {e.Message}",
                 $"run: sudo kapell invite --data-dir {layout.DataDir}");
         }
     }

@@ -24,11 +24,11 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
             "Makes this machine a node of a cluster that kapell up runs on another one. There, kapell invite prints the whole command.\n" +
             "Run again after a stop or a crash, without an invitation, the node is back with the flags that it had. Needs root for the "
                 + "containers.");
-        NodeFlags node = new(flags, "Where the node lives; the process id is in DIR/kapell.pid.");
+        NodeFlags node = new(flags, "The node's data folder; the process id is in DIR/kapell.pid.");
         node.AddPorts(flags);
         flags.Group("Invitation");
-        FlagValue<string> token = flags.String("token", "", "The join token, ID.SECRET.");
-        FlagValue<string> hash = flags.String("ca-hash", "", "The cluster's authority must have this public key, sha256:HEX.");
+        FlagValue<string> token = flags.String("token", "", "The bootstrap token, ID.SECRET.");
+        FlagValue<string> hash = flags.String("ca-hash", "", "The hash of the public key that the cluster's CA must have, sha256:HEX.");
         FlagValue<bool> server = flags.Bool("control-plane", false,
             "Become one more server, with a copy of the store. Needs an invitation from kapell invite --control-plane. From then on kapell "
                 + "up starts this machine.");
@@ -73,7 +73,7 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
 
         if (!Uri.TryCreate(arguments[0], UriKind.Absolute, out Uri? server) || server.Scheme != Uri.UriSchemeHttps)
         {
-            throw new FlagException($"\"{arguments[0]}\" is no address of a cluster; write it like https://192.0.2.10:6443");
+            throw new FlagException($"\"{arguments[0]}\" is not the https URL of a cluster; write it like https://192.0.2.10:6443");
         }
 
         return token.Length > 0 ? new JoinRequest(server, token, hash)

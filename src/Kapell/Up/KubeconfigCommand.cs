@@ -25,9 +25,10 @@ internal static class KubeconfigCommand
                 + "Run it on a server.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
         FlagValue<string> user = flags.String("user", Administrator,
-            "The user that the certificate names. Without --group, others than " + Administrator + " may do what role bindings say.");
+            "The user that the certificate names. Without --group, others than " + Administrator + " have only the permissions of their " +
+                "role bindings.");
         FlagValue<IReadOnlyList<string>> groups = flags.List("group", [], "The groups of this user, separated by commas.");
-        FlagValue<TimeSpan> life = flags.Duration("ttl", LifeMax, "How long the certificate is good. It cannot be taken back before.");
+        FlagValue<TimeSpan> life = flags.Duration("ttl", LifeMax, "The lifetime of the certificate. It cannot be revoked.");
         flags.Examples.Add("kapell kubeconfig >config          # then, elsewhere: kubectl --kubeconfig config get nodes");
         flags.Examples.Add("kapell kubeconfig --user anna --group developers --ttl 720h");
         flags.Parse(args);
@@ -70,12 +71,12 @@ internal static class KubeconfigCommand
         {
             if (name.Length is 0 or > 64 || !name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' or '_' or '@' or ':'))
             {
-                throw new FlagException($"\"{name}\" is no name of a user or group: use 1 to 64 letters, digits and - . _ @ :");
+                throw new FlagException($"\"{name}\" is not a valid user or group name: use 1 to 64 letters, digits and - . _ @ :");
             }
 
             if (name.StartsWith("system:", StringComparison.Ordinal))
             {
-                throw new FlagException($"\"{name}\": names that begin with system: are the cluster's own");
+                throw new FlagException($"\"{name}\": names that begin with system: are reserved for the cluster");
             }
         }
 

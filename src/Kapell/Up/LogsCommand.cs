@@ -17,7 +17,7 @@ internal static class LogsCommand
                 + "in the order of time.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
         FlagValue<int> tail = flags.Int("tail", 50, "How many of the last lines to show; -1 for all.");
-        FlagValue<bool> follow = flags.Bool("follow", false, "Go on with new lines until Ctrl-C.");
+        FlagValue<bool> follow = flags.Bool("follow", false, "Keep printing new lines until Ctrl-C.");
         flags.Examples.Add("kapell logs kubelet --tail 200");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -47,7 +47,8 @@ internal static class LogsCommand
         }
         catch (UnauthorizedAccessException e)
         {
-            throw new UpException($"the logs are closed to you: {e.Message}", $"run: sudo kapell logs --data-dir {layout.DataDir}");
+            throw new UpException($"the logs are not readable for this user: {e.Message}",
+                $"run: sudo kapell logs --data-dir {layout.DataDir}");
         }
     }
 

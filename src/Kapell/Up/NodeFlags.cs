@@ -20,7 +20,7 @@ internal sealed class NodeFlags
     public NodeFlags(FlagSet flags, string dataDirHelp)
     {
         _dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, dataDirHelp);
-        Detach = flags.Bool("detach", false, "Go on in the background; return when the node is Ready, or fail with the reason.");
+        Detach = flags.Bool("detach", false, "Run in the background; return when the node is Ready, or fail with the reason.");
         _offline = flags.Bool("offline", false, "Images come only from the local folder; no registry is ever asked.");
         Install = flags.Bool("install", true, "Install missing Debian packages (when root).");
         _images = flags.String("images", ClusterLayout.DefaultImages,
@@ -29,7 +29,7 @@ internal sealed class NodeFlags
         flags.Group("Node and network");
         _node = flags.String("node-name", MachineName, "Name of the node: lower case letters, digits, '-' and '.', at most 63.");
         _address = flags.String("node-ip", "",
-            "The node's IPv4 address, where the other nodes reach it; empty: the first that is no container's.");
+            "The node's IPv4 address, where the other nodes reach it; empty: the first that is not on a container interface.");
     }
 
     /// <summary>The default node name, derived from the host name.</summary>
@@ -78,7 +78,7 @@ internal sealed class NodeFlags
         if (address.Length > 0 && !(System.Net.IPAddress.TryParse(address, out System.Net.IPAddress? ip)
             && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
         {
-            throw new FlagException($"--{flag}: \"{address}\" is no IPv4 address");
+            throw new FlagException($"--{flag}: \"{address}\" is not an IPv4 address");
         }
     }
 

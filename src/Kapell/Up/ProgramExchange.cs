@@ -33,7 +33,7 @@ internal static partial class ProgramExchange
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             PrivateFile.WritePublic(ProgramFollower.FaultFile(layout),
-                System.Text.Encoding.UTF8.GetBytes($"{next.OrderId} failed: {own} cannot be exchanged: {e.Message}\n"));
+                System.Text.Encoding.UTF8.GetBytes($"{next.OrderId} failed: {own} cannot be replaced: {e.Message}\n"));
         }
 
         output.Flush();

@@ -15,7 +15,7 @@ internal static class RecoverCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
         FlagSet flags = new("kapell recover",
-            "Lets the cluster go on with this server alone, after so many servers were lost for good that no majority is left.\n" +
+            "Continues the cluster with this server alone, after the permanent loss of a majority of the servers (quorum loss).\n" +
             "Without --lost it only says which servers do not answer. Nothing old is deleted, and a server that comes back joins again by "
                 + "itself.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");

@@ -16,12 +16,12 @@ internal static class RemoveCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell remove NODE",
-            "Takes a machine out of the cluster for good, also one that is lost: its pods move away, and it has no rights any more. Run it "
-                + "on a server.");
+            "Removes a machine from the cluster permanently, also one that is lost: its pods are evicted and its certificates revoked. " +
+                "Run it on a server.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The folder of this server.");
-        FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long its pods may take to move away.");
+        FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long the eviction of its pods may take.");
         FlagValue<bool> keep = flags.Bool("keep-keys", false,
-            "Do not exchange the cluster's keys after the removal of a server, which knew them: its disk is in your hands.");
+            "Do not rotate the cluster's keys after removing a server. Safe only if you control that server's disk, which holds them.");
         flags.Examples.Add("kapell remove server3");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -32,7 +32,7 @@ internal static class RemoveCommand
 
         if (flags.Arguments.Count != 1)
         {
-            throw new FlagException("name the one machine that is to go, as kubectl get nodes shows it");
+            throw new FlagException("name exactly one machine to remove, as kubectl get nodes shows it");
         }
 
         ClusterLayout layout = new(dataDir.Value);
@@ -64,13 +64,13 @@ internal static class RemoveCommand
         }
         catch (Exception e) when (e is RpcException or EtcdException)
         {
-            throw new UpException($"the store does not let {name} go: {(e is RpcException rpc ? rpc.Status.Detail : e.Message)}",
-                "kapell status shows which servers live; more than half of the others must");
+            throw new UpException($"the store refuses to remove {name}: {(e is RpcException rpc ? rpc.Status.Detail : e.Message)}",
+                "kapell status shows which servers are up; a majority of the remaining ones must be");
         }
 
         if (!keep.Value && (await notes.ReadAsync(isFresh: true, stopping)).ContainsKey(KeyExchange.Due))
         {
-            output.WriteLine("A removed server knew the cluster's keys and the recovery phrase, so they are exchanged now");
+            output.WriteLine("A removed server knew the cluster's keys and the recovery phrase, so they are rotated now");
             await CertificatesCommand.RotateAsync(layout, facts, mustFinish: false, time, output, stopping);
             output.WriteLine("next: kapell backup phrase");
         }

@@ -28,9 +28,11 @@ internal static class RestoreCommand
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, "The folder to fill.");
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
             "Name of this machine's node. The name of the former server keeps its pods and local volumes.");
-        FlagValue<string> address = flags.String("node-ip", "", "The machine's IPv4 address; empty: the first that is no container's.");
+        FlagValue<string> address = flags.String("node-ip", "",
+            "The machine's IPv4 address; empty: the first that is not on a container interface.");
         FlagValue<string> only = flags.String("only", "",
-            "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. What is there stays.");
+            "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. Existing objects " +
+            "are not changed.");
         FlagValue<string> moment = flags.String("at", "",
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
@@ -158,7 +160,7 @@ internal static class RestoreCommand
 
     private static string Phrase(TextWriter output, TextReader input) =>
         BackupPhrase.Parse(Environment.GetEnvironmentVariable(PhraseVariable) ?? Ask(output, input))
-            ?? throw new UpException("this is no recovery phrase: it has 32 letters and digits",
+            ?? throw new UpException("this is not a recovery phrase, which has 32 letters and digits",
                 "kapell backup phrase, on a server of the cluster, shows it");
 
     private static string Ask(TextWriter output, TextReader input)

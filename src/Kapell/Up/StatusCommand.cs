@@ -27,7 +27,7 @@ internal static class StatusCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
         FlagSet flags = new("kapell status",
-            "Shows whether the cluster of a data folder is up and its parts are well. Exit code 0: well, 1: something is ill, 3: not "
+            "Shows whether the cluster of a data folder is up and its components are healthy. Exit code 0: healthy, 1: unhealthy, 3: not "
                 + "running.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
         flags.Examples.Add("kapell status --data-dir /tmp/one");
@@ -45,7 +45,7 @@ internal static class StatusCommand
         }
         catch (UnauthorizedAccessException e)
         {
-            throw new UpException($"{layout.DataDir} is closed to you: {e.Message}",
+            throw new UpException($"{layout.DataDir} is not readable for this user: {e.Message}",
                 $"run: sudo kapell status --data-dir {layout.DataDir}");
         }
     }
@@ -120,7 +120,8 @@ internal static class StatusCommand
             Write(output, "backup", [.. newest is null ? []
                 : (string[])[$"of {newest.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"],
                 .. File.Exists(layout.PhraseShownFile) ? []
-                    : (string[])["nobody has seen the recovery phrase, without which no backup opens: kapell backup phrase"]]);
+                    : (string[])["the recovery phrase has never been shown, and no backup can be restored without it: kapell backup " +
+                        "phrase"]]);
         }
 
         StoreRoom room = StoreRoom.Of(layout);

@@ -28,35 +28,35 @@ internal sealed record UpOptions
         FlagSet flags = new("kapell up",
             "Brings up a whole cluster on this machine: store, API server, scheduler, controllers and one node that runs real containers.\n"
                 +
-            "Run again after a stop or a crash, everything is still there, with the flags of the last start. A flag changes its value for "
-                + "good.\n" +
-            "Needs root for the containers.");
-        NodeFlags common = new(flags, "Where the cluster lives; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
+            "Run again after a stop or a crash, everything is still there, with the flags of the last start. A flag that you give is " +
+                "saved for later starts.\n" +
+                "Needs root for the containers.");
+        NodeFlags common = new(flags, "The cluster's data folder; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
         FlagValue<string> cluster = flags.String("cluster-cidr", "",
-            "Addresses for pods; empty takes 10.244.0.0/16, or the next that no other cluster of this machine has, and keeps it.");
+            "The CIDR for pods; empty takes 10.244.0.0/16, or the next that no other cluster of this machine has, and keeps it.");
         FlagValue<string> service = flags.String("service-cidr", "",
-            "Addresses for services; empty takes 10.96.0.0/12, or the next range that this machine does not use, and keeps it.");
+            "The CIDR for services; empty takes 10.96.0.0/12, or the next range that this machine does not use, and keeps it.");
         FlagValue<string> disable = flags.String("disable", "",
-            "Parts to leave out because you bring your own, separated by commas: " + string.Join(", ", ClusterOptions.Parts) + ".");
+            "Components to disable, such as to run your own, separated by commas: " + string.Join(", ", ClusterOptions.Parts) + ".");
         FlagValue<int> voters = flags.Int("voters", 3,
-            "How many servers vote in the store once there are so many, 3 or 5. The others hold a copy, and one of them takes the place of "
-                + "a server that is lost.");
+            "The number of voting members of the store, 3 or 5. Further servers are learners, and one is promoted when a voter is lost.");
         FlagValue<string> virtualIp = flags.String("virtual-ip", "",
-            "With several servers: an IPv4 or IPv6 address in their network that nobody has. One server that is well holds it, for "
+            "With several servers: an unused IPv4 or IPv6 address in their network. One healthy server holds it, for "
                 + "kubectl on other machines. Each server needs the flag.");
         FlagValue<bool> backupVolumes = flags.Bool("backup-volumes", false,
-            "The backups of every six hours also hold the folders of this machine's local claims. Each of the week's 28 is a full copy.");
+            "Include this machine's local-path volumes in the backups made every six hours. Each of the week's 28 is a full copy.");
         FlagValue<string> simulated = flags.String("simulated-nodes", "0",
-            "Nodes without machines to add. The pods of namespace \"simulated\" go there, and only seem to run. MIN:MAX has an autoscaler "
-                + "that makes them as many as the pods need.");
+            "The number of simulated nodes to add. The pods of namespace \"simulated\" are scheduled to them, and run no containers. " +
+                "MIN:MAX starts an autoscaler that scales the nodes with the pods.");
         flags.Group("Guards");
         FlagValue<IReadOnlyList<string>> plugins = flags.List("enable-admission-plugins", [],
-            "More checks of what is written: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, PodNodeSelector, "
-                + "PodTolerationRestriction. Their settings are in DIR/conf/admission.yaml.");
+            "Admission plugins to enable in addition to the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, " +
+                "PodNodeSelector, PodTolerationRestriction. Their settings are in DIR/conf/admission.yaml.");
         FlagValue<IReadOnlyList<string>> runtime = flags.List("runtime-config", [],
             "APIs to switch on or off, such as storagemigration.k8s.io/v1beta1=true, autoscaling/v1=false, api/beta=true. Beta APIs are "
                 + "off by default.");
-        FlagValue<bool> seccomp = flags.Bool("seccomp-default", false, "Containers that name no seccomp profile get containerd's.");
+        FlagValue<bool> seccomp = flags.Bool("seccomp-default", false,
+            "Containers without a seccomp profile get containerd's default profile.");
         flags.Group("Ports");
         FlagValue<int> etcd = flags.Int("etcd-port", 2379, "The store's client port.");
         FlagValue<int> peer = flags.Int("etcd-peer-port", 2380, "The store's peer port.");

@@ -16,9 +16,9 @@ internal static class UpgradeCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell upgrade FILE",
-            "Gives a new kapell to all machines of the cluster: first the servers, one after another, then the nodes. Containers go on.\n"
-                + "A machine on which it does not become ready takes its former program back, and the upgrade ends there. Run it on a "
-                + "server.");
+            "A rolling upgrade of all machines to a new kapell: first the servers, one at a time, then the nodes. Containers keep " +
+                "running.\n" +
+                "A machine on which it does not become ready rolls back, and the upgrade stops there. Run it on a server.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
         flags.Examples.Add("kapell upgrade /tmp/kapell-new");
         flags.Parse(args);
@@ -30,7 +30,7 @@ internal static class UpgradeCommand
 
         if (flags.Arguments.Count != 1)
         {
-            throw new FlagException("name the one new program");
+            throw new FlagException("name exactly one file, the new program");
         }
 
         ClusterLayout layout = new(dataDir.Value);
@@ -62,7 +62,8 @@ internal static class UpgradeCommand
             PrivateFile.SetMode(alone, UnixFileMode.UserRead | UnixFileMode.UserExecute);
             ProcessResult said = await HostProcess.RunAsync(alone, ["version"], stopping);
             return said.ExitCode == 0 && said.Output.StartsWith("kapell ", StringComparison.Ordinal) ? said.Output.Trim()
-                : throw new UpException($"{file} is no kapell that runs alone: {(said.Error + said.Output).Trim().Split('\n')[0]}",
+                : throw new UpException($"{file} is not a self-contained kapell that runs on this machine: " +
+                    $"{(said.Error + said.Output).Trim().Split('\n')[0]}",
                     "take the program of a release, or what ./native has made of the sources");
         }
         finally

@@ -49,7 +49,7 @@ internal static class AtCommand
         }
         catch (Win32Exception)
         {
-            throw new UpException("there is no kubectl on this machine, which shows the answer",
+            throw new UpException("this command needs kubectl, which is not installed",
                 "install it; on Debian: apt-get install kubernetes-client");
         }
         finally

@@ -14,7 +14,8 @@ internal static class ChangesCommand
                 + "then and "
                 + "now, and objects with nothing but another status are only counted.");
         FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
-        FlagValue<string> since = flags.String("since", "10m", $"From when on: {PastTime.Examples}. The history is a week long.");
+        FlagValue<string> since = flags.String("since", "10m",
+            $"The start of the period: {PastTime.Examples}. The history is a week long.");
         FlagValue<string> space = flags.String("namespace", "", "Only this namespace; for KIND/NAME the default is \"default\".");
         flags.Alias("n", "namespace");
         FlagValue<bool> all = flags.Bool("all", false, "Every single write, also of status and events.");

@@ -56,7 +56,8 @@ internal static class ClusterQuestion
         }
         catch (UnauthorizedAccessException)
         {
-            throw new UpException($"{file} is closed to you", "run it as the user who started the cluster, or say --kubeconfig FILE");
+            throw new UpException($"{file} is not readable for this user",
+                "run it as the user who started the cluster, or say --kubeconfig FILE");
         }
         catch (Exception e) when (e is HttpRequestException or TimeoutException or IOException or JsonException)
         {

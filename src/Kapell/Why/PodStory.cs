@@ -35,7 +35,7 @@ internal static class PodStory
         {
             string[] finalizers = [.. pod.Metadata.Items("finalizers").Select(static f => f.GetString() ?? "")];
             yield return Step(pod.Metadata.Text("deletionTimestamp"),
-                "is to be gone" + (finalizers.Length > 0 ? ", but waits for the finalizers " + string.Join(", ", finalizers) : ""));
+                "is due to be deleted" + (finalizers.Length > 0 ? ", but waits for the finalizers " + string.Join(", ", finalizers) : ""));
         }
 
         KubeObject[] warnings = [.. events.Where(static e => e.Root.Text("type") == "Warning").OrderBy(LastSeen, StringComparer.Ordinal)
@@ -165,8 +165,8 @@ internal static class PodStory
         {
             "ErrImagePull" or "ImagePullBackOff"
                 or "ErrImageNeverPull" => "check the image's name, or import it: kapell images import FILE",
-            "CreateContainerConfigError" => "make the ConfigMap or Secret that the message names",
-            "CrashLoopBackOff" => $"read what it said last: kubectl logs {pod.Name} -c {broken} {at} --previous",
+            "CreateContainerConfigError" => "create the ConfigMap or Secret that the message names",
+            "CrashLoopBackOff" => $"read the log of its last run: kubectl logs {pod.Name} -c {broken} {at} --previous",
             _ => null,
         };
     }

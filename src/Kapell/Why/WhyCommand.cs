@@ -15,9 +15,9 @@ internal static class WhyCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell why KIND/NAME",
-            "Explains where a pod, deployment, service, claim or node stands and why, and who wrote what on the way. Of a pod it also says "
+            "Explains the state of a pod, deployment, service, claim or node, and lists the writes that led to it. Of a pod it also says "
                 + "which nodes refuse it, how the others score, and every step until its containers run. Of other kinds, and of objects "
-                + "that were deleted, it tells the writes.");
+                + "that were deleted, it lists only the writes.");
         FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
         FlagValue<string> space = flags.String("namespace", "default", "The object's namespace.");
         flags.Alias("n", "namespace");
