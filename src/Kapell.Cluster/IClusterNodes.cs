@@ -39,7 +39,7 @@ internal interface IClusterNodes : IAsyncDisposable
     /// <summary>The free space on etcd's disk.</summary>
     StoreRoom RoomOf(ClusterLayout layout) => StoreRoom.Of(layout);
 
-    /// <summary>Background work that must finish before the first pod, such as preparing images; null if there is none.</summary>
+    /// <summary>Background work that must finish before the first pod, such as preparing images; null without any.</summary>
     Task<string>? Later { get; }
 
     /// <summary>Starts a standby DNS server, which answers on this machine while this process is down.</summary>

@@ -5,7 +5,7 @@ namespace Kapell.Cli;
 
 /// <summary>
 /// <c>kapell envtest-assets DIR</c>: writes the programs that controller-runtime's envtest starts, as wrapper scripts that call this one.
-/// They keep working when the folder is copied, and with every way of installing kapell.
+/// The scripts keep working when the folder is copied, and with every way of installing kapell.
 /// </summary>
 internal static class EnvtestAssets
 {

@@ -146,7 +146,7 @@ internal static class Program
         if (command == "etcd")
         {
             // The runtime reads this variable when the first socket is created, and then runs socket continuations on its polling threads.
-            // That speeds up etcd, whose handlers are short; the other components have handlers that would block all other sockets.
+            // Inlining speeds up etcd, whose handlers are short; the other components have handlers that would block all other sockets.
             Environment.SetEnvironmentVariable("DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS", "1");
         }
 

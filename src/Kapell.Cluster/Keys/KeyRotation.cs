@@ -71,7 +71,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         return true;
     }
 
-    /// <summary>Describes an incomplete or overdue rotation for <c>kapell status</c>; null if there is none.</summary>
+    /// <summary>Describes an incomplete or overdue rotation for <c>kapell status</c>; otherwise null.</summary>
     public static async Task<string?> OpenWorkAsync(StoreNotes notes, CancellationToken stopping)
     {
         try

@@ -32,7 +32,7 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // kapell invite has never created cluster-info, so there are no worker nodes.
+            // kapell invite has never created cluster-info, so no worker node has joined.
         }
     }
 

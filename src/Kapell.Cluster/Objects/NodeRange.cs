@@ -14,7 +14,7 @@ internal static class NodeRange
     private const string Nodes = "/api/v1/nodes";
 
     /// <param name="wanted">The preferred CIDR, used if no other node has it.</param>
-    /// <returns>The pod CIDR, or null and the reason why there is none yet.</returns>
+    /// <returns>The pod CIDR, or null and the reason why it is not assigned yet.</returns>
     /// <exception cref="UpException">The node's pod CIDR is outside the cluster CIDR, or no block is free.</exception>
     public static async Task<(string? Range, string Why)> EnsureAsync(ClusterClient client, string node, string wanted, string network,
         CancellationToken stopping)

@@ -7,7 +7,7 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// This machine's Node object. An annotation records which machine runs the node, so that a second machine with the same name, such as a
+/// The local Node object. An annotation records which machine runs the node, so that a second machine with the same name, such as a
 /// clone, is refused: both would run each pod, with the same IP address.
 /// </summary>
 /// <param name="machine">This machine's identity, from <see cref="MachineSeat.Of"/>.</param>

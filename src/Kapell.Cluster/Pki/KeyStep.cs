@@ -13,6 +13,6 @@ internal enum KeyStep
     /// <summary>The new keys sign and encrypt. The former ones are still accepted.</summary>
     Use,
 
-    /// <summary>The former keys are no longer trusted.</summary>
+    /// <summary>The former keys are rejected.</summary>
     Retire,
 }

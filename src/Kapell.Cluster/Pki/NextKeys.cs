@@ -19,7 +19,7 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
 
     private string Folder => layout.PkiFile("next");
 
-    /// <summary>The id of the rotation that the keys belong to; null if there are no new keys.</summary>
+    /// <summary>The id of the rotation that the keys belong to; null without new keys.</summary>
     public string? Id => File.Exists(PathOf(IdFile)) ? File.ReadAllText(PathOf(IdFile)).Trim() : null;
 
     /// <summary>The file with the current CA cross-signed by the previous one, for clients that trust only the previous CA.</summary>

@@ -13,7 +13,7 @@ internal sealed class MachineMark(ClusterLayout layout, string folder)
 {
     public string File => Path.Combine(folder, layout.Id);
 
-    /// <summary>The content of the mark; null if there is none.</summary>
+    /// <summary>The content of the mark; null if the file does not exist.</summary>
     public string? Text => System.IO.File.Exists(File) ? System.IO.File.ReadAllText(File).Trim() : null;
 
     /// <summary>Returns the mark of a data folder; null for test clusters, and unless the process runs as root on Linux.</summary>

@@ -15,7 +15,7 @@ internal sealed class MemberFiles(ClusterLayout layout)
     public const string SeedName = "store-seed";
 
     /// <summary>
-    /// The other members for <c>--initial-cluster</c> on a server that joined; null on the server that bootstrapped the cluster.
+    /// The peers for <c>--initial-cluster</c> on a server that joined; null on the server that bootstrapped the cluster.
     /// </summary>
     public string? Seed => ReadOrNull(SeedName)?.Trim();
 

@@ -51,7 +51,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
 
     /// <summary>Updates this member's peer URL in the member list, and saves the other members' addresses.</summary>
     /// <param name="peerUrl">This member's current peer URL.</param>
-    /// <returns>False if there is no quorum yet.</returns>
+    /// <returns>False until etcd has a quorum.</returns>
     public async Task<bool> AnnounceAsync(string peerUrl, CancellationToken stopping)
     {
         try

@@ -8,7 +8,7 @@ internal static class ImageStart
     /// <param name="config">The image's configuration, which is changed.</param>
     /// <param name="entrypoint">Program and arguments that the user chose; empty for the default.</param>
     /// <param name="command">A shell command, or the default arguments of an entrypoint; empty for none.</param>
-    /// <param name="program">The packages' own program; null when there is none.</param>
+    /// <param name="program">The packages' main program; null if unknown.</param>
     public static void Set(JsonObject config, string entrypoint, string command, string? program)
     {
         if (entrypoint.Length > 0)

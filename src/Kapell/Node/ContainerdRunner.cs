@@ -52,7 +52,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     }
 
     /// <summary>Starts containerd with its last configuration, unless it is running.</summary>
-    /// <returns>False if it was never configured, or is no longer installed.</returns>
+    /// <returns>False if containerd was never configured, or has been uninstalled.</returns>
     public async Task<bool> StartAgainAsync(CancellationToken stopping)
     {
         if (FindRunning() is not null && await AnswersAsync(stopping))
@@ -116,7 +116,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         File.Delete(PidFile);
     }
 
-    /// <summary>The id of the containerd process that runs with this cluster's configuration file; null if there is none.</summary>
+    /// <summary>The id of the containerd process that runs with this cluster's configuration file; otherwise null.</summary>
     public int? FindRunning()
     {
         if (!File.Exists(PidFile) || !int.TryParse(File.ReadAllText(PidFile), out int pid))

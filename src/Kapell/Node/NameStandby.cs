@@ -47,7 +47,7 @@ internal sealed class NameStandby(ClusterLayout layout)
         }
     }
 
-    /// <summary>The standby's process id, whether it waits or serves; null if there is none.</summary>
+    /// <summary>The standby's process id, whether it waits or serves; null if it is not running.</summary>
     public int? FindRunning()
     {
         try

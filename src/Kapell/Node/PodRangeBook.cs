@@ -53,7 +53,7 @@ internal sealed class PodRangeBook(string folder)
         return others;
     }
 
-    /// <summary>The CIDR that a cluster has saved; empty if there is none.</summary>
+    /// <summary>The CIDR that a cluster has saved; empty before its first start.</summary>
     public static string Kept(ClusterLayout layout)
     {
         string file = layout.ConfFile("cluster-cidr");

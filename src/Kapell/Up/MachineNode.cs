@@ -11,7 +11,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Up;
 
-/// <summary>This machine as a node: its external programs, the cluster's private containerd, and the registry of local images.</summary>
+/// <summary>Runs this machine's container runtime: external programs, the cluster's private containerd, and the local registry.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class MachineNode(ClusterOptions options, bool mayInstall, ClusterLayout layout, TimeProvider time, TextWriter output)
 : IClusterNodes

@@ -26,7 +26,7 @@ internal static class ServiceRange
     /// <param name="wanted">The value of --service-cidr; empty to choose automatically.</param>
     /// <param name="networks">The machine's networks; see <see cref="Networks"/>.</param>
     /// <returns>The range, and a warning if it overlaps a network; otherwise that is empty.</returns>
-    /// <exception cref="UpException">There is no free range.</exception>
+    /// <exception cref="UpException">All candidate ranges are in use.</exception>
     public static (string Range, string Fault) Choose(ClusterLayout layout, string wanted,
         IReadOnlyList<(IPNetwork Range, string Device)> networks)
     {
