@@ -12,8 +12,8 @@ using Kapell.Machinery.Yaml;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>
-/// What a joining machine does first: it asks a server that it does not know for the description of the cluster, and believes it only when
-/// the token has signed it. Then it asks again over a connection that the authority in the description vouches for.
+/// Token discovery for a joining machine. Reads the ConfigMap cluster-info without TLS verification and checks its signature with the
+/// bootstrap token. Then reads it again over a connection that is verified with the CA in it.
 /// </summary>
 internal static class ClusterFinder
 {
@@ -21,22 +21,22 @@ internal static class ClusterFinder
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10);
 
     /// <param name="server">The API server, <c>https://HOST:PORT</c>.</param>
-    /// <param name="token"><c>ID.SECRET</c>.</param>
-    /// <param name="authorityHash"><c>sha256:HEX</c> of the authority's public key. Empty: whoever has the token is believed.</param>
+    /// <param name="token">The bootstrap token, <c>ID.SECRET</c>.</param>
+    /// <param name="authorityHash"><c>sha256:HEX</c> of the CA's public key. Empty: any CA that the token signs is trusted.</param>
     /// <exception cref="UpException">The cluster cannot be reached, does not know the token, or is another one.</exception>
     public static async Task<ClusterFacts> FindAsync(Uri server, string token, string authorityHash, TimeProvider time,
         CancellationToken stopping)
     {
         if (!server.IsAbsoluteUri || server.Scheme != Uri.UriSchemeHttps)
         {
-            throw new UpException($"\"{server}\" is no address of an API server", "write it like https://192.0.2.10:6443");
+            throw new UpException($"\"{server}\" is not the https URL of an API server", "write it like https://192.0.2.10:6443");
         }
 
         BootstrapToken word = BootstrapToken.Parse(token)
-            ?? throw new UpException("the token has not the form ID.SECRET (6 and 16 letters and digits)", InviteAgain);
+            ?? throw new UpException("the token does not have the form ID.SECRET (6 and 16 letters and digits)", InviteAgain);
         if (authorityHash.Length > 0 && !AuthorityHash.IsWellFormed(authorityHash))
         {
-            throw new UpException($"\"{authorityHash}\" is no hash of an authority", "write it like sha256: and 64 hexadecimal digits");
+            throw new UpException($"\"{authorityHash}\" is not a CA hash", "write it like sha256: and 64 hexadecimal digits");
         }
 
         string place = server.GetLeftPart(UriPartial.Authority);
@@ -45,31 +45,31 @@ internal static class ClusterFinder
         X509Certificate2Collection authorities = Authorities(Checked(said, word, place), place);
         if (authorityHash.Length > 0)
         {
-            // Others beside it may be somebody's who has got hold of a token.
+            // Trust only the CA that the hash names: an attacker with a stolen token could have published others.
             authorities = [.. authorities.Where(a => AuthorityHash.Names(authorityHash, a))];
             if (authorities.Count == 0)
             {
-                throw new UpException($"the cluster at {place} has another authority than {authorityHash}",
+                throw new UpException($"the cluster at {place} has another CA than {authorityHash}",
                     "is it the right address? If the cluster was made anew, " + InviteAgain);
             }
         }
 
         KubeObject info = await ReadAsync(config with { Authorities = authorities, BearerToken = token }, time, stopping);
         NodeSettings settings = NodeSettings.Read(info.Root.Get("data").Text(NodeSettings.FileName))
-            ?? throw new UpException($"the cluster at {place} does not say which addresses its nodes use", InviteAgain);
+            ?? throw new UpException($"the cluster at {place} publishes no pod and service CIDRs in cluster-info", InviteAgain);
         return new ClusterFacts(place, Authorities(info, place).ExportCertificatePems() + "\n", settings);
     }
 
-    /// <summary>The description, if it is genuine.</summary>
+    /// <summary>Returns cluster-info if the token's signature on it is valid, and throws otherwise.</summary>
     private static KubeObject Checked(KubeObject info, BootstrapToken token, string server) => ClusterInfo.IsSigned(info, token) switch
     {
         true => info,
-        false => throw new UpException($"the secret half of token {token.Id} is not the one that the cluster at {server} knows",
+        false => throw new UpException($"the secret of token {token.Id} does not match the one in the cluster at {server}",
             "copy the whole command again, or " + InviteAgain),
-        null => throw new UpException($"the cluster at {server} does not know token {token.Id}, or its time is over", InviteAgain),
+        null => throw new UpException($"the cluster at {server} does not know token {token.Id}, or it has expired", InviteAgain),
     };
 
-    /// <summary>The authorities that the description of a cluster names.</summary>
+    /// <summary>Parses the CA certificates in cluster-info.</summary>
     public static X509Certificate2Collection Authorities(KubeObject info, string server)
     {
         X509Certificate2Collection authorities = [];
@@ -82,11 +82,11 @@ internal static class ClusterFinder
         }
         catch (Exception e) when (e is StatusException or JsonException or FormatException or CryptographicException)
         {
-            throw new UpException($"the description of the cluster at {server} cannot be read: {e.Message}", InviteAgain);
+            throw new UpException($"cluster-info of the cluster at {server} cannot be read: {e.Message}", InviteAgain);
         }
 
         return authorities.Count > 0 ? authorities
-            : throw new UpException($"the description of the cluster at {server} names no authority", InviteAgain);
+            : throw new UpException($"cluster-info of the cluster at {server} has no CA certificate", InviteAgain);
     }
 
     private static async Task<KubeObject> ReadAsync(RestConfig config, TimeProvider time, CancellationToken stopping)
@@ -99,13 +99,13 @@ internal static class ClusterFinder
         }
         catch (StatusException e) when (e.Code == 401 && config.BearerToken.Length > 0)
         {
-            throw new UpException($"the API server at {server} does not accept the token: its time is over, or it is only for signing",
+            throw new UpException($"the API server at {server} does not accept the token: it has expired, or it is only for signing",
                 InviteAgain);
         }
         catch (StatusException e) when (e.Code is 401 or 403 or 404)
         {
-            // Without an invitation nobody may even ask.
-            throw new UpException($"the cluster at {server} invites nobody: {e.Message}", InviteAgain);
+            // cluster-info and anonymous access to it exist only after the first kapell invite.
+            throw new UpException($"the cluster at {server} has no open invitation: {e.Message}", InviteAgain);
         }
         catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.SecureConnectionError && !config.InsecureSkipTlsVerify)
         {
@@ -116,7 +116,7 @@ internal static class ClusterFinder
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException or JsonException)
         {
             throw new UpException($"no API server answers at {server}: {e.GetBaseException().Message}",
-                "is the address right, does kapell up run there, and does no firewall stand between?");
+                "is the address right, does kapell up run there, and is the port open in the firewall?");
         }
     }
 }

@@ -14,24 +14,24 @@ using Kapell.Core.Tokens;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>
-/// Makes what a machine needs to join the cluster of a data folder: the public description of the cluster, the rights of those who join,
-/// and a new token.
+/// Creates what a machine needs to join the cluster of a data folder: the ConfigMap cluster-info, the RBAC rules for joining, and a new
+/// bootstrap token.
 /// </summary>
 internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSettings settings, TimeProvider time)
 {
     private const string TokenLetters = "abcdefghijklmnopqrstuvwxyz0123456789";
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(8); // of an API server on this machine, which may be busy
+    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(8); // how long a busy local API server may fail to answer
 
-    /// <summary>How long controllers and API server may take until the token is good.</summary>
+    /// <summary>How long to wait for the controllers and the API server to make the token usable.</summary>
     public TimeSpan PatienceMax { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>It makes one machine a server, and not any number of them worker nodes.</summary>
+    /// <summary>True if the token admits one server; false if it admits any number of worker nodes.</summary>
     public bool IsForServer { get; init; }
 
-    /// <param name="server">Where the other machine finds the API server; null for the address of this node.</param>
-    /// <param name="life">How long the token is good.</param>
-    /// <exception cref="UpException">The cluster did not take it, or the address cannot be used.</exception>
+    /// <param name="server">The API server's URL for the other machine; null for the address of this node.</param>
+    /// <param name="life">The lifetime of the token.</param>
+    /// <exception cref="UpException">The API server refused a write, or the address cannot be used.</exception>
     public async Task<JoinCommandLine> MakeAsync(Uri? server, TimeSpan life, CancellationToken stopping)
     {
         using ClusterClient client = new(layout, "ca", "super-admin", securePort);
@@ -40,8 +40,8 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         server ??= known;
         if (!own.MatchesHostname(server.IdnHost))
         {
-            throw new UpException($"the API server's certificate does not name {server.IdnHost}, so no other machine would believe it "
-                + $"there", $"leave --server out for {known.Authority}");
+            throw new UpException($"the API server's certificate does not name {server.IdnHost}, so other machines would reject it at " +
+                "that address", $"leave --server out for {known.Authority}");
         }
 
         string authorities = await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping);
@@ -61,13 +61,13 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
     {
         if (refusal is not null)
         {
-            throw new UpException($"the API server did not take the invitation: {refusal.Trim()}",
-                "kapell status shows whether the cluster is well");
+            throw new UpException($"the API server refused to store the invitation: {refusal.Trim()}",
+                "kapell status shows whether the cluster is healthy");
         }
     }
 
     /// <summary>
-    /// The address that the API server gives to pods is the node's. Of several servers it is the one that this machine's certificate names.
+    /// Finds this node's API server among the endpoints of the service <c>kubernetes</c>: the address that its certificate names.
     /// </summary>
     private async Task<Uri> NodeServerAsync(ClusterClient client, X509Certificate2 own, CancellationToken stopping)
     {
@@ -95,15 +95,15 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             // The API server writes its address a moment after its start.
             if (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException("the API server does not say at which address it is",
-                    "kapell status shows whether the cluster is well");
+                throw new UpException("the API server has not published its address in the service kubernetes",
+                    "kapell status shows whether the cluster is healthy");
             }
 
             await time.DelayAsync(LookEvery, stopping);
         }
     }
 
-    /// <summary>An authority that was renewed stands before those from which certificates are still in use.</summary>
+    /// <summary>Finds the CA that issued a certificate. After a renewal that need not be the first CA in the file.</summary>
     private static X509Certificate2 SignerOf(X509Certificate2 certificate, string authorities)
     {
         X509Certificate2Collection all = [];
@@ -114,7 +114,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             ?? all[0];
     }
 
-    /// <summary>As kubeadm writes it: one cluster without a name, and no user.</summary>
+    /// <summary>The kubeconfig in cluster-info, as kubeadm writes it: one cluster without a name, and no user.</summary>
     private static string Description(Uri server, string authorities) => $"""
         apiVersion: v1
         kind: Config
@@ -127,8 +127,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         """;
 
     /// <summary>
-    /// Makes the description, or writes it again when the cluster has changed. Signatures of a text
-    /// that changed are made anew by their controller.
+    /// Creates cluster-info, or updates it if the cluster has changed. The bootstrap signer controller then signs it again.
     /// </summary>
     private async Task<string?> EnsureInfoAsync(ClusterClient client, string description, CancellationToken stopping)
     {
@@ -145,7 +144,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             metadata.Remove("resourceVersion"); // signatures may have been added since
             foreach (string order in (string[])[KeyUsers.StepKey, ProgramFollower.OrderKey])
             {
-                wanted[order] = there["data"]?[order]?.DeepClone(); // for nodes, while keys or programs are exchanged
+                wanted[order] = there["data"]?[order]?.DeepClone(); // keep the orders of a key rotation or upgrade
             }
 
             there["data"] = new JsonObject(wanted.Where(static w => w.Value is not null).Select(
@@ -179,7 +178,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         return made ? null : text;
     }
 
-    /// <summary>Does what the other machine will do first, until that works.</summary>
+    /// <summary>Retries token discovery, as the joining machine will run it, until it succeeds.</summary>
     private async Task UntilGoodAsync(BootstrapToken token, string hash, CancellationToken stopping)
     {
         Uri here = new($"https://127.0.0.1:{securePort}");
@@ -193,13 +192,13 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             }
             catch (UpException e) when (time.GetElapsedTime(began) > PatienceMax)
             {
-                throw new UpException($"the cluster does not take its own invitation: {e.Why}",
+                throw new UpException($"the cluster does not accept the new token: {e.Why}",
                     $"if an older kapell started the cluster, stop it and start it again; else see "
                         + $"{Path.Combine(layout.Logs, "controller-manager.log")}");
             }
             catch (UpException)
             {
-                // The controller has not signed yet, or the API server does not know the new rights yet.
+                // The bootstrap signer has not signed yet, or the authorizer has not seen the new bindings yet.
             }
 
             await time.DelayAsync(LookEvery, stopping);

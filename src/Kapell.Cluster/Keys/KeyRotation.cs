@@ -10,23 +10,23 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Keys;
 
 /// <summary>
-/// Leads an exchange of all keys, one server after another, so that the others serve meanwhile. Called again after any failure, on any
-/// server, it goes on where the exchange stands.
+/// Drives a rotation of all keys, one server at a time so that the others keep serving. After any failure, running it again on any server
+/// resumes the rotation.
 /// </summary>
-/// <param name="connect">To this server's API server, with all rights and the certificates of now.</param>
+/// <param name="connect">Connects to this server's API server as administrator, with the current certificates.</param>
 internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int securePort, Func<KubeClient> connect, TimeProvider time,
     TextWriter output)
 {
-    private const string Again = "run the same command again: it goes on from here";
+    private const string Again = "run the same command again: it resumes from here";
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan ServerMax = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan NodesMax = TimeSpan.FromMinutes(2);
     private readonly StoreMembers _members = new(layout, etcdPort, time);
     private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, KeyExchange.Prefix, time);
 
-    /// <param name="mustFinish">Former keys end even where somebody may still use them.</param>
-    /// <returns>False: it waits for pods or nodes, which were named.</returns>
-    /// <exception cref="UpException">A server or node does not follow.</exception>
+    /// <param name="mustFinish">True to retire the old keys even if pods or nodes may still use them.</param>
+    /// <returns>False if the old keys stay trusted for pods or nodes, which were printed.</returns>
+    /// <exception cref="UpException">A server or node does not complete a step.</exception>
     public async Task<bool> RunAsync(bool mustFinish, CancellationToken stopping)
     {
         await UntilWellAsync(stopping);
@@ -62,16 +62,16 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         }, stopping);
         if (removed is not null)
         {
-            output.WriteLine($"{removed} was removed during this exchange and may know its keys, so they are exchanged once more");
+            output.WriteLine($"{removed} was removed during this rotation and may know its keys, so they are rotated once more");
             return await RunAsync(mustFinish, stopping);
         }
 
-        output.WriteLine("the former keys are worth nothing any more. Kubeconfigs that were copied elsewhere: kapell kubeconfig prints new "
+        output.WriteLine("the former keys are no longer trusted. Kubeconfigs that were copied elsewhere: kapell kubeconfig prints new "
             + "ones");
         return true;
     }
 
-    /// <summary>For <c>kapell status</c>: what is left to do of an exchange; null when none is under way.</summary>
+    /// <summary>Describes an incomplete or overdue rotation for <c>kapell status</c>; otherwise null.</summary>
     public static async Task<string?> OpenWorkAsync(StoreNotes notes, CancellationToken stopping)
     {
         try
@@ -81,11 +81,11 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
                 ? all.TryGetValue(KeyExchange.Due, out StoreNote? due) ? $"{due.Text} was removed and knew the cluster's keys" : null
                 : KeyExchange.Parse(note.Text).UsedSince is { } since
                 ? $"the former keys are still accepted; the new ones are in use since {since.UtcDateTime:yyyy-MM-dd HH:mm}Z"
-                : "an exchange of the keys is not complete";
+                : "a key rotation is not complete";
         }
         catch (EtcdException)
         {
-            return null; // the store's own line says more
+            return null; // kapell status reports etcd's failure separately
         }
     }
 
@@ -102,15 +102,15 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
         foreach (string node in away)
         {
-            output.WriteLine($"  node {node}, which is away: start it, or kapell remove {node}");
+            output.WriteLine($"  node {node}, which is not Ready: start it, or kapell remove {node}");
         }
 
-        output.WriteLine("  next: start these again, then run the same command; --finish ends the former keys in any case");
+        output.WriteLine("  next: start these again, then run the same command; --finish retires the former keys in any case");
     }
 
     /// <summary>
-    /// The exchange that is under way, or a new one. Nothing was changed as long as no server has taken a step, so one whose keys are lost
-    /// is begun anew.
+    /// Returns the rotation under way, or begins one. A rotation whose keys this server lacks is replaced, if no server has completed a
+    /// step of it: nothing has changed until then.
     /// </summary>
     private Task<KeyExchange> OpenAsync(CancellationToken stopping) => RetryAsync(async t =>
     {
@@ -121,7 +121,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
             && (keys.Id == under.Id || notes.Any(n => n.Key.StartsWith(KeyExchange.DoneBy(""), StringComparison.Ordinal)
                 && n.Value.Text.StartsWith(under.Id, StringComparison.Ordinal))))
         {
-            output.WriteLine("goes on with the exchange that was begun before");
+            output.WriteLine("resuming the key rotation that was begun earlier");
             return under;
         }
 
@@ -132,10 +132,10 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         };
         keys.Make(fresh.Id, notes.ContainsKey(KeyExchange.Due) ? BackupPhrase.New() : ""); // a removed server knew the phrase too
         return await _notes.WriteAsync("", fresh.ToString(), note?.Revision ?? 0, t) ? fresh
-            : throw new UpException("another command has just begun an exchange of the keys", Again);
+            : throw new UpException("another command has just begun a key rotation", Again);
     }, stopping);
 
-    /// <summary>Lets one server after another take a step. The store's leader is the last, so that it changes once.</summary>
+    /// <summary>Has the servers perform a step one at a time. The etcd leader goes last, so that leadership changes only once.</summary>
     private async Task<KeyExchange> ServersAsync(KeyExchange exchange, KeyStep step, CancellationToken stopping)
     {
         ServerReport report = await UntilWellAsync(stopping);
@@ -153,7 +153,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
         foreach (ServerFacts server in report.Servers)
         {
-            await UntilDoneAsync(exchange, server.Name, step, stopping); // a former call may have ended before
+            await UntilDoneAsync(exchange, server.Name, step, stopping); // an earlier run may have been interrupted
         }
 
         if (behind.Length == 0)
@@ -185,14 +185,15 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
             if (time.GetElapsedTime(began) > ServerMax)
             {
-                throw new UpException($"{server} does not take the new keys", $"see kapell status and kapell logs there; then {Again}");
+                throw new UpException($"{server} has not completed its step of the key rotation",
+                    $"see kapell status and kapell logs there; then {Again}");
             }
 
             await time.DelayAsync(LookEvery, stopping);
         }
     }
 
-    /// <returns>The exchange, and nodes that are away.</returns>
+    /// <returns>The rotation's state, and the nodes that missed the step because they are not Ready.</returns>
     private async Task<(KeyExchange Exchange, IReadOnlyList<string> Away)> NodesAsync(KeyExchange exchange, KeyStep step,
         CancellationToken stopping)
     {
@@ -219,8 +220,8 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
 
             if (time.GetElapsedTime(began) > NodesMax)
             {
-                throw new UpException($"{string.Join(", ", ready)} did not follow to the new keys",
-                    $"is kapell there as new as here? kapell logs, there, may say more. Then {Again}");
+                throw new UpException($"{string.Join(", ", ready)} did not complete a step of the key rotation",
+                    $"does it run the same version of kapell? kapell logs, there, may say more. Then {Again}");
             }
 
             await time.DelayAsync(LookEvery, stopping);
@@ -228,15 +229,15 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     }
 
     private Task<ServerReport> UntilWellAsync(CancellationToken stopping) =>
-        new ServerHealth(layout, _members, securePort, time).UntilWellAsync("the keys are exchanged", stopping);
+        new ServerHealth(layout, _members, securePort, time).UntilWellAsync("keys are rotated", stopping);
 
     private Task<KeyExchange> WriteAsync(KeyExchange exchange, CancellationToken stopping) => RetryAsync(async t =>
     {
         StoreNote? now = (await _notes.ReadAsync(isFresh: true, t)).GetValueOrDefault("");
         return now is null || KeyExchange.Parse(now.Text).Id != exchange.Id
-            ? throw new UpException("another command has ended this exchange of the keys", Again)
+            ? throw new UpException("another command has ended this key rotation", Again)
             : now.Text == exchange.ToString() || await _notes.WriteAsync("", exchange.ToString(), now.Revision, t) ? exchange
-            : throw new UpException("another command leads the exchange of the keys at the same time",
+            : throw new UpException("another command is running the same key rotation",
                 "wait for it, or end it; then " + Again);
     }, stopping);
 
@@ -246,7 +247,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         return await ask(new KeyUsers(client, layout), t);
     }, stopping);
 
-    /// <summary>This server restarts too in between.</summary>
+    /// <summary>Retries on errors, because this server also restarts during the rotation.</summary>
     private async Task<T> RetryAsync<T>(Func<CancellationToken, Task<T>> work, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)

@@ -22,11 +22,11 @@ internal static class ConsoleCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
         FlagSet flags = new("kapell console",
-            "Opens a page that shows why things do not run, what has changed, and who leads. The link works once, and on this machine "
-                + "only.");
+            "Serves a web page that shows why workloads do not run, what has changed, and the store's leader. The link works once, and " +
+                "on this machine only.");
         FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
         FlagValue<string> labName = flags.String("lab", "",
-            "The lab to show, with buttons that break and mend it. Without a cluster, the one that kapell lab up made.");
+            "The lab to show, with buttons that inject and heal faults. Without --kubeconfig, the one that kapell lab up made.");
         FlagValue<int> port = flags.Int("port", 0, "Port on 127.0.0.1; 0 takes a free one.");
         flags.Examples.Add("kapell up --detach && kapell console");
         flags.Examples.Add("kapell lab up --members 5 && kapell console --lab lab");
@@ -48,7 +48,7 @@ internal static class ConsoleCommand
             ? new KeeperClient(KeeperClient.UsualName) : null;
         if (lab is not null)
         {
-            // A lab that is not there is an answer now, not on the page.
+            // Query the lab now, so that a missing lab fails the command instead of the page.
             bool isCluster = (await lab.FactsAsync(CancellationToken.None)).Kind == "cluster";
             file = isCluster ? (await lab.ShellAsync(null, CancellationToken.None)).Environment["KUBECONFIG"] : labName.Value.Length > 0
                 ? "" : file;
@@ -73,7 +73,7 @@ internal static class ConsoleCommand
         ClusterWatch? watch = client is null ? null : new ClusterWatch(client, time);
         ConsoleParts parts = new()
         {
-            Title = lab?.Title ?? client!.Config.Server.Authority, // one of them is there
+            Title = lab?.Title ?? client!.Config.Server.Authority, // lab or client is not null
             Quorum = quorum, Questions = client is null ? null : new ClusterQuestions(client, new Placement(time), time),
             Live = [.. quorum is null ? [] : (ILiveView[])[LiveQuorum.Of(quorum, lab is null ? ClusterLifetime : LabLifetime, time)],
                 .. watch?.Views ?? []],

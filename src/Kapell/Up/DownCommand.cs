@@ -14,9 +14,9 @@ internal static class DownCommand
             "Stops the cluster of a data folder and its containers. The data stays: kapell up brings everything back.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
         FlagValue<bool> keep = flags.Bool("keep-containers", false, "Leave the containers running; the next kapell up takes them over.");
-        FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if no majority of the servers is left then.");
+        FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if the store loses its quorum.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromSeconds(60),
-            "How long the parts may take to stop before they are killed.");
+            "How long the components may take to stop before they are killed.");
         flags.Examples.Add("kapell down --data-dir /tmp/one");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -56,7 +56,9 @@ internal static class DownCommand
         return 0;
     }
 
-    /// <summary>A server that others need must not go without a word. Signals and service managers do not ask.</summary>
+    /// <summary>
+    /// Returns a refusal if stopping this server would lose the etcd quorum. Signals and service managers bypass this check.
+    /// </summary>
     private static async Task<string?> WhyNotAsync(ClusterLayout layout, TimeProvider time)
     {
         if (await StatusCommand.ReadyFactsAsync(layout) is not { } facts || facts["etcdPort"] is not { } port)
@@ -91,7 +93,7 @@ internal static class DownCommand
             if (File.Exists($"/proc/{pid}/stat") && File.ReadAllText($"/proc/{pid}/stat") is var stat
                 && stat.Contains(") Z ", StringComparison.Ordinal))
             {
-                break; // ended; its parent has not asked yet
+                break; // a zombie: exited, but not yet reaped
             }
         }
 

@@ -5,30 +5,30 @@ using Kapell.Cluster.Joining;
 
 namespace Kapell.Cli.Up;
 
-/// <summary>What <c>kapell join</c> was asked for.</summary>
-/// <param name="Request">Null: take up again what this machine joined before.</param>
-/// <param name="IsServer">The machine becomes one more server of the cluster, not a worker node.</param>
-/// <param name="Flags">What the node is to remember for that, as name and text.</param>
+/// <summary>The parsed flags of <c>kapell join</c>.</summary>
+/// <param name="Request">Null to restart a node that has joined before.</param>
+/// <param name="IsServer">True if the machine joins as a server, false if as a worker node.</param>
+/// <param name="Flags">The flags to save for later starts, by name.</param>
 internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request, IReadOnlyDictionary<string, string> Flags, bool Detach,
     bool Install, bool IsServer)
 {
     private const string NodeName = "node-name";
 
-    /// <summary>These are for one start only.</summary>
+    /// <summary>Flags that apply to one start only, and are not saved.</summary>
     private static readonly string[] Passing = ["token", "ca-hash", "control-plane", "detach", "data-dir", "install", "ready-timeout"];
 
-    /// <summary>Null when only the help was wanted, which has been printed.</summary>
+    /// <summary>Parses the arguments. Returns null after printing the help for <c>--help</c>.</summary>
     public static JoinOptions? Parse(IReadOnlyList<string> args, TextWriter output)
     {
         FlagSet flags = new("kapell join [https://HOST:PORT]",
             "Makes this machine a node of a cluster that kapell up runs on another one. There, kapell invite prints the whole command.\n" +
             "Run again after a stop or a crash, without an invitation, the node is back with the flags that it had. Needs root for the "
                 + "containers.");
-        NodeFlags node = new(flags, "Where the node lives; the process id is in DIR/kapell.pid.");
+        NodeFlags node = new(flags, "The node's data folder; the process id is in DIR/kapell.pid.");
         node.AddPorts(flags);
         flags.Group("Invitation");
-        FlagValue<string> token = flags.String("token", "", "The join token, ID.SECRET.");
-        FlagValue<string> hash = flags.String("ca-hash", "", "The cluster's authority must have this public key, sha256:HEX.");
+        FlagValue<string> token = flags.String("token", "", "The bootstrap token, ID.SECRET.");
+        FlagValue<string> hash = flags.String("ca-hash", "", "The hash of the public key that the cluster's CA must have, sha256:HEX.");
         FlagValue<bool> server = flags.Bool("control-plane", false,
             "Become one more server, with a copy of the store. Needs an invitation from kapell invite --control-plane. From then on kapell "
                 + "up starts this machine.");
@@ -49,8 +49,8 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
 
         JoinRequest? request = RequestOf(flags.Arguments, token.Value, hash.Value);
         JoinedFile before = new(new ClusterLayout(node.DataDir));
-        // A new invitation may change the other flags. The folder stays the same node's, whatever the
-        // machine is called by now: it has its volumes.
+        // A new invitation resets the saved flags, except the node's name: the volumes belong to that node, even if the host name has
+        // changed.
         foreach ((string name, string text) in before.ReadFlags()
             .Where(f => flags.Names.Contains(f.Key) && !flags.WasSet(f.Key) && (request is null || f.Key == NodeName)))
         {
@@ -73,7 +73,7 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
 
         if (!Uri.TryCreate(arguments[0], UriKind.Absolute, out Uri? server) || server.Scheme != Uri.UriSchemeHttps)
         {
-            throw new FlagException($"\"{arguments[0]}\" is no address of a cluster; write it like https://192.0.2.10:6443");
+            throw new FlagException($"\"{arguments[0]}\" is not the https URL of a cluster; write it like https://192.0.2.10:6443");
         }
 
         return token.Length > 0 ? new JoinRequest(server, token, hash)

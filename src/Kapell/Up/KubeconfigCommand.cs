@@ -14,8 +14,8 @@ internal static class KubeconfigCommand
     private static readonly TimeSpan LifeMin = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan LifeMax = TimeSpan.FromDays(365);
 
-    /// <param name="output">Gets the file and nothing else.</param>
-    /// <param name="remarks">What there is to say about it.</param>
+    /// <param name="output">Receives only the kubeconfig.</param>
+    /// <param name="remarks">Receives the hints for the user.</param>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextWriter remarks,
         CancellationToken stopping)
     {
@@ -25,9 +25,10 @@ internal static class KubeconfigCommand
                 + "Run it on a server.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
         FlagValue<string> user = flags.String("user", Administrator,
-            "The user that the certificate names. Without --group, others than " + Administrator + " may do what role bindings say.");
+            "The user that the certificate names. Without --group, others than " + Administrator + " have only the permissions of their " +
+                "role bindings.");
         FlagValue<IReadOnlyList<string>> groups = flags.List("group", [], "The groups of this user, separated by commas.");
-        FlagValue<TimeSpan> life = flags.Duration("ttl", LifeMax, "How long the certificate is good. It cannot be taken back before.");
+        FlagValue<TimeSpan> life = flags.Duration("ttl", LifeMax, "The lifetime of the certificate. It cannot be revoked.");
         flags.Examples.Add("kapell kubeconfig >config          # then, elsewhere: kubectl --kubeconfig config get nodes");
         flags.Examples.Add("kapell kubeconfig --user anna --group developers --ttl 720h");
         flags.Parse(args);
@@ -58,7 +59,7 @@ internal static class KubeconfigCommand
         return 0;
     }
 
-    /// <summary>All that would make a file that no reader of YAML takes, or a user that others rely on.</summary>
+    /// <summary>Rejects names that would break the YAML or impersonate a system user, and lifetimes out of range.</summary>
     private static void Check(FlagSet flags, string user, IReadOnlyList<string> groups, TimeSpan life)
     {
         if (flags.Arguments.Count > 0)
@@ -70,12 +71,12 @@ internal static class KubeconfigCommand
         {
             if (name.Length is 0 or > 64 || !name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.' or '_' or '@' or ':'))
             {
-                throw new FlagException($"\"{name}\" is no name of a user or group: use 1 to 64 letters, digits and - . _ @ :");
+                throw new FlagException($"\"{name}\" is not a valid user or group name: use 1 to 64 letters, digits and - . _ @ :");
             }
 
             if (name.StartsWith("system:", StringComparison.Ordinal))
             {
-                throw new FlagException($"\"{name}\": names that begin with system: are the cluster's own");
+                throw new FlagException($"\"{name}\": names that begin with system: are reserved for the cluster");
             }
         }
 
@@ -86,11 +87,11 @@ internal static class KubeconfigCommand
         }
     }
 
-    /// <summary>Those that are ready stand first.</summary>
+    /// <summary>Lists the kubeconfig's contexts: the virtual IP first, then the ready servers, then the remaining ones.</summary>
     private static async Task<IReadOnlyList<(string Name, string Url)>> ServersAsync(ClusterLayout layout, JsonNode facts,
         CancellationToken stopping)
     {
-        int port = (int)facts["securePort"]!; // a server has written it
+        int port = (int)facts["securePort"]!; // always in a server's ready file
         IReadOnlyList<(string Url, string Name)> members = new MemberFiles(layout).KnownServers;
         if (members.Count == 0)
         {

@@ -16,11 +16,11 @@ internal sealed class NodeFlags
     private FlagValue<int>? _kubelet, _mirror, _verbosity;
     private FlagValue<string>? _metrics;
 
-    /// <param name="dataDirHelp">What lies in the data folder.</param>
+    /// <param name="dataDirHelp">The help text of <c>--data-dir</c>.</param>
     public NodeFlags(FlagSet flags, string dataDirHelp)
     {
         _dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, dataDirHelp);
-        Detach = flags.Bool("detach", false, "Go on in the background; return when the node is Ready, or fail with the reason.");
+        Detach = flags.Bool("detach", false, "Run in the background; return when the node is Ready, or fail with the reason.");
         _offline = flags.Bool("offline", false, "Images come only from the local folder; no registry is ever asked.");
         Install = flags.Bool("install", true, "Install missing Debian packages (when root).");
         _images = flags.String("images", ClusterLayout.DefaultImages,
@@ -29,17 +29,17 @@ internal sealed class NodeFlags
         flags.Group("Node and network");
         _node = flags.String("node-name", MachineName, "Name of the node: lower case letters, digits, '-' and '.', at most 63.");
         _address = flags.String("node-ip", "",
-            "The node's IPv4 address, where the other nodes reach it; empty: the first that is no container's.");
+            "The node's IPv4 address, where the other nodes reach it; empty: the first that is not on a container interface.");
     }
 
-    /// <summary>The name of a node that is given none.</summary>
+    /// <summary>The default node name, derived from the host name.</summary>
     public static string MachineName => Environment.MachineName.ToLowerInvariant().Replace('_', '-');
 
     public string DataDir => Path.GetFullPath(_dataDir.Value);
 
     public FlagValue<bool> Detach { get; }
 
-    /// <summary>Missing packages may be installed.</summary>
+    /// <summary>True if missing packages may be installed.</summary>
     public FlagValue<bool> Install { get; }
 
     public void AddPorts(FlagSet flags)
@@ -57,17 +57,18 @@ internal sealed class NodeFlags
         _verbosity = flags.Int("v", 0, "Log verbosity: 0 information, 4 and above debug.");
     }
 
-    /// <exception cref="FlagException">With what is wrong.</exception>
+    /// <exception cref="FlagException">A flag's value is invalid.</exception>
     public ClusterOptions Read()
     {
         CheckNodeName(_node.Value);
         CheckIpv4("node-ip", _address.Value);
-        CheckIpv4("metrics-address", _metrics!.Value); // whoever reads has added the ports
+        CheckIpv4("metrics-address", _metrics!.Value); // AddPorts has run
         return new ClusterOptions
         {
             DataDir = DataDir, Offline = _offline.Value, Images = Path.GetFullPath(_images.Value), NodeName = _node.Value,
             NodeIp = _address.Value, MetricsAddress = _metrics.Value,
-            KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value, // whoever reads has added them
+            // Callers run AddPorts and AddLogs before Read.
+            KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value,
             LogLevel = _verbosity!.Value >= 4 ? LogLevel.Debug : LogLevel.Information,
         };
     }
@@ -77,11 +78,11 @@ internal sealed class NodeFlags
         if (address.Length > 0 && !(System.Net.IPAddress.TryParse(address, out System.Net.IPAddress? ip)
             && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
         {
-            throw new FlagException($"--{flag}: \"{address}\" is no IPv4 address");
+            throw new FlagException($"--{flag}: \"{address}\" is not an IPv4 address");
         }
     }
 
-    /// <summary>The API server would refuse such a node, and the start would only see that it does not come.</summary>
+    /// <summary>Validates the name early: if the API server refused it, the start would only time out waiting for the node.</summary>
     private static void CheckNodeName(string name)
     {
         if (Names.IsDns1123Subdomain(name) is { Count: > 0 } faults)

@@ -12,7 +12,7 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell restore FILE</c>: makes a server's data folder out of a backup.</summary>
+/// <summary><c>kapell restore FILE</c>: restores a server's data folder from a backup.</summary>
 [SupportedOSPlatform("linux")]
 internal static class RestoreCommand
 {
@@ -28,9 +28,11 @@ internal static class RestoreCommand
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, "The folder to fill.");
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
             "Name of this machine's node. The name of the former server keeps its pods and local volumes.");
-        FlagValue<string> address = flags.String("node-ip", "", "The machine's IPv4 address; empty: the first that is no container's.");
+        FlagValue<string> address = flags.String("node-ip", "",
+            "The machine's IPv4 address; empty: the first that is not on a container interface.");
         FlagValue<string> only = flags.String("only", "",
-            "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. What is there stays.");
+            "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. Existing objects " +
+            "are not changed.");
         FlagValue<string> moment = flags.String("at", "",
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
@@ -113,7 +115,9 @@ internal static class RestoreCommand
         : !Directory.Exists(source) ? throw new UpException($"there is no {source}", "kapell backup list, on a server, shows its backups")
         : ClusterBackup.Choose(source, phrase, at ?? throw new FlagException($"{source} is a folder: name a backup in it, or add --at"));
 
-    /// <summary>This server knows the phrase of its own backups.</summary>
+    /// <summary>
+    /// Copies objects from a backup into the running cluster (<c>--only</c>), by default with this server's recovery phrase.
+    /// </summary>
     private static async Task<int> RestoreObjectsAsync(ClusterLayout layout, string file, DateTimeOffset? at, string only,
         TimeProvider time, TextWriter output, TextReader input)
     {
@@ -127,7 +131,7 @@ internal static class RestoreCommand
         string folder = Path.Combine(layout.DataDir, "restore-aside");
         if (Directory.Exists(folder))
         {
-            Directory.Delete(folder, recursive: true); // of a call that was cut off
+            Directory.Delete(folder, recursive: true); // left by an interrupted restore
         }
 
         try
@@ -136,7 +140,7 @@ internal static class RestoreCommand
                 : Phrase(output, input);
             await using AsideCluster aside =
                 await AsideCluster.OpenAsync(folder, Chosen(file, phrase, at), phrase, at, time, CancellationToken.None);
-            using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // a server has written it
+            using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // always in a server's ready file
             int made = await new ObjectRestore(aside.Client, present, output).RunAsync(words[0], words.ElementAtOrDefault(1) ?? "",
                 words.ElementAtOrDefault(2) ?? "", CancellationToken.None);
             output.WriteLine($"{CountedNoun.Of(made, "object")} restored, as of {aside.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z");
@@ -156,7 +160,7 @@ internal static class RestoreCommand
 
     private static string Phrase(TextWriter output, TextReader input) =>
         BackupPhrase.Parse(Environment.GetEnvironmentVariable(PhraseVariable) ?? Ask(output, input))
-            ?? throw new UpException("this is no recovery phrase: it has 32 letters and digits",
+            ?? throw new UpException("this is not a recovery phrase, which has 32 letters and digits",
                 "kapell backup phrase, on a server of the cluster, shows it");
 
     private static string Ask(TextWriter output, TextReader input)
