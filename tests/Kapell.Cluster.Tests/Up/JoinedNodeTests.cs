@@ -110,7 +110,7 @@ public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<Clus
             await cluster.Client.PatchAsync(Resources.Nodes, new ObjectKey("", "lost"), PatchKind.Merge, taken, None);
             await cluster.JumpAsync(TimeSpan.FromSeconds(11));
             UpException lost = await Assert.ThrowsAsync<UpException>(() => waiting);
-            Assert.Contains("another machine runs node lost since this one was silent", lost.Message, StringComparison.Ordinal);
+            Assert.Contains("another machine runs node lost since this one was unreachable", lost.Message, StringComparison.Ordinal);
             Assert.False(_machine!.HasStopped);
         }
 

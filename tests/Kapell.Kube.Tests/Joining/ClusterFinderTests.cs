@@ -58,9 +58,9 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     [InlineData("abcdef", "", "form ID.SECRET")]
     [InlineData("zzzzzz.0123456789abcdef", "", "does not know token zzzzzz")]
     [InlineData("abcdef.0123456789abcdeX", "", "form ID.SECRET")]
-    [InlineData("abcdef.ffffffffffffffff", "", "secret half of token abcdef is not the one")]
-    [InlineData(Token, "sha256:12", "no hash of an authority")]
-    [InlineData(Token, "sha256:0000000000000000000000000000000000000000000000000000000000000000", "has another authority")]
+    [InlineData("abcdef.ffffffffffffffff", "", "secret of token abcdef does not match")]
+    [InlineData(Token, "sha256:12", "is not a CA hash")]
+    [InlineData(Token, "sha256:0000000000000000000000000000000000000000000000000000000000000000", "has another CA")]
     public async Task A_wrong_token_or_CA_hash_is_refused_with_the_reason(string token, string hash, string why)
     {
         await InviteAsync(Settings.ToJson());
@@ -71,7 +71,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     public async Task A_cluster_without_an_invitation_refuses_a_join()
     {
         UpException e = await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, ""));
-        Assert.Contains("invites nobody", e.Message, StringComparison.Ordinal);
+        Assert.Contains("has no open invitation", e.Message, StringComparison.Ordinal);
         Assert.Contains("run kapell invite", e.Message, StringComparison.Ordinal);
     }
 
@@ -79,7 +79,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     public async Task An_expired_token_is_refused_though_its_signature_is_still_published()
     {
         await InviteAsync(Settings.ToJson(), "2020-01-01T00:00:00Z");
-        Assert.Contains("its time is over", (await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, Hash))).Message,
+        Assert.Contains("it has expired", (await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, Hash))).Message,
             StringComparison.Ordinal);
     }
 
@@ -87,7 +87,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
     public async Task Settings_that_are_missing_are_not_guessed()
     {
         await InviteAsync("{}");
-        Assert.Contains("which addresses its nodes use", (await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, Hash))).Message,
+        Assert.Contains("no pod and service CIDRs", (await Assert.ThrowsAsync<UpException>(() => FindAsync(Token, Hash))).Message,
             StringComparison.Ordinal);
     }
 
@@ -111,7 +111,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
         Assert.Contains($"no API server answers at https://{silent.LocalEndPoint}:", e.Message, StringComparison.Ordinal);
         e = await Assert.ThrowsAsync<UpException>(
             () => ClusterFinder.FindAsync(new Uri("http://127.0.0.1:1"), Token, "", TimeProvider.System, None));
-        Assert.Contains("no address of an API server", e.Message, StringComparison.Ordinal);
+        Assert.Contains("not the https URL of an API server", e.Message, StringComparison.Ordinal);
     }
 
     private Task<ClusterFacts> FindAsync(string token, string hash) =>

@@ -90,7 +90,7 @@ public sealed class InvitationTests : IAsyncLifetime
     public async Task A_missing_bootstrap_signer_is_reported()
     {
         UpException e = await Assert.ThrowsAsync<UpException>(() => InviteAsync(Settings));
-        Assert.Contains("does not take its own invitation", e.Message, StringComparison.Ordinal);
+        Assert.Contains("does not accept the new token", e.Message, StringComparison.Ordinal);
         Assert.Contains("does not know token", e.Message, StringComparison.Ordinal);
     }
 

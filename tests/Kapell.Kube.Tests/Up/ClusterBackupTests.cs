@@ -40,7 +40,7 @@ public sealed class ClusterBackupTests
         Assert.Contains("damaged", FaultOf([.. whole[..Head], .. whole[(Head + FirstPiece)..]], Phrase), StringComparison.Ordinal);
         whole[^1] ^= 1;
         Assert.Contains("damaged", FaultOf(whole, Phrase), StringComparison.Ordinal);
-        Assert.Contains("no backup", FaultOf(Encoding.ASCII.GetBytes("something else that is long enough"), Phrase),
+        Assert.Contains("not a Kapell backup", FaultOf(Encoding.ASCII.GetBytes("something else that is long enough"), Phrase),
             StringComparison.Ordinal);
     }
 

@@ -46,6 +46,6 @@ public sealed class PodStoryTests
         string story = string.Join('\n', PodStory.Tell(pod, [warning], []));
         Assert.Contains("10:00:09  container a ended: its command was not found, exit code 127", story, StringComparison.Ordinal);
         Assert.Contains("BackOff (7 times): Back-off restarting failed container", story, StringComparison.Ordinal);
-        Assert.Contains("next: read what it said last: kubectl logs web -c a -n shop --previous", story, StringComparison.Ordinal);
+        Assert.Contains("next: read the log of its last run: kubectl logs web -c a -n shop --previous", story, StringComparison.Ordinal);
     }
 }
