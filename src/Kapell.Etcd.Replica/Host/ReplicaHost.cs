@@ -23,7 +23,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     private readonly TurnTaker _taker;
     private readonly ReplicaTurns _turns;
     private readonly LogWriter _log;
-    private readonly CheckpointTaker _checkpoints;
+    private readonly CheckpointScheduler _checkpoints;
     private readonly TickClock _clock;
     private readonly MaintenanceSteps _maintenance;
     private readonly TimeProvider _time;
@@ -48,7 +48,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         // The first ReadIndex context is random, so a late response from before a restart does not confirm a new read.
         _turns = new ReplicaTurns(_replica, _log, _transport, this, firstRead: prng.NextUInt64());
         Client = new ReplicaClient(_taker, settings.LearnersMax, prng);
-        _checkpoints = new CheckpointTaker(disk, settings.CheckpointDirectory, checkpointEntries, Shared, Times, _log, logger);
+        _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, Shared, Times, _log, logger);
         Hashes = new StoreHashes(Shared);
     }
 

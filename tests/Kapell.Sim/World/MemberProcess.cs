@@ -16,7 +16,7 @@ namespace Kapell.Sim.World;
 
 /// <summary>
 /// One life of a member: the product's replica, log, loader and receiver of checkpoints on a disk in memory, with the clock of the
-/// simulation in place of threads. What ReplicaHost, LogWriter and CheckpointTaker do beside <see cref="ReplicaTurns"/> is only when.
+/// simulation in place of threads. What ReplicaHost, LogWriter and CheckpointScheduler do beside <see cref="ReplicaTurns"/> is only when.
 /// </summary>
 internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
 {

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Hosting;
 
-public sealed class CheckpointTakerTests
+public sealed class CheckpointSchedulerTests
 {
     private const long Mega = 1 << 20;
 
@@ -17,5 +17,5 @@ public sealed class CheckpointTakerTests
     [InlineData(2048, 128)]
     [InlineData(4096, 256)]
     public void What_is_replayed_at_the_next_start_grows_with_the_store_and_each_write_is_written_few_times(long live, long between) =>
-        Assert.Equal(between * Mega, CheckpointTaker.BytesBetween(live * Mega));
+        Assert.Equal(between * Mega, CheckpointScheduler.BytesBetween(live * Mega));
 }

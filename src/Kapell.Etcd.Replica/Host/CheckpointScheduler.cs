@@ -14,7 +14,7 @@ namespace Kapell.Etcd.Replica.Host;
 /// Writes checkpoints in the background: the replica's turn only pins the store, then a pool thread reads it piece by piece. A checkpoint
 /// is due after enough entries and enough bytes, so its cost stays proportional to the writes.
 /// </summary>
-internal sealed class CheckpointTaker(
+internal sealed class CheckpointScheduler(
     IDisk disk, string directory, ulong entriesBetween, SharedStore shared, MemberTimes times, LogWriter log, ILogger logger) : IDisposable
 {
     private const int Kept = 2;
