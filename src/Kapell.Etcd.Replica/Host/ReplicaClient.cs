@@ -40,7 +40,7 @@ public sealed class ReplicaClient
         }
 
         Command command = new(Interlocked.Increment(ref _nextRequest), kind, request) { Caller = caller };
-        PromptAnswers.Outcome<ApplyOutcome> outcome = new(prompt ? _turns.Answers : null);
+        InlineContinuations.Outcome<ApplyOutcome> outcome = new(prompt ? _turns.Answers : null);
         Propose(new Proposal(command.Id, command.Encode(), outcome) { Command = command, Client = cancellation });
         return outcome.Task;
     }
@@ -55,7 +55,7 @@ public sealed class ReplicaClient
         ulong id = Interlocked.Increment(ref _nextRequest);
         ConfChange change = ConfChange.Of(kind, new MemberId(member),
             new MembershipContext(id, entry) { LearnersMax = LearnersMax }.Encode());
-        PromptAnswers.Outcome<ApplyOutcome> outcome = new(null);
+        InlineContinuations.Outcome<ApplyOutcome> outcome = new(null);
         Propose(new Proposal(id, change.Encode(), outcome) { Change = change, Client = cancellation });
         return outcome.Task;
     }
@@ -71,7 +71,7 @@ public sealed class ReplicaClient
             return Task.FromCanceled<EtcdError?>(cancellation);
         }
 
-        PromptAnswers.Outcome<EtcdError?> outcome = new(prompt ? _turns.Answers : null);
+        InlineContinuations.Outcome<EtcdError?> outcome = new(prompt ? _turns.Answers : null);
         _turns.Post(outcome);
         if (_turns.IsStopping)
         {
@@ -91,7 +91,7 @@ public sealed class ReplicaClient
             return Task.FromCanceled<LeaseRenewal>(cancellation);
         }
 
-        PromptAnswers.Outcome<LeaseRenewal> outcome = new(_turns.Answers);
+        InlineContinuations.Outcome<LeaseRenewal> outcome = new(_turns.Answers);
         _turns.Post(new Renewal(ids, outcome));
         if (_turns.IsStopping)
         {

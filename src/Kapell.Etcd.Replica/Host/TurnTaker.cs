@@ -47,7 +47,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     /// <summary>Completes with the exception that stopped the replica, or with null after <see cref="StopAsync"/>.</summary>
     public Task<Exception?> Ended => _ended.Task;
 
-    public PromptAnswers Answers { get; } = new();
+    public InlineContinuations Answers { get; } = new();
 
     public bool IsStopping => _stopping;
 

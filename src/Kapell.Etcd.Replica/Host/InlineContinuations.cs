@@ -7,7 +7,7 @@ namespace Kapell.Etcd.Replica.Host;
 /// Runs short continuations inline at the end of the replica's round, when no lock is held. Their responses then go out with the batch, and
 /// no other thread has to be woken.
 /// </summary>
-internal sealed class PromptAnswers
+internal sealed class InlineContinuations
 {
     private readonly List<IPrompt> _ready = []; // Used only by the thread that holds the turn.
     private int _owner;
@@ -50,7 +50,7 @@ internal sealed class PromptAnswers
     /// An outcome whose continuation runs inline: after the round if it is set within the turn, otherwise on the setting thread. If
     /// <paramref name="answers"/> is null, it runs on the thread pool.
     /// </summary>
-    public sealed class Outcome<T>(PromptAnswers? answers)
+    public sealed class Outcome<T>(InlineContinuations? answers)
         : TaskCompletionSource<T>(answers is null ? TaskCreationOptions.RunContinuationsAsynchronously : TaskCreationOptions.None),
             IOutcome<T>, IPrompt
     {
