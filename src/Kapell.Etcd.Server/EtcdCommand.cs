@@ -236,7 +236,7 @@ public static class EtcdCommand
         ServerLog.Closing(logger, options.Name, options.DataDirectory);
         if (!host.Ended.IsCompleted)
         {
-            await Handover.BeforeStoppingAsync(host.Shared, transport.IsConnected);
+            await LeadershipTransfer.BeforeStoppingAsync(host.Shared, transport.IsConnected);
         }
 
         await ending.CancelAsync();

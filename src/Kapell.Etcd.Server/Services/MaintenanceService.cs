@@ -160,7 +160,7 @@ internal sealed class MaintenanceService(
     public override async Task<MoveLeaderResponse> MoveLeader(MoveLeaderRequest request, ServerCallContext context)
     {
         await authenticator.RequireAdministratorAsync(context);
-        EtcdError? error = await Handover.ToAsync(shared, new Raft.MemberId(request.TargetID), context.CancellationToken);
+        EtcdError? error = await LeadershipTransfer.ToAsync(shared, new Raft.MemberId(request.TargetID), context.CancellationToken);
         return error is null ? new MoveLeaderResponse { Header = shared.Header.ToMessage(0) } : throw error.ToException();
     }
 

@@ -6,7 +6,7 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>Transfers leadership to another member.</summary>
-internal static class Handover
+internal static class LeadershipTransfer
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(ReplicaTurns.RequestMilliseconds);
     private static readonly TimeSpan PatienceAtTheEnd = TimeSpan.FromSeconds(1);
