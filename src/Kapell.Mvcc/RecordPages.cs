@@ -36,7 +36,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     private readonly List<nint> _pages = [];
     private readonly Stack<int> _freeSlots = new();
     private readonly Stack<nint> _spare = new();
-    private readonly PagesAhead? _ahead = beside == null ? null : new PagesAhead(beside);
+    private readonly PagePrefaulter? _ahead = beside == null ? null : new PagePrefaulter(beside);
     private Page* _current;
     private int _readyWanted = ReadyInService;
     private long _openBytes; // The total capacity of the pages in use.

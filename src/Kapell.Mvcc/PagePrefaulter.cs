@@ -8,7 +8,7 @@ namespace Kapell.Mvcc;
 /// stall all requests in a running store. A thread that finds no page ready faults one in itself instead of waiting.
 /// </summary>
 /// <param name="beside">Runs a task on another thread; the tasks are short, so they do not delay other work there.</param>
-internal sealed unsafe class PagesAhead(Func<Action, Task> beside)
+internal sealed unsafe class PagePrefaulter(Func<Action, Task> beside)
 {
     private const int SystemPageBytes = 4096;
 
