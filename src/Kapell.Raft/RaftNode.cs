@@ -153,7 +153,7 @@ public sealed class RaftNode
     /// <summary>Processes a message from another member.</summary>
     public StepResult Step(Message message)
     {
-        StepResult fate = MessageGate.Judge(_core, message);
+        StepResult fate = MessageValidator.Judge(_core, message);
         if (fate != StepResult.Taken || !TermGate(message))
         {
             return fate;
@@ -402,7 +402,7 @@ public sealed class RaftNode
 
         if (message.Term < _core.Term)
         {
-            MessageGate.AnswerOlderTerm(_core, message);
+            MessageValidator.AnswerOlderTerm(_core, message);
             return false;
         }
 

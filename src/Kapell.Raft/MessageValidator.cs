@@ -1,7 +1,7 @@
 namespace Kapell.Raft;
 
 /// <summary>Validates an incoming message before it can change any state.</summary>
-internal static class MessageGate
+internal static class MessageValidator
 {
     // More elections than a cluster can hold while a member is offline: a message with a larger jump in term is malformed.
     private const ulong TermLeapMax = 1UL << 32;
