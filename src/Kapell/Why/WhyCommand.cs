@@ -79,7 +79,7 @@ internal static class WhyCommand
             new ListOptions { FieldSelector = "involvedObject.uid=" + pod.Uid }, stopping);
         IReadOnlyList<NodeVerdict> nodes = pod.Spec.Text("nodeName").Length == 0 && !pod.IsDeleting
             ? await PlacementReport.OfAsync(client, pod, time, stopping) : [];
-        foreach (string line in PodStory.Tell(pod, events.Items, nodes))
+        foreach (string line in PodTimeline.Tell(pod, events.Items, nodes))
         {
             output.WriteLine(line);
         }

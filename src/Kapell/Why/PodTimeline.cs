@@ -6,7 +6,7 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Cli.Why;
 
 /// <summary>Formats a pod's timeline for <c>kapell why</c>, from the pod, its events and the scheduler's verdicts. Does no I/O.</summary>
-internal static class PodStory
+internal static class PodTimeline
 {
     private const int NodesShown = 10;
     private const int EventsShown = 5;

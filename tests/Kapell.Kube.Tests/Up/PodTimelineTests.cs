@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Up;
 
-public sealed class PodStoryTests
+public sealed class PodTimelineTests
 {
     [Fact]
     public void An_unscheduled_pod_shows_why_nodes_refuse_it()
@@ -15,7 +15,7 @@ public sealed class PodStoryTests
             spec: {containers: [{name: a}]}
             status: {phase: Pending}
             """);
-        string story = string.Join('\n', PodStory.Tell(pod, [],
+        string story = string.Join('\n', PodTimeline.Tell(pod, [],
         [
             new NodeVerdict("n2", "", [], [("NodeResourcesFit", 70), ("TaintToleration", 300)]),
             new NodeVerdict("n1", "NodeResourcesFit", ["Insufficient cpu"], []),
@@ -43,7 +43,7 @@ public sealed class PodStoryTests
             """);
         KubeObject warning = YamlObject.Of(
             """{type: Warning, reason: BackOff, message: Back-off restarting failed container, count: 7, lastTimestamp: "2026-01-01T10:01:00Z"}""");
-        string story = string.Join('\n', PodStory.Tell(pod, [warning], []));
+        string story = string.Join('\n', PodTimeline.Tell(pod, [warning], []));
         Assert.Contains("10:00:09  container a ended: its command was not found, exit code 127", story, StringComparison.Ordinal);
         Assert.Contains("BackOff (7 times): Back-off restarting failed container", story, StringComparison.Ordinal);
         Assert.Contains("next: read the log of its last run: kubectl logs web -c a -n shop --previous", story, StringComparison.Ordinal);
