@@ -461,7 +461,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     private async Task ClaimNodeAsync(string address, CancellationToken stopping)
     {
         using KubeClient client = new(Kubeconfig.LoadRestConfig(_layout.ConfFile("kubelet.kubeconfig")), time);
-        OwnNode node = new(options.NodeName, MachineSeat.Of(_layout), time);
+        OwnNode node = new(options.NodeName, NodeIdentity.Of(_layout), time);
         if (await node.IsTakenAsync(client, hasMovedOn: true, stopping))
         {
             throw new UpException($"the cluster has a node named {options.NodeName}, and another machine runs it",

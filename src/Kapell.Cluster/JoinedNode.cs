@@ -34,7 +34,7 @@ internal sealed class JoinedNode(
     private readonly ClusterLayout _layout = new(options.DataDir);
     private readonly RunningParts _parts = new(new ClusterLayout(options.DataDir), options.LogLevel, time, output);
     private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
-    private readonly OwnNode _node = new(options.NodeName, MachineSeat.Of(new ClusterLayout(options.DataDir)), time);
+    private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
     private InstanceLock? _lock;
     private IClusterNodes? _machine;
     private ClusterFacts? _cluster;

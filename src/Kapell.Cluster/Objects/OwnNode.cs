@@ -10,7 +10,7 @@ namespace Kapell.Cluster.Objects;
 /// The local Node object. An annotation records which machine runs the node, so that a second machine with the same name, such as a
 /// clone, is refused: both would run each pod, with the same IP address.
 /// </summary>
-/// <param name="machine">This machine's identity, from <see cref="MachineSeat.Of"/>.</param>
+/// <param name="machine">This machine's identity, from <see cref="NodeIdentity.Of"/>.</param>
 internal sealed class OwnNode(string name, string machine, TimeProvider time)
 {
     private const string Machine = "kapell.io/machine";
@@ -47,14 +47,14 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
     {
         if (await FindAsync(client, stopping) is not { } node || IsClaimed(node)
             || node.Condition("Ready").Text("status") is "" or "Unknown"
-            || (hasMovedOn && MachineSeat.IsSameMachine(node.Annotations.GetValueOrDefault(Machine, ""), machine)))
+            || (hasMovedOn && NodeIdentity.IsSameMachine(node.Annotations.GetValueOrDefault(Machine, ""), machine)))
         {
             return false;
         }
 
         // On the same machine the heartbeat's age shortens the wait, usually to nothing after a reboot. Another machine's clock may be
         // skewed, so its timestamp is not used.
-        bool isSameMachine = MachineSeat.IsSameMachine(node.Annotations.GetValueOrDefault(Machine, ""), machine);
+        bool isSameMachine = NodeIdentity.IsSameMachine(node.Annotations.GetValueOrDefault(Machine, ""), machine);
         string first = await BeatAsync(client, stopping);
         TimeSpan age = isSameMachine && KubeTime.TryParse(first, out DateTimeOffset beat) && time.GetUtcNow() > beat
             ? time.GetUtcNow() - beat : TimeSpan.Zero;

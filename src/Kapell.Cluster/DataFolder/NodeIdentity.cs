@@ -8,7 +8,7 @@ namespace Kapell.Cluster.DataFolder;
 /// Identifies where a node runs, by machine id, boot id, network namespace and data folder. A clone of the machine or a copy of the folder
 /// gets another identity.
 /// </summary>
-internal static class MachineSeat
+internal static class NodeIdentity
 {
     public static string Of(ClusterLayout layout)
     {
