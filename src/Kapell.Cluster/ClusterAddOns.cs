@@ -57,10 +57,10 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
     }
 
-    public async Task<string> StartStorageAsync(IReadOnlyList<NodeSeat> seats, CancellationToken stopping)
+    public async Task<string> StartStorageAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)
     {
         await server.EnsureAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
-        foreach (NodeSeat node in seats)
+        foreach (LocalNode node in seats)
         {
             parts.Start(PartOf(node, "local-path"), Components.LocalPath, () => plan().LocalPath(node), startsAgain: true);
         }
@@ -68,7 +68,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         return layout.Volumes;
     }
 
-    public async Task<string> StartSimulatedNodesAsync(IReadOnlyList<NodeSeat> seats, CancellationToken stopping)
+    public async Task<string> StartSimulatedNodesAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)
     {
         await server.EnsureAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
         parts.Start("simulated-nodes", Components.SimulatedNodes, () => plan().SimulatedNodes(), startsAgain: true);
@@ -83,5 +83,5 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
     }
 
     /// <summary>The name of a per-node component. All nodes but the first have the node's name as a suffix.</summary>
-    public string PartOf(NodeSeat node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
+    public string PartOf(LocalNode node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
 }

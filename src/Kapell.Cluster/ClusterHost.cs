@@ -125,7 +125,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
             await _parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
         }
 
-        foreach (NodeSeat node in nodes.Seats)
+        foreach (LocalNode node in nodes.Seats)
         {
             _parts.Start(addOns.PartOf(node, "kubelet"), node.Kubelet, () => _plan!.Kubelet(node));
         }
@@ -135,7 +135,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
             await _parts.StepAsync("storage class local-path", () => addOns.StartStorageAsync(nodes.Seats, stopping));
         }
 
-        foreach (NodeSeat node in nodes.Seats)
+        foreach (LocalNode node in nodes.Seats)
         {
             await _parts.StepAsync($"node {node.Name} Ready", () => Server.NodeReadyAsync(node.Name, stopping));
         }

@@ -122,7 +122,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         [$"--kubeconfig={Kubeconfig("story")}", $"--history-dir={layout.History}", $"--socket={layout.HistorySocket}",
             $"--servers-file={layout.ApiServersFile}"];
 
-    public IReadOnlyList<string> Kubelet(NodeSeat node) =>
+    public IReadOnlyList<string> Kubelet(LocalNode node) =>
     [
         $"--hostname-override={node.Name}", $"--node-ip={nodeAddress}", $"--container-runtime-endpoint=unix://{layout.ContainerdSocket}",
         .. node.Name == options.NodeName ? (string[])
@@ -198,7 +198,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> VirtualIp() =>
         [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--address={options.VirtualIp}", $"--identity={options.NodeName}"];
 
-    public IReadOnlyList<string> LocalPath(NodeSeat node) =>
+    public IReadOnlyList<string> LocalPath(LocalNode node) =>
         [$"--kubeconfig={Kubeconfig("local-path")}", $"--hostname-override={node.Name}", $"--volumes-dir={layout.Volumes}"];
 
     public IReadOnlyList<string> SimulatedNodes() =>

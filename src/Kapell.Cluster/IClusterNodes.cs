@@ -6,7 +6,7 @@ namespace Kapell.Cluster;
 internal interface IClusterNodes : IAsyncDisposable
 {
     /// <summary>The nodes that run in this process, possibly none. The first has the name and the kubelet port of the options.</summary>
-    IReadOnlyList<NodeSeat> Seats { get; }
+    IReadOnlyList<LocalNode> Seats { get; }
 
     /// <summary>The port of the local image registry; 0 without one.</summary>
     int MirrorPort { get; }

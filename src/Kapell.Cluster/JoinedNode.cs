@@ -308,7 +308,7 @@ internal sealed class JoinedNode(
 
     private void StartParts(ClusterOptions node, ComponentPlan plan)
     {
-        NodeSeat seat = _machine!.Seats[0]; // set by StartAsync
+        LocalNode seat = _machine!.Seats[0]; // set by StartAsync
         if (_machine.Gateway(plan.PodRange) is not null)
         {
             if (node.Runs("dns"))

@@ -13,7 +13,7 @@ internal sealed class SimulatedNodes(IReadOnlyList<int> ports, SimulationRules r
 {
     private const string PodNetwork = "10.200.0.0/16";
 
-    public IReadOnlyList<NodeSeat> Seats { get; } = [.. ports.Select((port, i) => Seat(i, port, rules, time))];
+    public IReadOnlyList<LocalNode> Seats { get; } = [.. ports.Select((port, i) => Seat(i, port, rules, time))];
 
     public int MirrorPort => 0;
 
@@ -31,16 +31,16 @@ internal sealed class SimulatedNodes(IReadOnlyList<int> ports, SimulationRules r
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    private static NodeSeat Seat(int index, int port, SimulationRules rules, TimeProvider time) => Platform.IsLinux
+    private static LocalNode Seat(int index, int port, SimulationRules rules, TimeProvider time) => Platform.IsLinux
         ? KubeletSeat(index, port, rules, time)
-        : new NodeSeat(NameOf(index), port,
+        : new LocalNode(NameOf(index), port,
             (args, clock, seed, logs, output, stopping) => LoneNode.RunAsync(args, rules, clock, seed, logs, output, stopping), []);
 
     [SupportedOSPlatform("linux")]
-    private static NodeSeat KubeletSeat(int index, int port, SimulationRules rules, TimeProvider time)
+    private static LocalNode KubeletSeat(int index, int port, SimulationRules rules, TimeProvider time)
     {
         SimulatedNode node = new(rules, IPNetwork.Parse($"10.200.{index}.0/24"), time);
-        return new NodeSeat(NameOf(index), port,
+        return new LocalNode(NameOf(index), port,
             (args, clock, seed, logs, output, stopping) => KubeletCommand.RunAsync(args, node, clock, seed, logs, output, stopping), []);
     }
 }

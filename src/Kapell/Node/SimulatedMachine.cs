@@ -9,7 +9,7 @@ internal sealed class SimulatedMachine(ClusterOptions options) : IClusterNodes
 {
     private const string PodNetwork = "10.244.0.0/16";
 
-    public IReadOnlyList<NodeSeat> Seats =>
+    public IReadOnlyList<LocalNode> Seats =>
         [new(options.NodeName, options.KubeletPort,
             static (args, time, seed, logs, output,
                 stopping) => LoneNode.RunAsync(args, new SimulationRules(), time, seed, logs, output, stopping), [])];

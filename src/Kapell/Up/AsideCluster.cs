@@ -55,7 +55,7 @@ internal sealed class AsideCluster : IAsyncDisposable
 
     internal sealed class NoNodes : IClusterNodes
     {
-        public IReadOnlyList<NodeSeat> Seats => [];
+        public IReadOnlyList<LocalNode> Seats => [];
 
         public int MirrorPort => 0;
 

@@ -31,7 +31,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     private bool _hasNetwork; // the network was set up or adopted by this process
     private NodePrograms? _programs;
 
-    public IReadOnlyList<NodeSeat> Seats =>
+    public IReadOnlyList<LocalNode> Seats =>
         [new(options.NodeName, options.KubeletPort, Components.Kubelet,
             [$"--resolv-conf={MachinePaths.ResolverFile()}",
                 .. MachinePaths.LogsOf(layout) is { } logs ? (string[])[$"--pod-logs-dir={logs}"] : []])];

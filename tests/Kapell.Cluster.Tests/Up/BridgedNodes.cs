@@ -16,7 +16,7 @@ internal sealed class BridgedNodes(ClusterOptions options, TimeProvider time) : 
 
     public StoreRoom Room { get; set; } = new("/data", 50L << 30, 100L << 30);
 
-    public IReadOnlyList<NodeSeat> Seats => [_nodes.Seats[0] with { Name = options.NodeName }];
+    public IReadOnlyList<LocalNode> Seats => [_nodes.Seats[0] with { Name = options.NodeName }];
 
     public int MirrorPort => 0;
 

@@ -202,7 +202,7 @@ public sealed class JoinedNodeTests(ClusterFixture cluster) : IClassFixture<Clus
     {
         private readonly SimulatedNode _node = new(new SimulationRules(), IPNetwork.Parse("10.200.9.0/24"), time);
 
-        public IReadOnlyList<NodeSeat> Seats =>
+        public IReadOnlyList<LocalNode> Seats =>
             [new(options.NodeName, options.KubeletPort,
                 (args, clock, seed, logs, output, stopping) => KubeletCommand.RunAsync(args, _node, clock, seed, logs, output, stopping),
                 [])];
