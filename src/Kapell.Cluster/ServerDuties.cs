@@ -45,7 +45,7 @@ internal sealed class ServerDuties : IAsyncDisposable
             AnnounceAsync(layout, options, peerUrl, say, time, _ending.Token),
             answersBroadcasts ? new ServerAnswers(layout, options.SecurePort, () => new ServerNotice(options.NodeName,
                 $"{new Uri(peerUrl()).Host}:{options.SecurePort}", peerUrl()), time).RunAsync(say, _ending.Token) : Task.CompletedTask,
-            new ServerDoor(layout, () => Connect(layout, options.SecurePort, time), time, say, async () =>
+            new ServerAdmission(layout, () => Connect(layout, options.SecurePort, time), time, say, async () =>
             {
                 await MarkMachineAsync();
                 await _admitted.Writer.WriteAsync(true);

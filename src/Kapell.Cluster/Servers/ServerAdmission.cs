@@ -10,7 +10,7 @@ namespace Kapell.Cluster.Servers;
 /// Runs on every server: gives the cluster's keys to machines that were invited as servers. See <see cref="ServerInvitation"/>.
 /// </summary>
 /// <param name="admitting">Called before a machine gets the keys.</param>
-internal sealed class ServerDoor(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Func<string, Task> say,
+internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Func<string, Task> say,
     Func<Task> admitting)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
