@@ -258,7 +258,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     /// <summary>Performs this server's next step of a key rotation.</summary>
     private async Task<bool> FollowKeysAsync()
     {
-        if (await _keys.FollowAsync(CancellationToken.None) is not (KeyExchange exchange, KeyStep step))
+        if (await _keys.FollowAsync(CancellationToken.None) is not (RotationState exchange, KeyStep step))
         {
             return _keys.IsActive;
         }

@@ -15,7 +15,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
 {
     private readonly NextKeys _keys = new(layout, time, durable);
     private readonly MemberFiles _members = new(layout);
-    private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, KeyExchange.Prefix, time);
+    private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, RotationState.Prefix, time);
 
     private string? _taken; // the mark of the step for which this process has restarted its parts
 
@@ -23,7 +23,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
 
     /// <summary>Applies the next step to the key files, if the rotation has assigned one to this server.</summary>
     /// <returns>The step, or null for none. The caller must then restart the components and call <see cref="DoneAsync"/>.</returns>
-    public async Task<(KeyExchange Exchange, KeyStep Step)?> FollowAsync(CancellationToken stopping)
+    public async Task<(RotationState Exchange, KeyStep Step)?> FollowAsync(CancellationToken stopping)
     {
         IReadOnlyDictionary<string, StoreNote> notes;
         try
@@ -42,7 +42,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
             return null;
         }
 
-        KeyExchange exchange = KeyExchange.Parse(note.Text);
+        RotationState exchange = RotationState.Parse(note.Text);
         if (_keys.Id != exchange.Id)
         {
             await GetAsync(exchange, notes, stopping);
@@ -51,7 +51,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
 
         await GiveAsync(exchange, notes, stopping);
         KeyStep wanted = exchange.Steps.GetValueOrDefault(server);
-        if (wanted == KeyStep.None || notes.GetValueOrDefault(KeyExchange.DoneBy(server))?.Text == exchange.Mark(wanted))
+        if (wanted == KeyStep.None || notes.GetValueOrDefault(RotationState.DoneBy(server))?.Text == exchange.Mark(wanted))
         {
             return null;
         }
@@ -80,12 +80,12 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
     /// Reports a completed step in etcd. If the write fails, only the write is retried: a single voter that restarted for each attempt
     /// might never be ready in time.
     /// </summary>
-    public async Task DoneAsync(KeyExchange exchange, KeyStep step, CancellationToken stopping)
+    public async Task DoneAsync(RotationState exchange, KeyStep step, CancellationToken stopping)
     {
         _taken = exchange.Mark(step);
         try
         {
-            await _notes.WriteAsync(KeyExchange.DoneBy(server), exchange.Mark(step), null, stopping);
+            await _notes.WriteAsync(RotationState.DoneBy(server), exchange.Mark(step), null, stopping);
         }
         catch (EtcdException)
         {
@@ -94,7 +94,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
     }
 
     /// <summary>Requests the new keys by publishing a public key, and decrypts the answer once it is there.</summary>
-    private async Task GetAsync(KeyExchange exchange, IReadOnlyDictionary<string, StoreNote> notes, CancellationToken stopping)
+    private async Task GetAsync(RotationState exchange, IReadOnlyDictionary<string, StoreNote> notes, CancellationToken stopping)
     {
         using ECDiffieHellman own = ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256);
         if (File.Exists(AskingKey))
@@ -108,24 +108,24 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
 
         try
         {
-            if (ValueOf(notes, KeyExchange.BoxFor(server), exchange) is { } box)
+            if (ValueOf(notes, RotationState.BoxFor(server), exchange) is { } box)
             {
                 _keys.Take(SealedBox.Open(Convert.FromBase64String(box), own, Encoding.ASCII.GetBytes(exchange.Id)));
                 File.Delete(AskingKey);
-                await _notes.DeleteAsync([KeyExchange.BoxFor(server), KeyExchange.AskedBy(server)], stopping);
+                await _notes.DeleteAsync([RotationState.BoxFor(server), RotationState.AskedBy(server)], stopping);
                 return;
             }
 
             string asked = $"{exchange.Id} {Convert.ToBase64String(own.PublicKey.ExportSubjectPublicKeyInfo())}";
-            if (notes.GetValueOrDefault(KeyExchange.AskedBy(server))?.Text != asked)
+            if (notes.GetValueOrDefault(RotationState.AskedBy(server))?.Text != asked)
             {
-                await _notes.WriteAsync(KeyExchange.AskedBy(server), asked, null, stopping);
+                await _notes.WriteAsync(RotationState.AskedBy(server), asked, null, stopping);
             }
         }
         catch (Exception e) when (e is CryptographicException or FormatException or JsonException)
         {
             File.Delete(AskingKey); // the box is for an earlier key: request again with a new one
-            await _notes.DeleteAsync([KeyExchange.BoxFor(server)], stopping);
+            await _notes.DeleteAsync([RotationState.BoxFor(server)], stopping);
         }
         catch (EtcdException)
         {
@@ -137,12 +137,12 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
     /// Encrypts the new keys to each server that requests them. Only current members qualify: a removed server can still read etcd until
     /// the rotation completes.
     /// </summary>
-    private async Task GiveAsync(KeyExchange exchange, IReadOnlyDictionary<string, StoreNote> notes, CancellationToken stopping)
+    private async Task GiveAsync(RotationState exchange, IReadOnlyDictionary<string, StoreNote> notes, CancellationToken stopping)
     {
         foreach (string other in _members.KnownServers.Select(static s => s.Name).Where(n => n != server))
         {
-            if (ValueOf(notes, KeyExchange.AskedBy(other), exchange) is not { } asked
-                || ValueOf(notes, KeyExchange.BoxFor(other), exchange) is not null)
+            if (ValueOf(notes, RotationState.AskedBy(other), exchange) is not { } asked
+                || ValueOf(notes, RotationState.BoxFor(other), exchange) is not null)
             {
                 continue;
             }
@@ -152,7 +152,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
                 using ECDiffieHellman recipient = ECDiffieHellman.Create();
                 recipient.ImportSubjectPublicKeyInfo(Convert.FromBase64String(asked), out _);
                 byte[] box = SealedBox.Seal(_keys.ToJson(), recipient.PublicKey, Encoding.ASCII.GetBytes(exchange.Id));
-                await _notes.WriteAsync(KeyExchange.BoxFor(other), $"{exchange.Id} {Convert.ToBase64String(box)}", null, stopping);
+                await _notes.WriteAsync(RotationState.BoxFor(other), $"{exchange.Id} {Convert.ToBase64String(box)}", null, stopping);
             }
             catch (Exception e) when (e is CryptographicException or FormatException or EtcdException)
             {
@@ -162,7 +162,7 @@ internal sealed class KeyFollower(ClusterLayout layout, string server, int etcdP
     }
 
     /// <summary>A note's text after the rotation's id; null if the note is missing or belongs to another rotation.</summary>
-    private static string? ValueOf(IReadOnlyDictionary<string, StoreNote> notes, string name, KeyExchange exchange) =>
+    private static string? ValueOf(IReadOnlyDictionary<string, StoreNote> notes, string name, RotationState exchange) =>
         notes.TryGetValue(name, out StoreNote? note) && note.Text.StartsWith(exchange.Id + " ", StringComparison.Ordinal)
             ? note.Text[(exchange.Id.Length + 1)..] : null;
 }

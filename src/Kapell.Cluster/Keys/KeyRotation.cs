@@ -22,7 +22,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     private static readonly TimeSpan ServerMax = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan NodesMax = TimeSpan.FromMinutes(2);
     private readonly StoreMembers _members = new(layout, etcdPort, time);
-    private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, KeyExchange.Prefix, time);
+    private readonly StoreNotes _notes = new(new StoreMembers(layout, etcdPort, time), etcdPort, RotationState.Prefix, time);
 
     /// <param name="mustFinish">True to retire the old keys even if pods or nodes may still use them.</param>
     /// <returns>False if the old keys stay trusted for pods or nodes, which were printed.</returns>
@@ -30,7 +30,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     public async Task<bool> RunAsync(bool mustFinish, CancellationToken stopping)
     {
         await UntilWellAsync(stopping);
-        KeyExchange exchange = await OpenAsync(stopping);
+        RotationState exchange = await OpenAsync(stopping);
         exchange = await ServersAsync(exchange, KeyStep.Trust, stopping);
         (exchange, _) = await NodesAsync(exchange, KeyStep.Trust, stopping);
         exchange = await ServersAsync(exchange, KeyStep.Use, stopping);
@@ -56,9 +56,9 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         string? removed = await RetryAsync(async t =>
         {
             IReadOnlyDictionary<string, StoreNote> notes = await _notes.ReadAsync(isFresh: true, t);
-            bool isOutdated = exchange.IsOutdatedBy(notes.GetValueOrDefault(KeyExchange.Due));
-            await _notes.DeleteAsync(notes.Keys.Where(n => !(isOutdated && n == KeyExchange.Due)), t);
-            return isOutdated ? notes[KeyExchange.Due].Text : null;
+            bool isOutdated = exchange.IsOutdatedBy(notes.GetValueOrDefault(RotationState.Due));
+            await _notes.DeleteAsync(notes.Keys.Where(n => !(isOutdated && n == RotationState.Due)), t);
+            return isOutdated ? notes[RotationState.Due].Text : null;
         }, stopping);
         if (removed is not null)
         {
@@ -78,8 +78,8 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         {
             IReadOnlyDictionary<string, StoreNote> all = await notes.ReadAsync(isFresh: false, stopping);
             return !all.TryGetValue("", out StoreNote? note)
-                ? all.TryGetValue(KeyExchange.Due, out StoreNote? due) ? $"{due.Text} was removed and knew the cluster's keys" : null
-                : KeyExchange.Parse(note.Text).UsedSince is { } since
+                ? all.TryGetValue(RotationState.Due, out StoreNote? due) ? $"{due.Text} was removed and knew the cluster's keys" : null
+                : RotationState.Parse(note.Text).UsedSince is { } since
                 ? $"the former keys are still accepted; the new ones are in use since {since.UtcDateTime:yyyy-MM-dd HH:mm}Z"
                 : "a key rotation is not complete";
         }
@@ -112,13 +112,13 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     /// Returns the rotation under way, or begins one. A rotation whose keys this server lacks is replaced, if no server has completed a
     /// step of it: nothing has changed until then.
     /// </summary>
-    private Task<KeyExchange> OpenAsync(CancellationToken stopping) => RetryAsync(async t =>
+    private Task<RotationState> OpenAsync(CancellationToken stopping) => RetryAsync(async t =>
     {
         IReadOnlyDictionary<string, StoreNote> notes = await _notes.ReadAsync(isFresh: true, t);
         StoreNote? note = notes.GetValueOrDefault("");
         NextKeys keys = new(layout, time);
-        if (note is not null && KeyExchange.Parse(note.Text) is var under
-            && (keys.Id == under.Id || notes.Any(n => n.Key.StartsWith(KeyExchange.DoneBy(""), StringComparison.Ordinal)
+        if (note is not null && RotationState.Parse(note.Text) is var under
+            && (keys.Id == under.Id || notes.Any(n => n.Key.StartsWith(RotationState.DoneBy(""), StringComparison.Ordinal)
                 && n.Value.Text.StartsWith(under.Id, StringComparison.Ordinal))))
         {
             output.WriteLine("resuming the key rotation that was begun earlier");
@@ -126,17 +126,17 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         }
 
         string id = RandomNumberGenerator.GetHexString(8, lowercase: true);
-        KeyExchange fresh = new(id, new Dictionary<string, KeyStep>(), null, KeyStep.None)
+        RotationState fresh = new(id, new Dictionary<string, KeyStep>(), null, KeyStep.None)
         {
-            DueRevision = notes.GetValueOrDefault(KeyExchange.Due)?.Revision ?? 0,
+            DueRevision = notes.GetValueOrDefault(RotationState.Due)?.Revision ?? 0,
         };
-        keys.Make(fresh.Id, notes.ContainsKey(KeyExchange.Due) ? BackupPhrase.New() : ""); // a removed server knew the phrase too
+        keys.Make(fresh.Id, notes.ContainsKey(RotationState.Due) ? BackupPhrase.New() : ""); // a removed server knew the phrase too
         return await _notes.WriteAsync("", fresh.ToString(), note?.Revision ?? 0, t) ? fresh
             : throw new UpException("another command has just begun a key rotation", Again);
     }, stopping);
 
     /// <summary>Has the servers perform a step one at a time. The etcd leader goes last, so that leadership changes only once.</summary>
-    private async Task<KeyExchange> ServersAsync(KeyExchange exchange, KeyStep step, CancellationToken stopping)
+    private async Task<RotationState> ServersAsync(RotationState exchange, KeyStep step, CancellationToken stopping)
     {
         ServerReport report = await UntilWellAsync(stopping);
         ServerFacts[] behind =
@@ -172,12 +172,12 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
         return exchange;
     }
 
-    private async Task UntilDoneAsync(KeyExchange exchange, string server, KeyStep step, CancellationToken stopping)
+    private async Task UntilDoneAsync(RotationState exchange, string server, KeyStep step, CancellationToken stopping)
     {
         for (long began = time.GetTimestamp(); ;)
         {
             string? done = await RetryAsync(
-                async t => (await _notes.ReadAsync(isFresh: true, t)).GetValueOrDefault(KeyExchange.DoneBy(server))?.Text, stopping);
+                async t => (await _notes.ReadAsync(isFresh: true, t)).GetValueOrDefault(RotationState.DoneBy(server))?.Text, stopping);
             if (exchange.HasTaken(done, step))
             {
                 return;
@@ -194,7 +194,7 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     }
 
     /// <returns>The rotation's state, and the nodes that missed the step because they are not Ready.</returns>
-    private async Task<(KeyExchange Exchange, IReadOnlyList<string> Away)> NodesAsync(KeyExchange exchange, KeyStep step,
+    private async Task<(RotationState Exchange, IReadOnlyList<string> Away)> NodesAsync(RotationState exchange, KeyStep step,
         CancellationToken stopping)
     {
         string mark = exchange.Mark(step);
@@ -231,10 +231,10 @@ internal sealed class KeyRotation(ClusterLayout layout, int etcdPort, int secure
     private Task<ServerReport> UntilWellAsync(CancellationToken stopping) =>
         new ServerHealth(layout, _members, securePort, time).UntilWellAsync("keys are rotated", stopping);
 
-    private Task<KeyExchange> WriteAsync(KeyExchange exchange, CancellationToken stopping) => RetryAsync(async t =>
+    private Task<RotationState> WriteAsync(RotationState exchange, CancellationToken stopping) => RetryAsync(async t =>
     {
         StoreNote? now = (await _notes.ReadAsync(isFresh: true, t)).GetValueOrDefault("");
-        return now is null || KeyExchange.Parse(now.Text).Id != exchange.Id
+        return now is null || RotationState.Parse(now.Text).Id != exchange.Id
             ? throw new UpException("another command has ended this key rotation", Again)
             : now.Text == exchange.ToString() || await _notes.WriteAsync("", exchange.ToString(), now.Revision, t) ? exchange
             : throw new UpException("another command is running the same key rotation",

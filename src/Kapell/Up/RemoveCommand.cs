@@ -45,21 +45,21 @@ internal static class RemoveCommand
 
         int etcdPort = (int)facts["etcdPort"]!; // always in a server's ready file
         StoreMembers members = new(layout, etcdPort, time);
-        StoreNotes notes = new(members, etcdPort, KeyExchange.Prefix, time);
+        StoreNotes notes = new(members, etcdPort, RotationState.Prefix, time);
         try
         {
             // Record first that a key rotation is due, so that a rerun after any later failure still rotates the keys.
             bool knowsKeys = !keep.Value && (await members.ReportAsync(stopping)).Servers.Any(s => s.Name == name);
             if (knowsKeys)
             {
-                await notes.WriteAsync(KeyExchange.Due, name, null, stopping);
+                await notes.WriteAsync(RotationState.Due, name, null, stopping);
             }
 
             using KubeClient client = ServerDuties.Connect(layout, (int)facts["securePort"]!, time);
             await new NodeRemoval(client, members, time, output).RunAsync(name, timeout.Value, stopping);
             if (knowsKeys)
             {
-                await notes.WriteAsync(KeyExchange.Due, name, null, stopping); // again: a concurrent rotation may have sent it new keys
+                await notes.WriteAsync(RotationState.Due, name, null, stopping); // again: a concurrent rotation may have sent it new keys
             }
         }
         catch (Exception e) when (e is RpcException or EtcdException)
@@ -68,7 +68,7 @@ internal static class RemoveCommand
                 "kapell status shows which servers are up; a majority of the remaining ones must be");
         }
 
-        if (!keep.Value && (await notes.ReadAsync(isFresh: true, stopping)).ContainsKey(KeyExchange.Due))
+        if (!keep.Value && (await notes.ReadAsync(isFresh: true, stopping)).ContainsKey(RotationState.Due))
         {
             output.WriteLine("A removed server knew the cluster's keys and the recovery phrase, so they are rotated now");
             await CertificatesCommand.RotateAsync(layout, facts, mustFinish: false, time, output, stopping);

@@ -113,7 +113,7 @@ internal static class StatusCommand
                 well = false;
             }
 
-            StoreNotes notes = new(members, etcdPort, KeyExchange.Prefix, TimeProvider.System);
+            StoreNotes notes = new(members, etcdPort, RotationState.Prefix, TimeProvider.System);
             Write(output, "keys", await KeyRotation.OpenWorkAsync(notes, CancellationToken.None) is { } due
                 ? [$"{due}\n  next: kapell certificates rotate-authority"] : []);
             FileInfo? newest = BackupKeeper.List(layout) is [{ } first, ..] ? first : null;

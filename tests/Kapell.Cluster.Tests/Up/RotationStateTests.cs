@@ -5,15 +5,15 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-public sealed class KeyExchangeTests
+public sealed class RotationStateTests
 {
-    private static readonly KeyExchange Exchange =
+    private static readonly RotationState Exchange =
         new("e1", new Dictionary<string, KeyStep> { ["one"] = KeyStep.Use }, DateTimeOffset.UnixEpoch, KeyStep.Trust);
 
     [Fact]
     public void A_key_exchange_survives_a_round_trip_through_the_store()
     {
-        KeyExchange read = KeyExchange.Parse(Exchange.ToString());
+        RotationState read = RotationState.Parse(Exchange.ToString());
         Assert.Equal(Exchange.ToString(), read.ToString());
         Assert.Equal((KeyStep.Use, DateTimeOffset.UnixEpoch, KeyStep.Trust), (read.Steps["one"], read.UsedSince, read.Told));
     }
@@ -21,7 +21,7 @@ public sealed class KeyExchangeTests
     [Fact]
     public void A_server_that_is_removed_after_the_keys_were_made_needs_another_exchange()
     {
-        KeyExchange afterRemoval = KeyExchange.Parse((Exchange with { DueRevision = 7 }).ToString());
+        RotationState afterRemoval = RotationState.Parse((Exchange with { DueRevision = 7 }).ToString());
         Assert.False(Exchange.IsOutdatedBy(null));
         Assert.True(Exchange.IsOutdatedBy(new StoreNote("two", 7)));
         Assert.False(afterRemoval.IsOutdatedBy(new StoreNote("two", 7)));

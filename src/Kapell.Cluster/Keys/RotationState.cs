@@ -13,7 +13,7 @@ namespace Kapell.Cluster.Keys;
 /// <param name="Steps">The step that each server is to perform, by server name.</param>
 /// <param name="UsedSince">The time since which all servers use the new keys; null before.</param>
 /// <param name="Told">The last step that was published to the worker nodes.</param>
-internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeyStep> Steps, DateTimeOffset? UsedSince, KeyStep Told)
+internal sealed record RotationState(string Id, IReadOnlyDictionary<string, KeyStep> Steps, DateTimeOffset? UsedSince, KeyStep Told)
 {
     /// <summary>The etcd key prefix of the rotation's notes. The state itself is stored under the bare prefix.</summary>
     public const string Prefix = "kapell.io/keys";
@@ -50,11 +50,11 @@ internal sealed record KeyExchange(string Id, IReadOnlyDictionary<string, KeySte
     }.ToJsonString();
 
     /// <exception cref="JsonException">The text is not valid JSON.</exception>
-    public static KeyExchange Parse(string json)
+    public static RotationState Parse(string json)
     {
         using JsonDocument document = JsonDocument.Parse(json);
         JsonElement root = document.RootElement;
-        return new KeyExchange(root.Text("id"),
+        return new RotationState(root.Text("id"),
             root.TextMap("steps").ToDictionary(static s => s.Key, static s => Enum.Parse<KeyStep>(s.Value), StringComparer.Ordinal),
             root.Text("usedSince") is { Length: > 0 } since ? DateTimeOffset.Parse(since, CultureInfo.InvariantCulture) : null,
             Enum.Parse<KeyStep>(root.Text("told"))) { DueRevision = root.Long("due") };
