@@ -37,7 +37,7 @@ internal static class BackupReplay
             new ClusterCertificates(options, layout, options.NodeIp, [], time).Ensure();
             ComponentPlan plan = new(options, layout, options.NodeIp, "", "");
             await StoreRestore.RunAsync(snapshot, layout.Etcd, Name, plan.PeerUrl);
-            await using RunningParts parts = new(layout, options.LogLevel, time, TextWriter.Null);
+            await using ComponentSupervisor parts = new(layout, options.LogLevel, time, TextWriter.Null);
             parts.Start("etcd", Components.Etcd, plan.Etcd);
             StoreMembers members = new(layout, options.EtcdPort, time);
             while (await members.OwnStatusAsync(CancellationToken.None) is not { Leader: not 0 })

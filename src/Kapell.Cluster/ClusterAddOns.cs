@@ -7,7 +7,7 @@ namespace Kapell.Cluster;
 
 /// <summary>Starts a server's add-ons (network, storage, simulated nodes), each after its RBAC rules and objects exist.</summary>
 /// <param name="plan">Returns the components' current flags.</param>
-internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout, RunningParts parts, ApiServerWait server,
+internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout, ComponentSupervisor parts, ApiServerWait server,
     Func<ComponentPlan> plan)
 {
     public async Task<string> StartNetworkAsync(string gateway, CancellationToken stopping)

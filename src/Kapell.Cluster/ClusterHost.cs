@@ -22,7 +22,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     private static readonly TimeSpan MajorityPatience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan WarnAgainAfter = TimeSpan.FromHours(1);
     private readonly ClusterLayout _layout = new(options.DataDir);
-    private readonly RunningParts _parts =
+    private readonly ComponentSupervisor _parts =
         new(new ClusterLayout(options.DataDir), options.LogLevel, time, output, options.LogCopies);
     private readonly ServerIdentity _identity = new(new ClusterLayout(options.DataDir), options, time);
     private readonly KeyFollower _keys = new(new ClusterLayout(options.DataDir), options.NodeName, options.EtcdPort, options.Durable, time);
@@ -171,7 +171,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
     public NextProgram? NextProgram { get; private set; }
 
     /// <summary>
-    /// Supervises the components (see <see cref="RunningParts.WaitAsync"/>). Also returns when an upgrade replaces this program.
+    /// Supervises the components (see <see cref="ComponentSupervisor.WaitAsync"/>). Also returns when an upgrade replaces this program.
     /// </summary>
     public async Task WaitAsync(CancellationToken stopping)
     {

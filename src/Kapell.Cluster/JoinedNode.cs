@@ -32,7 +32,7 @@ internal sealed class JoinedNode(
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan SeekEvery = TimeSpan.FromSeconds(5);
     private readonly ClusterLayout _layout = new(options.DataDir);
-    private readonly RunningParts _parts = new(new ClusterLayout(options.DataDir), options.LogLevel, time, output);
+    private readonly ComponentSupervisor _parts = new(new ClusterLayout(options.DataDir), options.LogLevel, time, output);
     private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
     private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
     private InstanceLock? _lock;
@@ -98,7 +98,7 @@ internal sealed class JoinedNode(
     public NextProgram? NextProgram { get; private set; }
 
     /// <summary>
-    /// Supervises the components (see <see cref="RunningParts.WaitAsync"/>). Also returns when an upgrade replaces this program.
+    /// Supervises the components (see <see cref="ComponentSupervisor.WaitAsync"/>). Also returns when an upgrade replaces this program.
     /// </summary>
     public async Task WaitAsync(CancellationToken stopping)
     {

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cluster;
 
 /// <summary>Starts the components of this process, supervises them, and stops them in reverse order.</summary>
-internal sealed class RunningParts(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output,
+internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output,
     ILoggerFactory? copies = null) : IAsyncDisposable
 {
     private static readonly TimeSpan RestartPause = TimeSpan.FromSeconds(1);

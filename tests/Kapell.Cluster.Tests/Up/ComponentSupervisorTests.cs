@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-public sealed class RunningPartsTests : IDisposable
+public sealed class ComponentSupervisorTests : IDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-parts-");
 
@@ -17,7 +17,7 @@ public sealed class RunningPartsTests : IDisposable
         FakeTimeProvider time = new();
         ClusterLayout layout = new(_folder.FullName);
         Directory.CreateDirectory(layout.Logs);
-        await using RunningParts parts = new(layout, LogLevel.Information, time, TextWriter.Null);
+        await using ComponentSupervisor parts = new(layout, LogLevel.Information, time, TextWriter.Null);
         parts.Start("scheduler", static (_, _, _, _, _, _) => Task.FromResult(1), static () => [], startsAgain: true);
         while (Record.Exception(parts.ThrowIfEnded) is null)
         {
