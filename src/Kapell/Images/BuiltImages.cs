@@ -8,7 +8,7 @@ internal static class BuiltImages
     public static async Task EnsureAsync(string folder, TextWriter output)
     {
         Directory.CreateDirectory(folder);
-        string own = StandInImages.FolderIn(folder);
+        string own = FallbackImages.FolderIn(folder);
         HashSet<string> there = [.. new ImageStore(folder, output.WriteLine).References,
             .. new ImageStore(own, output.WriteLine).References];
         if (ImageBuilder.References.All(there.Contains))

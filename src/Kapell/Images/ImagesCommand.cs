@@ -77,7 +77,7 @@ internal static class ImagesCommand
                     output, stopping);
                 return 0;
             case "list":
-                ImageStore images = new(folder, output.WriteLine), standIns = new(StandInImages.FolderIn(folder), output.WriteLine);
+                ImageStore images = new(folder, output.WriteLine), standIns = new(FallbackImages.FolderIn(folder), output.WriteLine);
                 foreach (string reference in images.References.Union(standIns.References).Order(StringComparer.Ordinal))
                 {
                     output.WriteLine(reference);

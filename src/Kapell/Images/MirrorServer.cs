@@ -13,7 +13,7 @@ namespace Kapell.Cli.Images;
 /// A read-only OCI registry on loopback (distribution-spec v1.0, pull only) over an <see cref="ImageStore"/>. containerd uses it as its
 /// first mirror, and passes the original registry in the query parameter <c>ns</c>.
 /// </summary>
-internal sealed class MirrorServer(ImageStore images, StandInImages standIns, int port, ILoggerFactory logs) : IAsyncDisposable
+internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, int port, ILoggerFactory logs) : IAsyncDisposable
 {
     /// <summary>The path at which <c>kapell status</c> reads which fallback images were served, and why.</summary>
     public const string StandInsPath = "/stand-ins";

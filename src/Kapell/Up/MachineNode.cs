@@ -70,10 +70,10 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
         ILogger log = _mirrorLogs.CreateLogger("images");
         ImageStore images = new(options.Images, message => Log.ImageArchive(log, message));
         _registries = options.Offline ? null : new RegistryProbe(new SocketsHttpHandler(), time);
-        StandInImages standIns = new(options.Images, _registries, message => Log.ImageArchive(log, message), SayStandIn);
+        FallbackImages standIns = new(options.Images, _registries, message => Log.ImageArchive(log, message), SayStandIn);
         if (!ImageBuilder.References.All(r => images.References.Contains(r) || standIns.References.Contains(r)))
         {
-            standIns.Building = _building = BuildImagesAsync(StandInImages.FolderIn(options.Images), log, stopping);
+            standIns.Building = _building = BuildImagesAsync(FallbackImages.FolderIn(options.Images), log, stopping);
         }
 
         _mirror = new MirrorServer(images, standIns, options.MirrorPort, _mirrorLogs);

@@ -207,7 +207,7 @@ internal static class StatusCommand
         output.WriteLine($"{"runtime",-8} {runtime}");
         output.WriteLine($"{"images",-8} http://127.0.0.1:{facts["mirrorPort"]} from "
             + $"{facts["images"]}{((bool)facts["offline"]! ? ", offline" : "")}");
-        foreach ((string image, string why) in await StandInImages.ReadAsync((int)facts["mirrorPort"]!, CancellationToken.None))
+        foreach ((string image, string why) in await FallbackImages.ReadAsync((int)facts["mirrorPort"]!, CancellationToken.None))
         {
             output.WriteLine($"{"",-8} {image} was built on this machine, because its registry did not answer ({why})");
         }

@@ -9,7 +9,7 @@ namespace Kapell.Cli.Images;
 /// </summary>
 /// <param name="registries">Null with <c>--offline</c>, which always uses the fallback images.</param>
 /// <param name="served">Called with the image and the reason when a fallback image is first served.</param>
-internal sealed class StandInImages(string folder, RegistryProbe? registries, Action<string> report, Action<string, string> served)
+internal sealed class FallbackImages(string folder, RegistryProbe? registries, Action<string> report, Action<string, string> served)
 {
     private static readonly TimeSpan BuildWait = TimeSpan.FromMinutes(1);
     private readonly ImageStore _images = new(FolderIn(folder), report);

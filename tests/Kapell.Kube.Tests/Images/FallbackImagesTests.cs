@@ -10,7 +10,7 @@ namespace Kapell.Kube.Tests.Images;
 /// <summary>
 /// Tests that locally built images replace a registry's only while the registry is unreachable. The test owns all sockets.
 /// </summary>
-public sealed class StandInImagesTests : IAsyncDisposable
+public sealed class FallbackImagesTests : IAsyncDisposable
 {
     private const string Nginx = "/v2/library/nginx/manifests/latest?ns=docker.io";
     private readonly string _folder = Directory.CreateTempSubdirectory("kapell-images-").FullName;
@@ -18,13 +18,13 @@ public sealed class StandInImagesTests : IAsyncDisposable
     private readonly FakeTimeProvider _time = new();
     private readonly List<string> _served = [];
     private readonly HttpClient _client = new();
-    private StandInImages? _standIns;
+    private FallbackImages? _standIns;
     private MirrorServer? _mirror;
 
-    public StandInImagesTests()
+    public FallbackImagesTests()
     {
-        Directory.CreateDirectory(StandInImages.FolderIn(_folder));
-        ImageArchive.Write(Path.Combine(StandInImages.FolderIn(_folder), "nginx.tar"), ImageBuilder.NginxReference, [],
+        Directory.CreateDirectory(FallbackImages.FolderIn(_folder));
+        ImageArchive.Write(Path.Combine(FallbackImages.FolderIn(_folder), "nginx.tar"), ImageBuilder.NginxReference, [],
             [LayerEntry.Text("a", "b")]);
         _registry.Start();
     }
@@ -46,7 +46,7 @@ public sealed class StandInImagesTests : IAsyncDisposable
         Assert.Equal(HttpStatusCode.OK, await AskAsync(Nginx));
         Assert.StartsWith(ImageBuilder.NginxReference, Assert.Single(_served), StringComparison.Ordinal);
         KeyValuePair<string, string> said = Assert.Single(
-            await StandInImages.ReadAsync(_mirror!.Port, TestContext.Current.CancellationToken));
+            await FallbackImages.ReadAsync(_mirror!.Port, TestContext.Current.CancellationToken));
         Assert.Equal(ImageBuilder.NginxReference, said.Key);
         Assert.Contains("refused", said.Value, StringComparison.OrdinalIgnoreCase);
     }
@@ -109,7 +109,7 @@ public sealed class StandInImagesTests : IAsyncDisposable
 
     private async Task StartAsync(HttpMessageHandler? registry)
     {
-        _standIns = new StandInImages(_folder, registry is null ? null : new RegistryProbe(registry, _time), Assert.Fail,
+        _standIns = new FallbackImages(_folder, registry is null ? null : new RegistryProbe(registry, _time), Assert.Fail,
             (image, why) => _served.Add($"{image} {why}"));
         _mirror = new MirrorServer(new ImageStore(_folder, Assert.Fail), _standIns, 0, NullLoggerFactory.Instance);
         await _mirror.StartAsync(TestContext.Current.CancellationToken);
