@@ -48,7 +48,7 @@ internal static class DownCommand
 
         if (Platform.IsLinux && !keep.Value)
         {
-            new NameStandby(layout).Stop();
+            new DnsStandby(layout).Stop();
             int stopped = await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
             output.WriteLine($"{CountedNoun.Of(stopped, "pod")} stopped");
         }

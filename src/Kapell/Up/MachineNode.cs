@@ -19,7 +19,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     /// <summary>How long the start waits for the fallback images if the Debian mirror is slow or unreachable.</summary>
     private static readonly TimeSpan BuildWait = TimeSpan.FromSeconds(30);
 
-    private readonly NameStandby _names = new(layout);
+    private readonly DnsStandby _names = new(layout);
     private MirrorServer? _mirror;
     private FileLogs? _mirrorLogs;
     private RegistryProbe? _registries;

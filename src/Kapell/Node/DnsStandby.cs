@@ -9,7 +9,7 @@ namespace Kapell.Cli.Node;
 /// pipe from this process. When the process exits in any way, the shell execs <c>kapell dns</c> with the cached names.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed class NameStandby(ClusterLayout layout)
+internal sealed class DnsStandby(ClusterLayout layout)
 {
     private const string Script = "read -r _; exec \"$0\" dns \"$@\"";
 
