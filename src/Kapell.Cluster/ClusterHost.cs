@@ -371,7 +371,7 @@ internal sealed class ClusterHost(ClusterOptions options, IClusterNodes nodes, T
 
     private async Task WarnOfDiskAsync()
     {
-        StoreRoom room = nodes.RoomOf(_layout);
+        DiskSpace room = nodes.RoomOf(_layout);
         if (!room.IsLow)
         {
             _warnedAt = null;

@@ -37,7 +37,7 @@ internal interface IClusterNodes : IAsyncDisposable
     Task StopPodsAsync() => Task.CompletedTask; // simulated pods end with their process
 
     /// <summary>The free space on etcd's disk.</summary>
-    StoreRoom RoomOf(ClusterLayout layout) => StoreRoom.Of(layout);
+    DiskSpace RoomOf(ClusterLayout layout) => DiskSpace.Of(layout);
 
     /// <summary>Background work that must finish before the first pod, such as preparing images; null without any.</summary>
     Task<string>? Later { get; }

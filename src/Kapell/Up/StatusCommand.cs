@@ -124,7 +124,7 @@ internal static class StatusCommand
                         "phrase"]]);
         }
 
-        StoreRoom room = StoreRoom.Of(layout);
+        DiskSpace room = DiskSpace.Of(layout);
         if (room.IsLow)
         {
             Write(output, "disk", [room.Warning]);

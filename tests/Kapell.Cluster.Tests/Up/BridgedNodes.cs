@@ -14,7 +14,7 @@ internal sealed class BridgedNodes(ClusterOptions options, TimeProvider time) : 
 
     public string MachineAddress { get; set; } = "127.0.0.1";
 
-    public StoreRoom Room { get; set; } = new("/data", 50L << 30, 100L << 30);
+    public DiskSpace Room { get; set; } = new("/data", 50L << 30, 100L << 30);
 
     public IReadOnlyList<LocalNode> Seats => [_nodes.Seats[0] with { Name = options.NodeName }];
 
@@ -28,7 +28,7 @@ internal sealed class BridgedNodes(ClusterOptions options, TimeProvider time) : 
 
     public string? Gateway(string podRange) => Cidr.Address(podRange, 1);
 
-    public StoreRoom RoomOf(ClusterLayout layout) => Room;
+    public DiskSpace RoomOf(ClusterLayout layout) => Room;
 
     public Task<string> StartAsync(string podRange, CancellationToken stopping)
     {

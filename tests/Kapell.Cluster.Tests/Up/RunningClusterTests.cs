@@ -33,7 +33,7 @@ public sealed class RunningClusterTests : IDisposable
         using CancellationTokenSource stop = new();
         Task waiting = host.WaitAsync(stop.Token);
 
-        nodes.Room = new StoreRoom("/data", 300L << 20, 100L << 30);
+        nodes.Room = new DiskSpace("/data", 300L << 20, 100L << 30);
         await UntilAsync(layout, options, "/api/v1/namespaces/default/events",
             static e => e["items"]!.AsArray().Any(static i => (string?)i!["reason"] == "StoreDiskLow"));
         Assert.Contains("has 300 MiB left", said.ToString(), StringComparison.Ordinal);

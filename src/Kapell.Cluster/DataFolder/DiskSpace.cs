@@ -1,7 +1,7 @@
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>The free space on etcd's disk. When the disk is full, etcd accepts no new objects.</summary>
-internal sealed record StoreRoom(string Folder, long FreeBytes, long TotalBytes)
+internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
 {
     private const long LowMin = 512L << 20;
     private const long LowMax = 5L << 30;
@@ -17,9 +17,9 @@ internal sealed record StoreRoom(string Folder, long FreeBytes, long TotalBytes)
         $"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, the cluster takes no new objects. "
         + "Make room there: kubectl delete what is not needed, or enlarge the disk";
 
-    public static StoreRoom Of(ClusterLayout layout)
+    public static DiskSpace Of(ClusterLayout layout)
     {
         DriveInfo drive = new(layout.DataDir);
-        return new StoreRoom(layout.DataDir, drive.AvailableFreeSpace, drive.TotalSize);
+        return new DiskSpace(layout.DataDir, drive.AvailableFreeSpace, drive.TotalSize);
     }
 }
