@@ -31,7 +31,7 @@ internal sealed class PodNetwork(ClusterLayout layout, PodRangeBook book, Func<i
                 .ToArray())
         {
             if (others.All(o => o.Cluster.Bridge != name || InstanceLock.Holder(o.Cluster) is null)
-                && await LeftBridge.TryRemoveAsync(name, address, stopping))
+                && await OrphanedBridge.TryRemoveAsync(name, address, stopping))
             {
                 foreign = [.. foreign.Where(f => f.Name != name)];
             }

@@ -7,7 +7,7 @@ namespace Kapell.Cli.Node;
 /// Removes the orphaned bridge of a cluster that ended without <c>kapell down</c>, whose folder may be deleted. The bridge would block its
 /// CIDR for every other cluster.
 /// </summary>
-internal static class LeftBridge
+internal static class OrphanedBridge
 {
     /// <returns>False if the bridge is in use: a pod is attached, or a process such as a DNS server listens on its address.</returns>
     public static async Task<bool> TryRemoveAsync(string name, IPAddress address, CancellationToken stopping)
