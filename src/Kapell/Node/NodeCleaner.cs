@@ -39,8 +39,8 @@ internal static partial class NodeCleaner
 
         await RemoveNetworkAsync(layout, output, stopping);
         MachinePaths.Unlink(layout);
-        bool last = !Directory.Exists(PodRangeBook.DefaultFolder)
-            || new PodRangeBook(PodRangeBook.DefaultFolder).Others(layout).All(o => InstanceLock.Holder(o.Cluster) is null);
+        bool last = !Directory.Exists(PodCidrFiles.DefaultFolder)
+            || new PodCidrFiles(PodCidrFiles.DefaultFolder).Others(layout).All(o => InstanceLock.Holder(o.Cluster) is null);
         NodeCleanup.RemoveCgroups(layout.Kubelet, last);
         return Math.Max(pods, shims);
     }

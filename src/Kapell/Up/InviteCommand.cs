@@ -111,7 +111,7 @@ internal static class InviteCommand
     }
 
     private static NodeSettings Settings(ClusterLayout layout, JsonNode facts) =>
-        facts["serviceCidr"] is { } services && PodRangeBook.Kept(layout) is { Length: > 0 } pods
+        facts["serviceCidr"] is { } services && PodCidrFiles.Kept(layout) is { Length: > 0 } pods
         ? new NodeSettings
         {
             // The list of disabled components has no null entries.

@@ -41,7 +41,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     public Task<string>? Later { get; private set; }
 
     public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) =>
-        new PodNetwork(layout, new PodRangeBook(PodRangeBook.DefaultFolder), NodeIdentity.SharesNetwork, time)
+        new PodNetwork(layout, new PodCidrFiles(PodCidrFiles.DefaultFolder), NodeIdentity.SharesNetwork, time)
             .ChooseAsync(wanted, stopping);
 
     public string Address(string podRange) => options.NodeIp.Length > 0 ? options.NodeIp

@@ -11,7 +11,7 @@ namespace Kapell.Cli.Up;
 /// same route, and one cluster's pods would be unreachable.
 /// </summary>
 /// <param name="sharesNetwork">Whether a process is in this one's network namespace. Clusters in different ones may share a range.</param>
-internal sealed class PodNetwork(ClusterLayout layout, PodRangeBook book, Func<int, bool> sharesNetwork, TimeProvider time)
+internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<int, bool> sharesNetwork, TimeProvider time)
 {
     private const int First = 244;
     private const int Last = 254;
@@ -21,7 +21,7 @@ internal sealed class PodNetwork(ClusterLayout layout, PodRangeBook book, Func<i
     public async Task<string> ChooseAsync(string wanted, CancellationToken stopping)
     {
         using IDisposable alone = await book.LockAsync(time, stopping);
-        string kept = PodRangeBook.Kept(layout) is { Length: > 0 } before ? before : Directory.Exists(layout.Etcd) ? Default(First) : "";
+        string kept = PodCidrFiles.Kept(layout) is { Length: > 0 } before ? before : Directory.Exists(layout.Etcd) ? Default(First) : "";
         string chosen = wanted.Length > 0 ? wanted : kept;
         IReadOnlyList<(string Range, ClusterLayout Cluster)> others = book.Others(layout);
         (string Name, IPAddress Address,

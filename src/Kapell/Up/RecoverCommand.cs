@@ -31,7 +31,7 @@ internal static class RecoverCommand
 
         ClusterLayout layout = new(dataDir.Value);
         UpOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!; // null only for --help
-        string host = new MachineNode(options.Cluster, false, layout, time, output).Address(PodRangeBook.Kept(layout));
+        string host = new MachineNode(options.Cluster, false, layout, time, output).Address(PodCidrFiles.Kept(layout));
         string peerUrl = $"https://{host}:{options.Cluster.EtcdPeerPort}";
         Recovery recovery = new(layout, options.Cluster, peerUrl, time);
         string[] silent = [.. (await recovery.LostAsync(CancellationToken.None)).Order(StringComparer.Ordinal)];

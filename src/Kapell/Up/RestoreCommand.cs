@@ -89,7 +89,7 @@ internal static class RestoreCommand
                 await BackupReplay.RunAsync(snapshot, changes, time);
                 ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
                 string host = new MachineNode(options, false, layout, time, output).Address(
-                    Cluster.Objects.Cidr.FirstNodeRange(PodRangeBook.Kept(layout)));
+                    Cluster.Objects.Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
                 await StoreRestore.RunAsync(snapshot, layout.Etcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
             });
             ClusterEpoch epoch = StoreRestore.BeginEpoch(layout);

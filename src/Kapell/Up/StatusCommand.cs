@@ -212,7 +212,7 @@ internal static class StatusCommand
             output.WriteLine($"{"",-8} {image} was built on this machine, because its registry did not answer ({why})");
         }
 
-        string podRange = PodRangeBook.Kept(layout) is { Length: > 0 } kept ? kept : "0.0.0.0/32";
+        string podRange = PodCidrFiles.Kept(layout) is { Length: > 0 } kept ? kept : "0.0.0.0/32";
         IReadOnlyList<string> keptBack = Environment.IsPrivilegedProcess
             ? await Firewall.OpenAsync(layout, podRange, mend: false, CancellationToken.None) : [];
         foreach (string fault in keptBack)

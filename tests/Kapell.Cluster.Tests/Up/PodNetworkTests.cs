@@ -49,6 +49,6 @@ public sealed class PodNetworkTests : IDisposable
     private ClusterLayout Layout(string name) => new(Path.Combine(_folder.FullName, name));
 
     private Task<string> ChooseAsync(string name, string wanted = "", Func<int, bool>? sharesNetwork = null) =>
-        new PodNetwork(Layout(name), new PodRangeBook(Path.Combine(_folder.FullName, "book")), sharesNetwork ?? NodeIdentity.SharesNetwork,
+        new PodNetwork(Layout(name), new PodCidrFiles(Path.Combine(_folder.FullName, "book")), sharesNetwork ?? NodeIdentity.SharesNetwork,
             TimeProvider.System).ChooseAsync(wanted, TestContext.Current.CancellationToken);
 }

@@ -6,7 +6,7 @@ namespace Kapell.Cli.Node;
 /// The registry of the cluster CIDRs on this machine, with one file per cluster, running or not. An entry is valid while the cluster's own
 /// folder has the same CIDR.
 /// </summary>
-internal sealed class PodRangeBook(string folder)
+internal sealed class PodCidrFiles(string folder)
 {
     public static string DefaultFolder => Path.Combine(ClusterLayout.ClusterDataDir, "pod-ranges");
 
