@@ -97,6 +97,7 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
 
     private static SpreadDefaults Spread(PluginArguments set, PluginSources from) =>
         set.SpreadConstraints is null ? SpreadDefaults.System(new DefaultSpreadSelector(from.Informers).Of)
-        : set.SpreadConstraints.Count > 0 ? new SpreadDefaults(set.SpreadConstraints, new DefaultSpreadSelector(from.Informers).Of, isSystem: false)
+        : set.SpreadConstraints.Count > 0
+            ? new SpreadDefaults(set.SpreadConstraints, new DefaultSpreadSelector(from.Informers).Of, isSystem: false)
         : SpreadDefaults.None;
 }
