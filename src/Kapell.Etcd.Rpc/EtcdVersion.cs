@@ -1,12 +1,17 @@
 namespace Kapell.Etcd.Rpc;
 
-/// <summary>The versions that this program claims.</summary>
+/// <summary>The etcd versions that Kapell reports to clients.</summary>
 public static class EtcdVersion
 {
+    /// <summary>The server version, as shown by /version and the Status call.</summary>
     public const string Server = "3.6.0";
+
+    /// <summary>The cluster version, as shown by /version.</summary>
     public const string Cluster = "3.6.0";
+
+    /// <summary>The storage version, as reported by Status and written into snapshots.</summary>
     public const string Storage = "3.6.0";
 
-    /// <summary>Without the last number.</summary>
+    /// <summary>The cluster version as major.minor.</summary>
     public const string ClusterShort = "3.6";
 }

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Kapell.Etcd.Rpc;
 
-/// <summary>Numbers of members and clusters as etcd writes them: in hexadecimal, without a prefix.</summary>
+/// <summary>Formats and parses member and cluster IDs as etcd does: hexadecimal, without a prefix.</summary>
 internal static class HexId
 {
     public static string Of(ulong id) => id.ToString("x", CultureInfo.InvariantCulture);

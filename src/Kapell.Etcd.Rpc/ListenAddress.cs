@@ -6,17 +6,15 @@ using Kapell.Base;
 namespace Kapell.Etcd.Rpc;
 
 /// <summary>
-/// A URL to listen on, resolved without asking anybody: an address and a port (0: any free one), localhost, or the path of a socket of the
-/// file system. etcd: client/pkg/types/urls.go, embed/config.go
+/// A listen URL, parsed without DNS: an IP address or localhost with a port (0: any free one), or the path of a Unix domain socket.
 /// </summary>
+/// <remarks>etcd: client/pkg/types/urls.go, server/embed/config.go</remarks>
 internal sealed record ListenAddress(bool IsTls, IReadOnlyList<EndPoint> EndPoints)
 {
-    private const int SocketPathMax = 107; // Of the kernel: sun_path without its zero.
+    private const int SocketPathMax = 107; // The size of sun_path without its terminating zero.
 
-    /// <summary>
-    /// The error in the URL of a member, in upstream's words; null for a good one. A port must be named, and nothing behind it. etcd:
-    /// client/pkg/types/urls.go NewURLs
-    /// </summary>
+    /// <summary>Validates a member URL, which needs a port and no path. Returns etcd's error text, or null for a valid URL.</summary>
+    /// <remarks>etcd: client/pkg/types/urls.go NewURLs</remarks>
     public static string? WrongWith(string url)
     {
         if (SocketPath(url) is not null)
@@ -42,7 +40,7 @@ internal sealed record ListenAddress(bool IsTls, IReadOnlyList<EndPoint> EndPoin
             : null;
     }
 
-    // Checked here, because the platform refuses such a URL as a whole.
+    // Checks the port separately, because Uri rejects such a URL without naming the port.
     private static string? InvalidPort(string url)
     {
         int scheme = url.IndexOf("://", StringComparison.Ordinal);
@@ -58,7 +56,7 @@ internal sealed record ListenAddress(bool IsTls, IReadOnlyList<EndPoint> EndPoin
             || ushort.TryParse(port, NumberStyles.None, CultureInfo.InvariantCulture, out _) ? null : port;
     }
 
-    /// <exception cref="FlagException">It is not such a URL.</exception>
+    /// <exception cref="FlagException">The URL is not a valid listen URL.</exception>
     public static ListenAddress Parse(string url)
     {
         if (SocketPath(url) is { } path)
@@ -84,13 +82,16 @@ internal sealed record ListenAddress(bool IsTls, IReadOnlyList<EndPoint> EndPoin
             return new ListenAddress(uri.Scheme == "https", [new IPEndPoint(address, uri.Port)]);
         }
 
-        // etcd: embed/config.go: names are refused except localhost, because they may resolve differently tomorrow.
+        // Host names other than localhost are refused, because their addresses can change.
+        // etcd: server/embed/config.go
         return uri.Host == "localhost"
             ? new ListenAddress(uri.Scheme == "https", [new IPEndPoint(IPAddress.Loopback, uri.Port)])
             : throw new FlagException($"expected IP in URL for binding ({url})");
     }
 
-    /// <summary><c>unix://dir/name:1</c> is the file <c>dir/name:1</c>, from the working directory; null for other URLs.</summary>
+    /// <summary>
+    /// Returns the socket path of a Unix URL, or null for other URLs. <c>unix://dir/name:1</c> is the relative path <c>dir/name:1</c>.
+    /// </summary>
     public static string? SocketPath(string url)
     {
         string? path = url.StartsWith("unix://", StringComparison.Ordinal) ? url["unix://".Length..]
@@ -100,13 +101,13 @@ internal sealed record ListenAddress(bool IsTls, IReadOnlyList<EndPoint> EndPoin
     }
 }
 
-/// <summary>A socket of the file system, as something that can be compared.</summary>
+/// <summary>A Unix domain socket endpoint that compares by absolute path.</summary>
 internal sealed class UnixEndPoint(string path) : EndPoint
 {
-    /// <summary>As it was named: from the working directory it may be within the kernel's bound where from the root it is not.</summary>
+    /// <summary>The path as given. A relative path may fit the kernel's length limit where the absolute one does not.</summary>
     public string Name => path;
 
-    /// <summary>From the root.</summary>
+    /// <summary>The absolute path.</summary>
     public string Path { get; } = System.IO.Path.GetFullPath(path);
 
     public override bool Equals(object? obj) => obj is UnixEndPoint other && other.Path == Path;

@@ -2,23 +2,24 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Rpc;
 
-/// <summary>The purpose of a port. etcd: embed/etcd.go serveClients, serveMetrics</summary>
+/// <summary>The purpose of a port.</summary>
+/// <remarks>etcd: server/embed/etcd.go serveClients, serveMetrics</remarks>
 internal enum PortDuty
 {
     /// <summary>gRPC, and JSON, health and metrics over HTTP.</summary>
     All,
 
-    /// <summary>gRPC alone: there are other addresses for HTTP (--listen-client-http-urls).</summary>
+    /// <summary>gRPC only, because HTTP has its own addresses (--listen-client-http-urls).</summary>
     Calls,
 
     /// <summary>HTTP without gRPC.</summary>
     Web,
 
-    /// <summary>Metrics and health alone (--listen-metrics-urls): these addresses may be open where the store must not be.</summary>
+    /// <summary>Metrics and health only (--listen-metrics-urls), for networks that must not reach the store.</summary>
     Metrics,
 }
 
-/// <summary>Hangs on each connection; stands before the HTTP application.</summary>
+/// <summary>A connection feature that records the port's duty, and the middleware that answers 404 for paths outside it.</summary>
 internal sealed record PortGuard(PortDuty Duty)
 {
     private static readonly string[] WatchedPaths = ["/metrics", "/health", "/livez", "/readyz"];

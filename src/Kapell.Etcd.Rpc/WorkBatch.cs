@@ -1,22 +1,22 @@
 namespace Kapell.Etcd.Rpc;
 
-/// <summary>Work that is better done once for many than once for each: a replica's turn, the flush of a connection.</summary>
+/// <summary>Work that runs once per batch instead of once per request, such as a replica's turn or a connection's flush.</summary>
 internal interface IDeferred
 {
-    /// <summary>Does what has gathered. By the thread that ends the batch, which holds no lock.</summary>
+    /// <summary>Runs the accumulated work. Called by the thread that ends the batch, with no lock held.</summary>
     void Run();
 }
 
 /// <summary>
-/// While one is open on a thread, what the requests of a read ask for is only noted there, and done at its end by that same thread: first
-/// the turns, all proposals as one; then the flushes, all responses of a connection in one write. No other thread is woken for either.
+/// A per-thread batch that defers the work caused by one socket read. At its end the same thread runs the replica turns (all proposals
+/// together), then the flushes (one write per connection). No other thread is woken.
 /// </summary>
 internal static class WorkBatch
 {
     [ThreadStatic]
     private static State? _state;
 
-    /// <summary>False when one is open already: then it is not for the caller to end it.</summary>
+    /// <summary>Opens a batch on this thread. Returns false if one is already open; the caller must then not end it.</summary>
     public static bool TryBegin()
     {
         State state = _state ??= new State();
@@ -29,7 +29,7 @@ internal static class WorkBatch
         return true;
     }
 
-    /// <summary>Does everything, and what comes of it, until nothing is left.</summary>
+    /// <summary>Runs all deferred work, including work that it adds, and closes the batch.</summary>
     public static void End()
     {
         State state = _state!;
@@ -46,7 +46,7 @@ internal static class WorkBatch
                 }
                 else if (flushed < state.Flushes.Count)
                 {
-                    state.Flushes[flushed++].Run(); // First asked, first answered.
+                    state.Flushes[flushed++].Run(); // In FIFO order.
                 }
                 else
                 {
@@ -56,13 +56,13 @@ internal static class WorkBatch
         }
         finally
         {
-            // Whatever happens: a batch that stays open would keep everything that this thread is asked for later.
+            // Close the batch even after an exception; otherwise all later work on this thread would be deferred forever.
             state.Flushes.RemoveRange(0, flushed);
             state.IsOpen = false;
         }
     }
 
-    /// <summary>Notes it for the end of this thread's batch; false without a batch.</summary>
+    /// <summary>Defers a turn to the end of this thread's batch; returns false if no batch is open.</summary>
     public static bool TakesTurn(IDeferred work)
     {
         if (_state is not { IsOpen: true } state)
@@ -78,7 +78,7 @@ internal static class WorkBatch
         return true;
     }
 
-    /// <summary>The same, after all turns. To be given once until it is run.</summary>
+    /// <summary>Defers a flush until after all turns; returns false if no batch is open. Add an item only once until it has run.</summary>
     public static bool TakesFlush(IDeferred work)
     {
         if (_state is not { IsOpen: true } state)

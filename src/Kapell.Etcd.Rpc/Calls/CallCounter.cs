@@ -5,11 +5,13 @@ using Kapell.Etcd.Rpc.Metrics;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>Counts calls by method and outcome, and messages with their bytes, for the metrics that upstream's interceptors give.</summary>
-/// <param name="measures">Also how long calls take, by method.</param>
+/// <summary>
+/// Counts gRPC calls by method and status code, and their messages and bytes, for the metrics that etcd's interceptors export.
+/// </summary>
+/// <param name="measures">True to also record the duration of calls, by method.</param>
 public sealed class CallCounter(bool measures = false)
 {
-    // Clients choose their own names: keep only so many, and no long ones.
+    // The client chooses its client-api-version header, so bound the number and the length of these metric labels.
     private const int VersionsMax = 64;
     private const int VersionLengthMax = 32;
     private const string UnknownVersion = "unknown";
@@ -19,35 +21,40 @@ public sealed class CallCounter(bool measures = false)
     private long _received;
     private long _sent;
 
+    /// <summary>The total bytes of gRPC messages received from clients.</summary>
     public long BytesReceived => Interlocked.Read(ref _received);
 
+    /// <summary>The total bytes of gRPC messages sent to clients.</summary>
     public long BytesSent => Interlocked.Read(ref _sent);
 
     /// <summary>
-    /// Full method name and kind (unary, bidi_stream, server_stream) with the number of calls; those that
-    /// nobody called too, so that a rate has a beginning.
+    /// Started calls by full method name and kind (unary, bidi_stream, server_stream). Methods that were never called are listed with zero,
+    /// so that a rate has a first sample.
     /// </summary>
     public IEnumerable<(string Method, string Kind, long Calls)> Started => Methods().Select(static m => (m.Method, m.Kind, m.Started));
 
+    /// <summary>Completed calls by full method name, kind and status code.</summary>
     public IEnumerable<(string Method, string Kind, StatusCode Code, long Calls)> Handled => Methods().SelectMany(static m =>
         Enumerable.Range(0, MethodCount.Codes).Select(c => (m.Method, m.Kind, (StatusCode)c, m.Handled(c))));
 
+    /// <summary>The number of messages received, by full method name and kind.</summary>
     public IEnumerable<(string Method, string Kind, long Messages)> MessagesReceived =>
         Methods().Select(static m => (m.Method, m.Kind, m.Received));
 
+    /// <summary>The number of messages sent, by full method name and kind.</summary>
     public IEnumerable<(string Method, string Kind, long Messages)> MessagesSent =>
         Methods().Select(static m => (m.Method, m.Kind, m.Sent));
 
-    /// <summary>Seconds from the beginning of each call to its end, when they are measured.</summary>
+    /// <summary>Histograms of call duration in seconds, by method. Empty unless durations are recorded.</summary>
     public IEnumerable<(string Method, string Kind, Histogram Times)> Times =>
         Methods().Where(static m => m.Times is not null).Select(static m => (m.Method, m.Kind, m.Times!));
 
-    /// <summary>Seconds of the requests that read or change what is kept, under upstream's names of their kinds.</summary>
+    /// <summary>Duration in seconds of the requests that read or change the store, by etcd's name for the request type.</summary>
     internal IEnumerable<(string Type, OutcomeTimes Times)> Requests => Methods()
         .Where(static m => m.Started > 0 && m.Requests is not null).Select(static m => (m.RequestType!, m.Requests!))
         .OrderBy(static r => r.Item1, StringComparer.Ordinal);
 
-    /// <summary>Calls by what the client says of the version of the API that it speaks.</summary>
+    /// <summary>Call counts by the API version that the client reports (the client-api-version header).</summary>
     public IEnumerable<(string Version, long Unary, long Streams)> Clients =>
         _versions.OrderBy(static v => v.Key, StringComparer.Ordinal).Select(static v => (v.Key, v.Value.Unary, v.Value.Streams));
 
@@ -66,13 +73,13 @@ public sealed class CallCounter(bool measures = false)
 
     internal void Sent(long bytes) => Interlocked.Add(ref _sent, bytes);
 
-    // Of Go's client for Prometheus: DefBuckets.
+    // The default buckets (DefBuckets) of Prometheus' Go client.
     private static Histogram NewTimes() => new(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10);
 
     private IEnumerable<MethodCount> Methods() => _methods.Values.OrderBy(static m => m.Method, StringComparer.Ordinal);
 }
 
-/// <summary>Calls of clients of one version.</summary>
+/// <summary>Counts the calls of all clients that report one API version.</summary>
 internal sealed class VersionCount
 {
     private long _unary;
@@ -85,7 +92,7 @@ internal sealed class VersionCount
     public void Begin(bool stream) => Interlocked.Increment(ref stream ? ref _streams : ref _unary);
 }
 
-/// <summary>Of one method.</summary>
+/// <summary>The call and message counters of one gRPC method.</summary>
 internal sealed class MethodCount(string method, string kind, Histogram? times)
 {
     private static readonly string[] Services = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/", "/etcdserverpb.Maintenance/Alarm",
@@ -102,21 +109,20 @@ internal sealed class MethodCount(string method, string kind, Histogram? times)
 
     public long Started => Interlocked.Read(ref _started);
 
-    /// <summary>Messages of clients.</summary>
+    /// <summary>The number of messages received from clients.</summary>
     public long Received => Interlocked.Read(ref _received);
 
-    /// <summary>Messages to clients.</summary>
+    /// <summary>The number of messages sent to clients.</summary>
     public long Sent => Interlocked.Read(ref _sent);
 
-    /// <summary>Null when nobody asked for it.</summary>
+    /// <summary>The histogram of call durations; null unless durations are recorded.</summary>
     public Histogram? Times => times;
 
-    /// <summary>
-    /// Upstream's name for a request of this method, when it goes to the store; else null. etcd: v3_server.go getRequestType
-    /// </summary>
+    /// <summary>etcd's name for this method's request type; null if the request does not go to the store.</summary>
+    /// <remarks>etcd: server/etcdserver/v3_server.go getRequestType</remarks>
     public string? RequestType { get; } = TypeOf(method, kind);
 
-    /// <summary>Null when <see cref="RequestType"/> is.</summary>
+    /// <summary>Request durations by outcome; null when <see cref="RequestType"/> is null.</summary>
     public OutcomeTimes? Requests { get; } = TypeOf(method, kind) is null ? null
         : new OutcomeTimes(static () => Histogram.Exponential(0.001, 2, 14));
 

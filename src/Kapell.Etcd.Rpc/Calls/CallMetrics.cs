@@ -3,9 +3,8 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>
-/// The calls of clients, as Go's interceptors for Prometheus name them. etcd: api/v3rpc/metrics.go, go-grpc-middleware/providers/prometheus
-/// </summary>
+/// <summary>Writes the metrics of client calls under the names that Go's Prometheus interceptors use.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/metrics.go, go-grpc-middleware/providers/prometheus</remarks>
 internal static class CallMetrics
 {
     public static void Write(MetricsText text, CallCounter calls)
@@ -25,7 +24,7 @@ internal static class CallMetrics
         WriteMethods(text, calls);
     }
 
-    /// <summary>By method; of the proxy too.</summary>
+    /// <summary>Writes the per-method grpc_server_* metrics, which the proxy exports too.</summary>
     public static void WriteMethods(MetricsText text, CallCounter calls)
     {
         text.Counters("grpc_server_started_total", "Total number of RPCs started on the server.",
@@ -45,10 +44,10 @@ internal static class CallMetrics
             calls.Times.Select(static t => (Labels(t.Method, t.Kind), t.Times)));
     }
 
-    // As Go spells it.
+    // Go spells this status code with one "l".
     private static string NameOf(StatusCode code) => code == StatusCode.Cancelled ? "Canceled" : code.ToString();
 
-    /// <summary>The method is "/service/name".</summary>
+    /// <summary>Builds the metric labels from a method name of the form "/service/name".</summary>
     private static string Labels(string method, string kind)
     {
         int slash = method.LastIndexOf('/');

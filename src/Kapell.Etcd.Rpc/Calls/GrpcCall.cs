@@ -13,7 +13,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>One call: puts its messages together from the body's pieces, and is the context that its handler sees.</summary>
+/// <summary>One gRPC call: reassembles messages from DATA frames and is the <c>ServerCallContext</c> of its handler.</summary>
 internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertificate
 {
     private static readonly byte[] ResponseHeaders = GrpcHeaders.Response();
@@ -68,10 +68,10 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
     protected override Task WriteResponseHeadersAsyncCore(Metadata responseHeaders) =>
         throw new NotSupportedException("no service here sends headers of its own");
 
-    /// <summary>It was answered, or its client is gone.</summary>
+    /// <summary>True once the call was answered, or its stream was cancelled.</summary>
     public bool IsOver => Volatile.Read(ref _finished) != 0 || _stream.IsOver;
 
-    /// <summary>Ends it from outside, from any thread; its handler sees it cancelled.</summary>
+    /// <summary>Fails the call with this status and cancels its handler. Callable from any thread.</summary>
     public void Refuse(Status status)
     {
         Fail(status);
@@ -114,7 +114,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
         Aborted();
     }
 
-    // A call with an end of its own is given the time for it.
+    // On shutdown only endless streams are cut off; other calls may finish.
     void IHttp2Request.ServerStops()
     {
         if (_method.IsEndless)
@@ -123,17 +123,17 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
         }
     }
 
-    /// <summary>A message is complete; it must be read before this returns.</summary>
+    /// <summary>Handles one complete message. The payload is valid only until this returns.</summary>
     protected abstract void Message(ReadOnlySequence<byte> payload);
 
-    /// <summary>The client sends no more.</summary>
+    /// <summary>Called when the client has half-closed the stream.</summary>
     protected abstract void Ended();
 
     protected virtual void Aborted()
     {
     }
 
-    /// <summary>A message of a stream; false when the caller should wait for room.</summary>
+    /// <summary>Sends one message of a response stream. Returns false when the caller should wait for <see cref="RoomAsync"/>.</summary>
     protected bool Send(GrpcPayload message)
     {
         _server.Calls.Sent(message.Length - GrpcPayload.PrefixBytes);
@@ -146,7 +146,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
     /// <summary>Waits until the stream has room for another message.</summary>
     protected Task RoomAsync() => Responder.RoomAsync(_stream);
 
-    /// <summary>Success, with a last message or none.</summary>
+    /// <summary>Ends the call with the handler's status, after an optional last message.</summary>
     protected void Finish(GrpcPayload? message)
     {
         if (Interlocked.Exchange(ref _finished, 1) != 0)
@@ -169,7 +169,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
         Responder.Respond(_stream, first ? ResponseHeaders : default, message?.Memory ?? default, trailers, message?.Owner ?? default);
     }
 
-    /// <summary>The client is gone, and the handler has found that out: there is nobody to tell.</summary>
+    /// <summary>Counts the call as cancelled and sends nothing, because the client has disconnected.</summary>
     protected void Leave()
     {
         if (Interlocked.Exchange(ref _finished, 1) == 0)
@@ -191,7 +191,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
         {
             RpcException rpc => rpc.Status,
             OperationCanceledException => new Status(StatusCode.Cancelled, "context canceled"),
-            TimeoutException => EtcdError.Timeout.ToException().Status, // The member's own patience with its turns: a disk that hangs.
+            TimeoutException => EtcdError.Timeout.ToException().Status, // The replica's turn timed out, as with a hung disk.
             Google.Protobuf.InvalidProtocolBufferException e => new Status(StatusCode.Internal,
                 "grpc: error unmarshalling request: " + e.Message),
             _ => new Status(StatusCode.Unknown, cause.Message),
@@ -208,7 +208,8 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
             default);
     }
 
-    // etcd: api/v3rpc/interceptor.go logUnaryRequestStats; what the request says stays out of the log, it may be a secret.
+    // The request's content is never logged, because it may be a secret.
+    // etcd: server/etcdserver/api/v3rpc/interceptor.go logUnaryRequestStats
     private void End(StatusCode code, int sent)
     {
         _method.Count.End(code);
@@ -240,7 +241,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
         }
     }
 
-    // Mostly a piece is exactly one message.
+    // Splits body data into messages. Usually one piece is exactly one message.
     private bool Take(ReadOnlySequence<byte> piece)
     {
         if (_partial is { WrittenCount: > 0 } partial)
@@ -292,7 +293,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
 
         if (_partial is { } same && rest.Length == same.WrittenCount)
         {
-            // Nothing was complete: it is all there already.
+            // No message was completed, so _partial already holds these bytes.
             return;
         }
 
@@ -337,7 +338,8 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
 /// <summary>A call that cannot be served: answered at once, its body ignored.</summary>
 internal sealed class RefusedCall : IHttp2Request
 {
-    /// <param name="http">The status of HTTP, which is 200 unless the request breaks gRPC's own protocol.</param>
+    /// <summary>Sends the refusal as a trailers-only response.</summary>
+    /// <param name="http">The HTTP status: 200 unless the request violates the gRPC protocol.</param>
     public RefusedCall(IHttp2Responder responder, Http2Stream stream, Status status, int http = 200) =>
         responder.Respond(stream, default, default, GrpcHeaders.TrailersOnly(status, null, http), default);
 

@@ -6,7 +6,7 @@ using Kapell.Etcd.Rpc.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>The header blocks of gRPC responses, and what gRPC puts into request headers.</summary>
+/// <summary>Encodes the header blocks of gRPC responses and parses gRPC request headers.</summary>
 internal static class GrpcHeaders
 {
     public static byte[] Response()
@@ -23,7 +23,7 @@ internal static class GrpcHeaders
         return block.WrittenSpan.ToArray();
     }
 
-    /// <summary>Of a call that ends without a message: headers and trailers in one.</summary>
+    /// <summary>Encodes a trailers-only response: headers and trailers in one block, for a call that ends without a message.</summary>
     public static byte[] TrailersOnly(Status status, Metadata? more, int http = 200)
     {
         ArrayBufferWriter<byte> block = new();
@@ -35,7 +35,7 @@ internal static class GrpcHeaders
     public static Status NoDecompressor(string encoding) =>
         new(StatusCode.Unimplemented, $"grpc: Decompressor is not installed for grpc-encoding \"{encoding}\"");
 
-    /// <summary><c>100m</c>: up to eight digits and a unit.</summary>
+    /// <summary>Parses a grpc-timeout value such as <c>100m</c>: up to eight digits and a unit.</summary>
     public static bool TryTimeout(ReadOnlySpan<byte> text, out TimeSpan timeout)
     {
         timeout = default;
@@ -97,7 +97,7 @@ internal static class GrpcHeaders
             }
             catch (Exception e) when (e is ArgumentException or FormatException)
             {
-                // A name or value that gRPC does not allow says nothing to us.
+                // Skip a header whose name or value is not valid gRPC metadata.
                 continue;
             }
         }

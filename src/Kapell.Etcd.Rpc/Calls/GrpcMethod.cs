@@ -5,26 +5,26 @@ using Kapell.Etcd.Rpc.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>One method of a service: makes the calls of it.</summary>
+/// <summary>One method of a gRPC service; creates a <see cref="GrpcCall"/> for each request.</summary>
 internal abstract class GrpcMethod(string fullName, MethodCount count)
 {
     public MethodCount Count => count;
 
-    /// <summary><c>/etcdserverpb.KV/Put</c>.</summary>
+    /// <summary>The method's path, such as <c>/etcdserverpb.KV/Put</c>.</summary>
     public string FullName => fullName;
 
     public virtual bool IsStream => false;
 
-    /// <summary>A call goes on until somebody ends it: a watch, keep-alives.</summary>
+    /// <summary>True if a call lasts until it is cancelled, like Watch and LeaseKeepAlive.</summary>
     public virtual bool IsEndless => false;
 
-    /// <summary>Of the streams from the server alone, a snapshot and a range end by themselves.</summary>
+    /// <summary>True for client streams, Observe and Watch. The other server streams (Snapshot, RangeStream) end by themselves.</summary>
     public static bool NeverEnds(string name, bool clientStreams) => clientStreams || name is "Observe" or "Watch";
 
     public abstract GrpcCall Begin(GrpcServer server, IHttp2Responder responder, Http2Stream stream);
 }
 
-/// <summary>One request, one response.</summary>
+/// <summary>A unary gRPC method: one request, one response.</summary>
 internal sealed class UnaryMethod<TRequest, TResponse>(
     Method<TRequest, TResponse> method, UnaryServerMethod<TRequest, TResponse> handler, CallCounter calls)
     : GrpcMethod(method.FullName, calls.Of(method.FullName, "unary"))
@@ -60,7 +60,7 @@ internal sealed class UnaryMethod<TRequest, TResponse>(
             }
         }
 
-        // By hand, because every call comes through here: the handler's own state machine is enough.
+        // Uses the awaiter directly: this is the hot path, and an async method would add a second state machine to every call.
         private void Run(TRequest request)
         {
             try
@@ -101,7 +101,7 @@ internal sealed class UnaryMethod<TRequest, TResponse>(
     private UnaryServerMethod<TRequest, TResponse> Handler => handler;
 }
 
-/// <summary>Streams on either side or both; the handler sees them as Grpc.Core's readers and writers.</summary>
+/// <summary>A client-, server- or bidirectional streaming method. The handler uses Grpc.Core's stream readers and writers.</summary>
 internal sealed class StreamingMethod<TRequest, TResponse>(
     Method<TRequest, TResponse> method,
     Func<IAsyncStreamReader<TRequest>, IServerStreamWriter<TResponse>, ServerCallContext, Task<TResponse?>> handler,
@@ -133,32 +133,36 @@ internal sealed class StreamingMethod<TRequest, TResponse>(
     private sealed class Call(StreamingMethod<TRequest, TResponse> owner, GrpcServer server, IHttp2Responder responder, Http2Stream stream)
         : GrpcCall(owner, server, responder, stream), IAsyncStreamReader<TRequest>, IServerStreamWriter<TResponse>, IDeferred
     {
-        // More than a client has reason to send ahead of the answers.
+        // Limit on queued request messages; no normal client pipelines this many.
         private const int WaitingMax = 16384;
 
-        // Of what waits, all but the first: without a bound, a client that reads nothing could make this process hold anything.
+        // Limit on queued request bytes; one message always fits. Without it a client that reads no responses could exhaust memory.
         private const long WaitingBytesMax = 4 << 20;
 
         private readonly Queue<(TRequest Request, long Bytes)> _waiting = new();
         private long _waitingBytes;
         private TaskCompletionSource? _reader;
-        private TaskCompletionSource? _leaving; // Of the reader's batch alone: the reader that waited when the client ended, or left.
+        private TaskCompletionSource? _leaving; // The reader to wake at the end of the batch, after the client closed or aborted.
         private bool _ended;
 
         public TRequest Current { get; private set; } = null!;
 
-        /// <param name="here">On the thread that reads the connection: what the handler does
-        /// before it waits for a message is short.</param>
+        /// <summary>Starts the handler.</summary>
+        /// <param name="here">
+        /// True to start on the connection's reader thread; the handler must do little before it awaits a message.
+        /// </param>
         public void Start(bool here) => _ = here ? RunAsync() : Task.Run(() => RunAsync());
 
         /// <summary>
-        /// The caller goes on in the thread that read the message from the socket, within its batch. Its work between two messages is
-        /// short, and a change of threads would cost more.
+        /// Waits for the next request message. The caller resumes on the thread that read it from the socket, inside that thread's batch:
+        /// the work between two messages costs less than a thread switch.
         /// </summary>
-        /// <returns>False when no more messages come, also when the client is gone. An exception through each frame would cost more than a
-        /// call that renews one lease.</returns>
-        /// <exception cref="OperationCanceledException">Another token was cancelled, or the call while it was waited for with
-        /// another.</exception>
+        /// <returns>
+        /// False at the end of the stream, also when the client has disconnected: throwing would cost more than a whole lease renewal.
+        /// </returns>
+        /// <exception cref="OperationCanceledException">
+        /// A token other than the call's was passed, and that token or the call was cancelled.
+        /// </exception>
         public async Task<bool> MoveNext(CancellationToken cancellationToken)
         {
             while (true)
@@ -182,7 +186,7 @@ internal sealed class StreamingMethod<TRequest, TResponse>(
                     come = _reader.Task;
                 }
 
-                // The end of the call wakes it too.
+                // The end of the call also completes this task, so the call's own token needs no registration.
                 if (cancellationToken == CancellationToken)
                 {
                     await come;
@@ -245,7 +249,8 @@ internal sealed class StreamingMethod<TRequest, TResponse>(
                 return;
             }
 
-            // The thread that ends the call may be in the middle of something. Tell the reader at the end of the batch, or elsewhere.
+            // Do not resume the reader inline, because this thread may be in the middle of other work. Defer it to the end of the batch, or
+            // to the thread pool.
             _leaving = reader;
             if (!WorkBatch.TakesTurn(this))
             {

@@ -28,7 +28,7 @@ internal readonly record struct GrpcPayload(ReadOnlyMemory<byte> Memory, Lent Ow
 
     public static GrpcPayload Write<T>(Marshaller<T> marshaller, T value)
     {
-        // Not there while it is used: what a marshaller that failed has left in it is not the next message's.
+        // Clear the cached writer while it is in use: if the marshaller throws, its partial output must not reach the next message.
         PayloadWriter writer = s_writer ?? new PayloadWriter();
         s_writer = null;
         marshaller.ContextualSerializer(value, writer);

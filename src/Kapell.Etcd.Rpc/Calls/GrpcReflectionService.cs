@@ -5,14 +5,14 @@ using Kapell.Etcd.Protocol.GrpcReflection;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>Tells what the server offers, so that grpcurl and its like need no files.</summary>
+/// <summary>gRPC server reflection, so that tools such as grpcurl need no .proto files.</summary>
 internal sealed class GrpcReflectionService : ServerReflection.ServerReflectionBase
 {
     private readonly Dictionary<string, FileDescriptor> _files = new(StringComparer.Ordinal);
     private readonly Dictionary<string, FileDescriptor> _symbols = new(StringComparer.Ordinal);
     private readonly string[] _services;
 
-    /// <param name="offered">Files with the services that are bound.</param>
+    /// <param name="offered">The descriptors of the .proto files whose services are bound.</param>
     public GrpcReflectionService(IReadOnlyList<FileDescriptor> offered)
     {
         _services = [.. offered.SelectMany(static f => f.Services).Select(static s => s.FullName).Order(StringComparer.Ordinal)];
@@ -22,7 +22,7 @@ internal sealed class GrpcReflectionService : ServerReflection.ServerReflectionB
         }
     }
 
-    /// <summary>The same under the name that older tools ask for.</summary>
+    /// <summary>Binds the service under the name grpc.reflection.v1alpha, which older tools use.</summary>
     public static void BindAlpha(ServiceBinderBase binder, GrpcReflectionService service) => binder.AddMethod(
         new Method<ServerReflectionRequest, ServerReflectionResponse>(
             MethodType.DuplexStreaming, "grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo",
@@ -77,7 +77,7 @@ internal sealed class GrpcReflectionService : ServerReflection.ServerReflectionB
         }
     }
 
-    /// <summary>A file and what it needs, except what went over this stream before.</summary>
+    /// <summary>Returns a file descriptor with its dependencies, except those already sent on this stream.</summary>
     private static ServerReflectionResponse WithDependencies(FileDescriptor file, HashSet<string> sent)
     {
         FileDescriptorResponse response = new() { FileDescriptorProto = { file.SerializedData } };

@@ -8,9 +8,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Rpc.Calls;
 
 /// <summary>
-/// gRPC over <see cref="Http2Connection"/>: the services' generated binders give their methods to <see cref="GrpcBinder"/>; calls that are
-/// no gRPC go to the plain HTTP application of the port. Source: the gRPC over HTTP/2 protocol (PROTOCOL-HTTP2.md).
+/// A gRPC server over <see cref="Http2Connection"/> for the methods collected by <see cref="GrpcBinder"/>. Other requests go to the port's
+/// plain HTTP application.
 /// </summary>
+/// <remarks>gRPC: doc/PROTOCOL-HTTP2.md</remarks>
 internal sealed class GrpcServer(GrpcBinder methods, int messageBytesMax, RequestDelegate plain, IServiceProvider services, ILogger logger)
 {
     private readonly FrozenDictionary<string, GrpcMethod> _methods = methods.Methods.ToFrozenDictionary(StringComparer.Ordinal);
@@ -18,23 +19,23 @@ internal sealed class GrpcServer(GrpcBinder methods, int messageBytesMax, Reques
     private readonly FrozenSet<string> _services = methods.Methods.Keys.Select(static p => p.Split('/')[1])
         .ToFrozenSet(StringComparer.Ordinal);
 
-    /// <summary>Judges calls before they begin; null lets all in.</summary>
+    /// <summary>Admits or refuses each call before it starts; null admits all.</summary>
     public ICallGate? Gate { get; init; }
 
-    /// <summary>Null: calls leave no spans.</summary>
+    /// <summary>Records a trace span for each call; null when tracing is off.</summary>
     public CallTraces? Traces { get; init; }
 
-    /// <summary>A unary call that takes longer is named in the log.</summary>
+    /// <summary>The duration above which a unary call is logged as slow.</summary>
     public TimeSpan SlowAfter { get; init; } = TimeSpan.MaxValue;
 
-    /// <summary>Of one received message, decompressed.</summary>
+    /// <summary>The size limit of one received message after decompression, in bytes.</summary>
     public int MessageBytesMax => messageBytesMax;
 
     public ILogger Logger => logger;
 
     public CallCounter Calls => methods.Calls;
 
-    /// <summary>Where calls of this client's version are counted.</summary>
+    /// <summary>Returns the counter for the API version that the client reports.</summary>
     public VersionCount CountClient(Http2Stream stream)
     {
         if (stream.Find("client-api-version"u8) is not { } version)
@@ -42,7 +43,7 @@ internal sealed class GrpcServer(GrpcBinder methods, int messageBytesMax, Reques
             return _unknownClients;
         }
 
-        // The client's table gives the same field for the same version each time.
+        // HPACK's dynamic table returns the same header object each time, so cache the counter on it.
         version.Meaning ??= Calls.OfClient(version.ValueText);
         return version.Meaning as VersionCount ?? _unknownClients;
     }
@@ -64,21 +65,20 @@ internal sealed class GrpcServer(GrpcBinder methods, int messageBytesMax, Reques
             return new RefusedCall(responder, stream, Unknown(""));
         }
 
-        // The client's table gives the same field for the same path each time.
+        // HPACK's dynamic table returns the same header object each time, so cache the method on it.
         path.Meaning ??= _methods.GetValueOrDefault(path.ValueText) ?? (object)this;
         return path.Meaning is not GrpcMethod method ? new RefusedCall(responder, stream, Unknown(path.ValueText))
             : Gate?.Judge(method, stream) is { } refusal ? new RefusedCall(responder, stream, refusal)
             : Begin(method, responder, stream);
     }
 
-    // Also with what the messages are in, which is protobuf whatever it says; not gRPC-Web.
+    // Accepts any subtype ("+proto", "+json") and always reads protobuf. gRPC-Web does not match.
     private static bool IsGrpc(ReadOnlySpan<byte> type) =>
         type.StartsWith("application/grpc"u8)
             && (type.Length == "application/grpc".Length || type["application/grpc".Length] is (byte)'+' or (byte)';');
 
-    /// <summary>
-    /// Says how a call breaks the protocol of gRPC, in the words of Go's server. Source: grpc-go internal/transport/http2_server.go
-    /// </summary>
+    /// <summary>Returns the error, worded as in grpc-go, for a request that violates the gRPC protocol; null for a valid one.</summary>
+    /// <remarks>grpc-go: internal/transport/http2_server.go</remarks>
     private static (Status Status, int Http)? MalformedBecause(Http2Stream stream)
     {
         string method = stream.Find(":method"u8)?.ValueText ?? "";
@@ -111,7 +111,7 @@ internal sealed class GrpcServer(GrpcBinder methods, int messageBytesMax, Reques
         return call;
     }
 
-    // As Go's server words it.
+    // The texts match those of grpc-go's server.
     private Status Unknown(string path)
     {
         int slash = path.LastIndexOf('/');

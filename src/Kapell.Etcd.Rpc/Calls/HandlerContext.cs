@@ -2,12 +2,12 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>What handlers of our services see alike of every call.</summary>
+/// <summary>The parts of <c>ServerCallContext</c> that all kinds of call share.</summary>
 internal abstract class HandlerContext : ServerCallContext
 {
     private Metadata? _trailers;
 
-    /// <summary>What the handler has added; null when nothing.</summary>
+    /// <summary>The trailers that the handler added; null if it added none.</summary>
     protected Metadata? AddedTrailers => _trailers;
 
     protected override Metadata ResponseTrailersCore => _trailers ??= [];

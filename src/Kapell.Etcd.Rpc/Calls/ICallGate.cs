@@ -3,12 +3,12 @@ using Kapell.Etcd.Rpc.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>Judges calls before they reach their service.</summary>
+/// <summary>Admits or refuses calls before they reach their service.</summary>
 internal interface ICallGate
 {
-    /// <summary>Why the call is refused, or null.</summary>
+    /// <summary>Returns the status to refuse the call with, or null to admit it.</summary>
     Status? Judge(GrpcMethod method, Http2Stream stream);
 
-    /// <summary>The call has begun.</summary>
+    /// <summary>Called after an admitted call has started.</summary>
     void Begun(GrpcMethod method, GrpcCall call, Http2Stream stream);
 }

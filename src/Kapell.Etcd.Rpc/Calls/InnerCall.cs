@@ -3,16 +3,16 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>A call that knows the certificate its client showed.</summary>
+/// <summary>A call context that exposes the client's TLS certificate.</summary>
 internal interface ICallerCertificate
 {
-    /// <summary>Verified by the port; null without TLS or without one.</summary>
+    /// <summary>The client certificate, verified in the handshake; null without TLS or if the client sent none.</summary>
     X509Certificate2? ClientCertificate { get; }
 }
 
 /// <summary>
-/// A call that one service makes from within another on behalf of a client. It has the client's credentials, and a life of its own:
-/// cleaning up goes on after the client has gone.
+/// The context of an in-process call that one service makes to another on behalf of a client. It has the client's credentials but its own
+/// cancellation token, so that cleanup can continue after the client disconnects.
 /// </summary>
 internal sealed class InnerCall(string method, Metadata headers, X509Certificate2? certificate, string peer, CancellationToken cancellation)
     : HandlerContext, ICallerCertificate

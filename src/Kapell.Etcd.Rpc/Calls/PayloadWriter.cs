@@ -5,7 +5,7 @@ using Kapell.Etcd.Rpc.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 
-/// <summary>Gathers one message behind room for its prefix, in a rented array. One at a time.</summary>
+/// <summary>Serializes one message at a time into a pooled array, leaving room for the gRPC prefix.</summary>
 internal sealed class PayloadWriter : SerializationContext, IBufferWriter<byte>
 {
     private const int FirstBytes = 512;
@@ -36,8 +36,10 @@ internal sealed class PayloadWriter : SerializationContext, IBufferWriter<byte>
 
     public Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
 
-    /// <summary>In place of all writing: the message stands there already, behind room for the prefix; its memory is given away.</summary>
-    /// <param name="length">With that room.</param>
+    /// <summary>
+    /// Takes ownership of a buffer that already holds the encoded message after room for the prefix, instead of copying it.
+    /// </summary>
+    /// <param name="length">In bytes, including the prefix.</param>
     public void Adopt(Lent owner, int length) => (_adopted, _length) = (owner, length);
 
     public GrpcPayload Take()

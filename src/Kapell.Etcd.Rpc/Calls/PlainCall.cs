@@ -44,7 +44,7 @@ internal sealed class PlainCall(RequestDelegate application, IServiceProvider se
 
     private async Task RunAsync()
     {
-        // Whatever goes wrong, the client hears of it.
+        // Any failure must reach the client, as RST_STREAM.
         try
         {
             DefaultHttpContext context = new() { RequestServices = services, RequestAborted = stream.Ending };
@@ -65,7 +65,8 @@ internal sealed class PlainCall(RequestDelegate application, IServiceProvider se
         }
     }
 
-    /// <exception cref="ArgumentException">It is not a path.</exception>
+    /// <summary>Fills the request from the stream's headers and body.</summary>
+    /// <exception cref="ArgumentException">The :path header is not a valid path.</exception>
     private void Describe(HttpRequest request)
     {
         string target = "/";

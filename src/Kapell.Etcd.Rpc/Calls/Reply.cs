@@ -4,14 +4,15 @@ using Kapell.Etcd.Rpc.Http2;
 namespace Kapell.Etcd.Rpc.Calls;
 
 /// <summary>
-/// A response already encoded, behind room for gRPC's prefix: the call that sends it takes the memory over. One that may be a range and is
-/// not sent is to be taken (<see cref="Take"/>); others may be left to the collector.
+/// An encoded response in a pooled buffer, with room for the gRPC prefix. The call that sends it takes ownership of the buffer. A range
+/// response that is not sent must be released with <see cref="Take"/>; others may be left to the garbage collector.
 /// </summary>
 public sealed class Reply
 {
     private Lent? _owner;
 
-    /// <param name="length">Of the message, in bytes, without the prefix.</param>
+    /// <summary>Takes ownership of an array from the shared pool that holds the message after the five-byte prefix.</summary>
+    /// <param name="length">The message length in bytes, without the prefix.</param>
     public Reply(byte[] ownedBuffer, int length)
         : this(new Lent(ownedBuffer), length)
     {
@@ -19,18 +20,20 @@ public sealed class Reply
 
     internal Reply(Lent owner, int length) => (_owner, Length) = (owner, length);
 
+    /// <summary>The gRPC marshaller that sends a reply as it is; it cannot deserialize.</summary>
     public static Marshaller<Reply> Marshaller { get; } = Marshallers.Create<Reply>(
         static (reply, context) => reply.Write(context),
         static _ => throw new NotSupportedException("replies are only written"));
 
-    /// <summary>Of the message, in bytes, without the prefix.</summary>
+    /// <summary>The message length in bytes, without the gRPC prefix.</summary>
     public int Length { get; }
 
+    /// <summary>The encoded message without the prefix; valid until the reply is sent or taken.</summary>
     public ReadOnlySpan<byte> Span => Owner.Memory.Span.Slice(GrpcPayload.PrefixBytes, Length);
 
     private Lent Owner => _owner ?? throw new InvalidOperationException("a reply is sent, or taken, once");
 
-    /// <summary>The message, in place of sending it.</summary>
+    /// <summary>Returns a copy of the message and releases the buffer. The reply cannot be sent afterwards.</summary>
     public byte[] Take()
     {
         byte[] message = Span.ToArray();

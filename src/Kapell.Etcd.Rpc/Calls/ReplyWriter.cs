@@ -4,26 +4,27 @@ using Google.Protobuf;
 namespace Kapell.Etcd.Rpc.Calls;
 
 /// <summary>
-/// Writes protobuf by hand into one rented buffer: stored pairs are copied as they lie in the store. Numbers and bytes follow
-/// proto3: zero is not written.
+/// Encodes protobuf directly into one pooled buffer, so that stored key-value pairs are copied without parsing. As in proto3, zero numbers
+/// and empty bytes are omitted.
 /// </summary>
-/// <param name="bytesMax">Beyond so many bytes what is written is lost: <see cref="IsTooLarge"/>.</param>
+/// <param name="bytesMax">The size limit; exceeding it discards the content and sets <see cref="IsTooLarge"/>.</param>
 public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.ArrayBytesMax)
 {
-    /// <summary>The bound of one array, less than a piece that is written at once.</summary>
+    /// <summary>The default size limit: 1 GiB, which leaves room for one more write below the maximum array length.</summary>
     public const int ArrayBytesMax = 1 << 30;
 
     private const int LengthBytesMax = 5;
 
     private byte[] _buffer = ArrayPool<byte>.Shared.Rent(capacity + GrpcPayload.PrefixBytes);
-    private int _at = GrpcPayload.PrefixBytes; // So that the message need not be copied to stand behind it.
+    private int _at = GrpcPayload.PrefixBytes; // Leaves room for the prefix, which saves a copy.
 
-    /// <summary>More was written than fits; what there is now is good for nothing, and the memory stays bounded.</summary>
+    /// <summary>True if the size limit was exceeded. The content is then invalid: it was discarded to keep memory bounded.</summary>
     public bool IsTooLarge { get; private set; }
 
+    /// <summary>The number of bytes written so far, without the gRPC prefix.</summary>
     public int Length => _at - GrpcPayload.PrefixBytes;
 
-    /// <summary>The writer is used up.</summary>
+    /// <summary>Returns the encoded reply. The writer cannot be used afterwards.</summary>
     public Reply Finish()
     {
         Reply reply = new(_buffer, Length);
@@ -31,15 +32,15 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         return reply;
     }
 
-    /// <summary>In place of <see cref="Finish"/>: nothing of it is wanted any more.</summary>
+    /// <summary>Returns the buffer to the pool without producing a reply; use instead of <see cref="Finish"/>.</summary>
     internal void Release()
     {
         ArrayPool<byte>.Shared.Return(_buffer);
         _buffer = [];
     }
 
-    /// <summary>Copies what is written, and goes on with nothing.</summary>
-    /// <returns>How much it was, in bytes.</returns>
+    /// <summary>Copies the written bytes out and empties the writer.</summary>
+    /// <returns>The number of bytes copied.</returns>
     internal int MoveTo(Span<byte> into)
     {
         int length = Length;
@@ -48,6 +49,7 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         return length;
     }
 
+    /// <summary>Writes an int64 field, unless the value is zero.</summary>
     public void Number(int field, long value)
     {
         if (value != 0)
@@ -58,10 +60,13 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         }
     }
 
+    /// <summary>Writes a uint64 field, unless the value is zero.</summary>
     public void Number(int field, ulong value) => Number(field, unchecked((long)value));
 
+    /// <summary>Writes a bool field, unless the value is false.</summary>
     public void Flag(int field, bool value) => Number(field, value ? 1L : 0L);
 
+    /// <summary>Writes a bytes field, unless the value is empty.</summary>
     public void Bytes(int field, ReadOnlySpan<byte> value)
     {
         if (!value.IsEmpty)
@@ -70,8 +75,10 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         }
     }
 
+    /// <summary>Writes a string field in UTF-8, unless the value is empty.</summary>
     public void Text(int field, string value) => Bytes(field, System.Text.Encoding.UTF8.GetBytes(value));
 
+    /// <summary>Serializes a protobuf message as a nested field.</summary>
     public void Message(int field, IMessage message)
     {
         int size = message.CalculateSize();
@@ -80,7 +87,7 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         _at += size;
     }
 
-    /// <summary>A message that is encoded already; also when it is empty.</summary>
+    /// <summary>Writes an already encoded message as a field, even if it is empty.</summary>
     public void Nested(int field, ReadOnlySpan<byte> encoded)
     {
         Prefix(field, encoded.Length);
@@ -88,7 +95,7 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         _at += encoded.Length;
     }
 
-    /// <summary>The same, of a message in two pieces.</summary>
+    /// <summary>Writes an already encoded message, given in two parts, as one field.</summary>
     public void Nested(int field, ReadOnlySpan<byte> first, ReadOnlySpan<byte> second)
     {
         Prefix(field, first.Length + second.Length);
@@ -97,7 +104,7 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         _at += first.Length + second.Length;
     }
 
-    /// <summary>Begins a message whose length is not known yet; the result goes to <see cref="End"/>.</summary>
+    /// <summary>Begins a nested message of unknown length. Pass the returned mark to <see cref="End"/>.</summary>
     public int Begin(int field)
     {
         Reserve(16);
@@ -107,6 +114,7 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
         return mark;
     }
 
+    /// <summary>Ends the nested message that <see cref="Begin"/> started, and writes its length.</summary>
     public void End(int mark)
     {
         if (IsTooLarge)

@@ -1,19 +1,17 @@
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>
-/// How a connection says what it speaks: HTTP/2 begins with "PRI ", which no request of HTTP/1.1 and no handshake of TLS does.
-/// </summary>
+/// <summary>Detects a connection's protocol from its first bytes: HTTP/2 begins with "PRI ", which HTTP/1.1 and TLS never do.</summary>
 internal static class FirstBytes
 {
     public const int Count = 4;
 
-    /// <summary>How long they may take. Silent clients scan ports, or keep a connection for later and have forgotten it.</summary>
+    /// <summary>How long to wait for the first bytes. Silent clients are port scanners or forgotten idle connections.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     private static ReadOnlySpan<byte> Preface => "PRI "u8;
 
-    /// <summary>Whether it is HTTP/2; null when more of it must come.</summary>
-    /// <param name="first">At most <see cref="Count"/>.</param>
+    /// <summary>Returns whether the bytes begin the HTTP/2 preface; null if more bytes are needed.</summary>
+    /// <param name="first">At most <see cref="Count"/> bytes.</param>
     public static bool? AreHttp2(ReadOnlySpan<byte> first) =>
         !first.SequenceEqual(Preface[..first.Length]) ? false : first.Length == Count ? true : null;
 }

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>Frames on their way out: while what was there is sent, more gathers behind it. Not for several threads.</summary>
+/// <summary>A double buffer for outgoing frames: one half fills while the other is sent. Not thread-safe.</summary>
 internal sealed class FrameBuffer
 {
     private const int CapacityAtFirst = 16 * 1024;
@@ -10,7 +10,7 @@ internal sealed class FrameBuffer
     private ArrayBufferWriter<byte> _filling = new(CapacityAtFirst);
     private ArrayBufferWriter<byte> _flushing = new(CapacityAtFirst);
 
-    /// <summary>Bytes that gathered since the last <see cref="Swap"/>.</summary>
+    /// <summary>The number of bytes buffered since the last <see cref="Swap"/>.</summary>
     public int Waiting => _filling.WrittenCount;
 
     public void Put(FrameType type, byte flags, int stream, ReadOnlySpan<byte> payload)
@@ -21,7 +21,7 @@ internal sealed class FrameBuffer
         _filling.Advance(FrameHead.Bytes + payload.Length);
     }
 
-    /// <summary>What has gathered, to be sent; valid until this is called again.</summary>
+    /// <summary>Returns the buffered bytes for sending. They stay valid until the next swap.</summary>
     public ReadOnlyMemory<byte> Swap()
     {
         (_filling, _flushing) = (_flushing, _filling);

@@ -2,16 +2,16 @@ using System.Buffers;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>Finds frames in what a client has sent (RFC 9113 §4).</summary>
+/// <summary>Splits received bytes into HTTP/2 frames (RFC 9113 §4).</summary>
 internal static class FrameReader
 {
-    /// <summary>A client may send no larger ones.</summary>
+    /// <summary>The largest frame payload that a client may send (SETTINGS_MAX_FRAME_SIZE).</summary>
     public const int FrameBytesMax = 16384;
 
     private static ReadOnlySpan<byte> Preface => "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8;
 
-    /// <summary>Takes away what every client begins with.</summary>
-    /// <returns>False: not all of it has come.</returns>
+    /// <summary>Consumes the client connection preface.</summary>
+    /// <returns>False if the preface is still incomplete.</returns>
     public static bool TryPreface(ref ReadOnlySequence<byte> buffer)
     {
         if (buffer.Length < Preface.Length)
@@ -30,7 +30,7 @@ internal static class FrameReader
         return true;
     }
 
-    /// <summary>Takes the first frame away; false when not all of it has come.</summary>
+    /// <summary>Consumes the first frame; returns false if it is still incomplete.</summary>
     public static bool TryFrame(ref ReadOnlySequence<byte> buffer, out FrameHead head, out ReadOnlySequence<byte> payload)
     {
         (head, payload) = (default, default);
@@ -57,7 +57,7 @@ internal static class FrameReader
         return true;
     }
 
-    /// <summary>What a frame holds without its padding.</summary>
+    /// <summary>Returns a frame's payload without its padding.</summary>
     public static ReadOnlySequence<byte> Unpad(FrameHead head, ReadOnlySequence<byte> payload)
     {
         if (!head.Has(FrameHead.Padded))

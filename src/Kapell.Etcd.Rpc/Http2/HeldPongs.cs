@@ -3,14 +3,15 @@ using System.Collections.Concurrent;
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>
-/// Holds back answers to pings, so that they go out with other answers. A client of grpc-go sends a ping with nearly every answer to
-/// measure its connection, unless the last ping is still under way. Answered at once, these pings are as many packets as the calls. Held
-/// back for a moment they cost nothing, and the client's windows grow no later. A ping without data before it asks whether we are alive,
-/// and is answered at once. (grpc-go: internal/transport/bdp_estimator.go)
+/// The timer that flushes delayed PING acknowledgements for all connections of a port. A grpc-go client pings after nearly every response
+/// to estimate the bandwidth-delay product, unless a ping is outstanding. Immediate acknowledgements would cost as many packets as the
+/// calls; delayed ones travel with other frames, and the client's windows grow no later. A ping that follows no data is a keepalive and is
+/// acknowledged at once.
 /// </summary>
+/// <remarks>grpc-go: internal/transport/bdp_estimator.go</remarks>
 internal sealed class HeldPongs(TimeProvider time)
 {
-    /// <summary>None waits longer.</summary>
+    /// <summary>The maximum delay of a PING acknowledgement.</summary>
     public static readonly TimeSpan LongestWait = TimeSpan.FromMilliseconds(50);
 
     private readonly ConcurrentQueue<Http2Output> _waiting = new();
@@ -19,7 +20,9 @@ internal sealed class HeldPongs(TimeProvider time)
 
     public TimeProvider Time => time;
 
-    /// <summary>From any thread; once until <see cref="Http2Output.LetPongsGo"/>.</summary>
+    /// <summary>
+    /// Schedules <see cref="Http2Output.LetPongsGo"/> for a connection. Callable from any thread, once until that has run.
+    /// </summary>
     public void Add(Http2Output output)
     {
         _waiting.Enqueue(output);
@@ -33,7 +36,7 @@ internal sealed class HeldPongs(TimeProvider time)
 
     private void LetGo()
     {
-        // First: a connection that comes from now on arms it again.
+        // Clear the flag before draining, so that a connection added from now on rearms the timer.
         Volatile.Write(ref _isArmed, 0);
         while (_waiting.TryDequeue(out Http2Output? output))
         {

@@ -9,11 +9,11 @@ internal sealed class HpackBlocks(HpackDecoder decoder)
     private const int BlocksMax = 8;
     private const int BlockBytesMax = 512;
     private readonly (byte[] Block, List<HpackHeader> Headers)[] _known = new (byte[], List<HpackHeader>)[BlocksMax];
-    private long _changes; // Of the table, as of what is known.
+    private long _changes; // The decoder's TableChanges when the cached blocks were decoded.
     private int _count;
     private int _next;
 
-    /// <summary>The fields in order. Only read them, because other requests share them.</summary>
+    /// <summary>Returns the header fields in order. Do not modify the list: other requests share it.</summary>
     /// <exception cref="HpackException">The block is malformed or too large.</exception>
     public List<HpackHeader> Decode(ReadOnlySpan<byte> block)
     {

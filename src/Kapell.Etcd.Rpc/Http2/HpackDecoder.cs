@@ -1,8 +1,6 @@
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>
-/// A header block that breaks RFC 7541. The connection cannot go on, because the tables of both sides differ from here on.
-/// </summary>
+/// <summary>A header block violates RFC 7541. Fatal for the connection, because the two dynamic tables no longer agree.</summary>
 internal sealed class HpackException(string message) : Exception(message);
 
 /// <summary>Decodes the header blocks of one connection, in order (RFC 7541).</summary>
@@ -18,12 +16,12 @@ internal sealed class HpackDecoder
     private readonly int _headerBytesMax;
     private int _limit;
 
-    /// <param name="tableBytesMax">The table that we allowed the other side to keep (SETTINGS_HEADER_TABLE_SIZE).</param>
-    /// <param name="headerBytesMax">Of one block, decoded; more is refused.</param>
+    /// <param name="tableBytesMax">The dynamic table size that the server advertises (SETTINGS_HEADER_TABLE_SIZE).</param>
+    /// <param name="headerBytesMax">The size limit of one decoded header block.</param>
     public HpackDecoder(int tableBytesMax, int headerBytesMax) =>
         (_tableBytesMax, _headerBytesMax, _limit) = (tableBytesMax, headerBytesMax, tableBytesMax);
 
-    /// <summary>Goes up whenever the table, or what it may hold, may have changed: the same block may say something else then.</summary>
+    /// <summary>Incremented whenever the dynamic table or its size limit may have changed, which invalidates cached blocks.</summary>
     public long TableChanges { get; private set; }
 
     /// <exception cref="HpackException">The block is malformed or too large.</exception>
@@ -66,7 +64,7 @@ internal sealed class HpackDecoder
             }
             else
             {
-                // Without indexing, or never to be indexed.
+                // A literal field without indexing, or never indexed (RFC 7541 §6.2.2, §6.2.3).
                 Add(into, Literal(block, ref at, 4), ref total);
             }
 
@@ -111,7 +109,7 @@ internal sealed class HpackDecoder
         Evict(field.Size);
         if (field.Size > _limit)
         {
-            // Larger than the table: it only empties it (§4.4).
+            // An entry larger than the table only empties the table (RFC 7541 §4.4).
             return;
         }
 
@@ -180,7 +178,7 @@ internal sealed class HpackDecoder
             : throw new HpackException("a wrong Huffman code");
     }
 
-    // RFC 7541 §5.1. No number that makes sense needs more than four more bytes.
+    // Decodes a prefixed integer (RFC 7541 §5.1). No legitimate value needs more than four continuation bytes.
     private static int Integer(ReadOnlySpan<byte> block, ref int at, int prefixBits)
     {
         int mask = (1 << prefixBits) - 1;
@@ -210,7 +208,7 @@ internal sealed class HpackDecoder
 
     private static HpackException Short() => new("a header block that ends early");
 
-    // RFC 7541 appendix A.
+    // The static table (RFC 7541 appendix A).
     private static HpackHeader[] MakeStatic() =>
     [
         new(":authority", ""), new(":method", "GET"), new(":method", "POST"), new(":path", "/"), new(":path", "/index.html"),

@@ -3,8 +3,8 @@ using System.Text;
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>
-/// One header field. Fields that a client keeps in its dynamic table come as the same instance again and again, so what was made of a
-/// field once (the method a path stands for) can be kept with it.
+/// One HTTP/2 header field. A field in the dynamic table is the same instance in every request, so values derived from it (such as the
+/// method for a path) can be cached on it.
 /// </summary>
 internal sealed class HpackHeader(byte[] name, byte[] value)
 {
@@ -25,13 +25,13 @@ internal sealed class HpackHeader(byte[] name, byte[] value)
 
     public string ValueText => _valueText ??= Encoding.Latin1.GetString(value);
 
-    /// <summary>Its kind in a request; looked at once.</summary>
+    /// <summary>The field's kind in a request, computed on first use.</summary>
     public FieldKind Kind => _kind == FieldKind.Unknown ? _kind = RequestFields.KindOf(name, value) : _kind;
 
-    /// <summary>The user of the connection may keep its reading of this field here.</summary>
+    /// <summary>A cache slot for a value that the application derives from this field.</summary>
     public object? Meaning { get; set; }
 
-    /// <summary>Its size as HPACK counts it (RFC 7541 §4.1).</summary>
+    /// <summary>The field's size in the dynamic table (RFC 7541 §4.1).</summary>
     public int Size => name.Length + value.Length + 32;
 
     public bool Is(ReadOnlySpan<byte> wanted) => name.AsSpan().SequenceEqual(wanted);

@@ -3,7 +3,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// <summary>HPACK's Huffman code (RFC 7541 appendix B). It is canonical: the lengths of the codes determine the codes.</summary>
 internal static class HpackHuffman
 {
-    // The length in bits of the code of each byte, two hexadecimal digits each; the end mark has 30 ones.
+    // The code length in bits for each byte value, as two hexadecimal digits. The EOS symbol is 30 one-bits.
     private const string Lengths =
         "0d171c1c1c1c1c1c1c181e1c1c1e1c1c1c1c1c1c1c1c1e1c1c1c1c1c1c1c1c1c060a0a0c0d06080b0a0a080b080606060505050606060606060607080f060c0a"
         + "0d06070707070707070707070707070707070707070707070807080d130d0e060f05060506050606060507070606060506070605050607070707070f0b0e0d1c"
@@ -15,10 +15,10 @@ internal static class HpackHuffman
     private const int LengthMax = 30;
     private static readonly Table Codes = new();
 
-    /// <summary>At most this many bytes come of so many: the shortest code has five bits.</summary>
+    /// <summary>The upper bound of the decoded length; the shortest code has five bits.</summary>
     public static int DecodedBytesMax(int encoded) => (encoded * 8 / 5) + 1;
 
-    /// <summary>False when the bytes are not such a code, or are padded wrongly.</summary>
+    /// <summary>Decodes a Huffman string; returns false for an invalid code or invalid padding.</summary>
     public static bool TryDecode(ReadOnlySpan<byte> encoded, Span<byte> into, out int written)
     {
         written = 0;
@@ -43,7 +43,7 @@ internal static class HpackHuffman
             }
         }
 
-        // Padding is the beginning of the end mark: fewer than eight ones.
+        // Padding must be a prefix of the EOS symbol: fewer than eight one-bits.
         return length < 8 && code == (1u << length) - 1;
     }
 

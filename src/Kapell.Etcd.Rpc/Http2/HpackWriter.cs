@@ -3,10 +3,10 @@ using System.Text;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>Writes response headers without a table of our own: the few that we send are short.</summary>
+/// <summary>Encodes response headers without a dynamic table, because the server sends only a few short ones.</summary>
 internal static class HpackWriter
 {
-    /// <summary>Literal without indexing, name and value as they are. Names are lower-case.</summary>
+    /// <summary>Writes a literal field without indexing or Huffman coding. The name must be lower-case.</summary>
     public static void Write(ArrayBufferWriter<byte> output, string name, string value)
     {
         Byte(output, 0);
@@ -14,7 +14,7 @@ internal static class HpackWriter
         Text(output, value);
     }
 
-    /// <summary>The status, indexed where HPACK has it.</summary>
+    /// <summary>Writes the :status field, as an index if the static table has the code.</summary>
     public static void Status(ArrayBufferWriter<byte> output, int status)
     {
         int indexed = status switch { 200 => 8, 204 => 9, 400 => 12, 404 => 13, 500 => 14, _ => 0 };
@@ -24,7 +24,7 @@ internal static class HpackWriter
             return;
         }
 
-        // Literal without indexing, the name from the table.
+        // A literal field without indexing, whose name is entry 8 (:status) of the static table.
         Byte(output, 0x08);
         Text(output, status.ToString(System.Globalization.CultureInfo.InvariantCulture));
     }

@@ -16,7 +16,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     private const int StreamWindow = 4 << 20;
     private const int ConnectionWindow = 16 << 20;
 
-    // A client that opens and cancels without end, or only pings, works against us (CVE-2023-44487).
+    // Budget for frames that do no work (resets, pings, settings), against floods such as Rapid Reset (CVE-2023-44487).
     private const int NuisanceMax = 20_000;
     private static readonly TimeSpan LastWordsPatience = TimeSpan.FromSeconds(2);
 
@@ -74,7 +74,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         }
         catch (Exception e) when (e is IOException or OperationCanceledException or InvalidOperationException)
         {
-            // The other side is gone.
+            // The client has disconnected.
         }
         finally
         {
@@ -118,7 +118,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         Finished(stream);
     }
 
-    /// <summary>Cancels the stream when its client's time is up.</summary>
+    /// <summary>Cancels the stream when the client's timeout expires.</summary>
     public void SetDeadline(Http2Stream stream, TimeSpan timeout) => _deadlines.Set(stream, timeout);
 
     public bool Take(ref ReadOnlySequence<byte> bytes, bool isWake)
@@ -152,7 +152,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         _output.WindowUpdate(0, ConnectionWindow - Http2Output.WindowDefault);
     }
 
-    // Requests that arrive in one piece are done and answered together.
+    // Requests that arrive in one read are handled and answered as one batch.
     private void TakeFrames(ref ReadOnlySequence<byte> buffer)
     {
         bool batch = WorkBatch.TryBegin();
@@ -195,7 +195,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
             case FrameType.WindowUpdate: TakeWindowUpdate(head, payload); break;
             case FrameType.GoAway: _clientLeaves = true; break;
             case FrameType.PushPromise: throw new Http2Exception(Http2ErrorCode.ProtocolError, "clients do not push");
-            default: break; // Priorities and what we do not know.
+            default: break; // PRIORITY and unknown frame types are ignored.
         }
     }
 
@@ -209,7 +209,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
                 throw new Http2Exception(Http2ErrorCode.ProtocolError, "data on a stream that is not open");
             }
 
-            // Late data of a stream that is over.
+            // Ignore late data for a closed stream.
             return;
         }
 
@@ -289,7 +289,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         bool ends = _headersHead.Has(FrameHead.EndStream);
         if (_streams.TryGetValue(id, out Http2Stream? open))
         {
-            // gRPC has no trailers in requests, but they end the request.
+            // gRPC requests have no trailers, but HTTP/2 allows them, and they end the request.
             if (!ends || open.IsReceiveClosed)
             {
                 throw new Http2Exception(Http2ErrorCode.ProtocolError, "headers in the middle of a stream");
@@ -302,7 +302,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
 
         if (id <= _lastStream && (id & 1) == 1)
         {
-            // A stream that is over already.
+            // Ignore late headers for a closed stream.
             return;
         }
 
@@ -416,7 +416,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         }
     }
 
-    // Earned back by each request that is served.
+    // Charges one frame to the flood budget. Each completed request refunds one.
     private void Nuisance()
     {
         if (Interlocked.Increment(ref _nuisance) > NuisanceMax)
@@ -434,7 +434,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
 
         if (!stream.IsReceiveClosed)
         {
-            // The response is complete: what the client might still send is not wanted (RFC 9113 §8.1).
+            // The response is complete, so ask the client to stop sending the request (RFC 9113 §8.1).
             _output.Reset(stream.Id, Http2ErrorCode.NoError);
         }
 
@@ -445,7 +445,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
 
         if (TakesNothingNew && _streams.IsEmpty)
         {
-            // Not on this thread: it holds the output while it finishes a stream.
+            // Wake the reader from the thread pool, because this thread holds the output's lock.
             ThreadPool.UnsafeQueueUserWorkItem(static transport => transport.Wake(), _transport, preferLocal: false);
         }
     }
@@ -478,7 +478,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         }
         catch (Exception e) when (e is IOException or InvalidOperationException or OperationCanceledException)
         {
-            // The other side is gone.
+            // The client has disconnected.
         }
     }
 }

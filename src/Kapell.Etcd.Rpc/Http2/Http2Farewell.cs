@@ -3,9 +3,9 @@ using System.Buffers;
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>
-/// How a server leaves a connection, in two steps (RFC 9113 §6.8): a first GOAWAY asks for no new streams, and those that the client began
-/// before it heard of that are still served; once it has heard, or said nothing for a second, a second one names the last stream. When that
-/// and all others have been answered the client closes, or the server after another second. Belongs to the connection's reader.
+/// Graceful shutdown of a connection with two GOAWAY frames (RFC 9113 §6.8). The first, followed by a PING, asks for no new streams;
+/// streams already in flight are still served. After the PING's acknowledgement, or one second, the second names the last stream. Once all
+/// streams are answered the client closes, or the server does after another second. Owned by the connection's reader.
 /// </summary>
 internal sealed class Http2Farewell(Http2Output output, TimeProvider time, Action wakeReader) : IAsyncDisposable
 {
@@ -20,18 +20,18 @@ internal sealed class Http2Farewell(Http2Output output, TimeProvider time, Actio
 
     private static ReadOnlySpan<byte> Ping => "farewell"u8;
 
-    /// <summary>No stream is taken any more. From any thread.</summary>
+    /// <summary>True once the second GOAWAY was sent and new streams are refused. Readable from any thread.</summary>
     public bool IsFinal => _isFinal;
 
-    /// <summary>The server stops. From any thread.</summary>
+    /// <summary>Starts the shutdown. Callable from any thread.</summary>
     public void Begin()
     {
         _isAsked = true;
         wakeReader();
     }
 
-    /// <summary>The next step if it is due; true when the streams must be told.</summary>
-    /// <param name="lastStream">That the client has begun.</param>
+    /// <summary>Sends the next GOAWAY if it is due. Returns true if the streams must be notified of the shutdown.</summary>
+    /// <param name="lastStream">The highest stream ID that the client has opened.</param>
     public bool Step(int lastStream)
     {
         if (!_isAsked || _isFinal || (_timer is not null && !_isHeard))
@@ -54,7 +54,7 @@ internal sealed class Http2Farewell(Http2Output output, TimeProvider time, Actio
         return true;
     }
 
-    /// <summary>The client has answered a ping: ours, or one that we never sent.</summary>
+    /// <summary>Handles a PING acknowledgement; only that of the shutdown PING has an effect.</summary>
     public void Answered(ReadOnlySequence<byte> ping)
     {
         Span<byte> bytes = stackalloc byte[8];
@@ -63,8 +63,8 @@ internal sealed class Http2Farewell(Http2Output output, TimeProvider time, Actio
     }
 
     /// <summary>
-    /// After the last answer: whether the client has had time to read it and to close. Some
-    /// take what they have not read for lost otherwise.
+    /// True once the client has had time to read the last response and close. Some clients discard unread responses if the server closes
+    /// first.
     /// </summary>
     public bool HasWaited()
     {

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>RFC 9113 §6.</summary>
+/// <summary>HTTP/2 frame types (RFC 9113 §6).</summary>
 internal enum FrameType : byte
 {
     Data = 0,
@@ -17,7 +17,7 @@ internal enum FrameType : byte
     Continuation = 9,
 }
 
-/// <summary>RFC 9113 §7.</summary>
+/// <summary>HTTP/2 error codes (RFC 9113 §7).</summary>
 internal enum Http2ErrorCode : uint
 {
     NoError = 0,
@@ -32,7 +32,7 @@ internal enum Http2ErrorCode : uint
     EnhanceYourCalm = 11,
 }
 
-/// <summary>The connection must end with this code.</summary>
+/// <summary>An HTTP/2 connection error: the connection ends with a GOAWAY that carries this code.</summary>
 internal sealed class Http2Exception(Http2ErrorCode code, string message) : Exception(message)
 {
     public Http2ErrorCode Code => code;

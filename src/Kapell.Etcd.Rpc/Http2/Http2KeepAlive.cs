@@ -1,16 +1,15 @@
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>
-/// When a silent client is asked whether it is still there. etcd: embed/config.go GRPCKeepAliveInterval, GRPCKeepAliveTimeout
-/// </summary>
-/// <param name="Interval">Of silence before it is asked, above zero.</param>
-/// <param name="Timeout">In which it must say something then, above zero.</param>
+/// <summary>When the server sends keepalive pings to an idle client.</summary>
+/// <remarks>etcd: server/embed/config.go GRPCKeepAliveInterval, GRPCKeepAliveTimeout</remarks>
+/// <param name="Interval">The idle time before a ping; above zero.</param>
+/// <param name="Timeout">How long the client has to respond; above zero.</param>
 internal sealed record KeepAlivePolicy(TimeSpan Interval, TimeSpan Timeout)
 {
     private static readonly TimeSpan ShortestInterval = TimeSpan.FromSeconds(1); // grpc-go: KeepaliveMinServerPingTime
-    private static readonly TimeSpan Longest = TimeSpan.FromDays(30); // No timer takes more than seven weeks.
+    private static readonly TimeSpan Longest = TimeSpan.FromDays(30); // .NET timers allow at most 49 days.
 
-    /// <summary>Null when one of them is not a time: then nobody is asked.</summary>
+    /// <summary>Builds a policy with clamped durations; null (no pings) if either is zero or negative.</summary>
     public static KeepAlivePolicy? Of(TimeSpan interval, TimeSpan timeout) =>
         interval > TimeSpan.Zero && timeout > TimeSpan.Zero
             ? new KeepAlivePolicy(Shorter(interval > ShortestInterval ? interval : ShortestInterval), Shorter(timeout)) : null;
@@ -19,8 +18,8 @@ internal sealed record KeepAlivePolicy(TimeSpan Interval, TimeSpan Timeout)
 }
 
 /// <summary>
-/// Notices that a client is gone without a word, as behind a cut cable: one that only watches would keep its streams for ever. Anything
-/// that comes counts as life, the answer to a ping too.
+/// Detects dead clients with keepalive pings; otherwise a watcher behind a broken link would hold its streams forever. Any received byte
+/// resets the idle time.
 /// </summary>
 internal sealed class Http2KeepAlive : IAsyncDisposable
 {
@@ -32,7 +31,7 @@ internal sealed class Http2KeepAlive : IAsyncDisposable
     private long _heard;
     private long _asked = -1; // The value of _heard when the ping went out; -1 without a ping under way.
 
-    /// <param name="giveUp">Called once, on a timer's thread: the client has said nothing in time.</param>
+    /// <param name="giveUp">Called once, on a timer thread, when the client does not respond in time.</param>
     public Http2KeepAlive(KeepAlivePolicy policy, Http2Output output, TimeProvider time, Action giveUp)
     {
         (_policy, _output, _time, _giveUp) = (policy, output, time, giveUp);
@@ -43,7 +42,7 @@ internal sealed class Http2KeepAlive : IAsyncDisposable
 
     private static ReadOnlySpan<byte> Ping => "are you?"u8;
 
-    /// <summary>Something came. From the reader.</summary>
+    /// <summary>Records that bytes arrived. Called by the connection's reader.</summary>
     public void Heard() => Volatile.Write(ref _heard, _time.GetTimestamp());
 
     public ValueTask DisposeAsync() => _timer.DisposeAsync();
@@ -71,7 +70,7 @@ internal sealed class Http2KeepAlive : IAsyncDisposable
         }
         catch (Http2Exception)
         {
-            // It has not read megabytes that wait for it.
+            // The output buffer is over its limit: the client has stopped reading.
             _giveUp();
             return;
         }

@@ -5,15 +5,15 @@ internal sealed record Http2Options
 {
     public int StreamsMax { get; init; } = 100_000;
 
-    /// <summary>A request has begun. Returns the taker of its body. Called by the connection's reader.</summary>
+    /// <summary>Called by the connection's reader for each new request. Returns the receiver of the request's body.</summary>
     public required Func<IHttp2Responder, Http2Stream, IHttp2Request> Begin { get; init; }
 
-    /// <summary>Null: silent clients are never asked.</summary>
+    /// <summary>The keepalive policy; null disables keepalive pings.</summary>
     public KeepAlivePolicy? KeepAlive { get; init; }
 
-    /// <summary>Null: no answer to a ping waits.</summary>
+    /// <summary>The timer for delayed PING acknowledgements; null acknowledges every PING at once.</summary>
     public HeldPongs? Pongs { get; init; }
 
-    /// <summary>The server stops: connections end when what is under way on them has.</summary>
+    /// <summary>Cancelled on server shutdown; connections then close once their open streams finish.</summary>
     public CancellationToken Stopping { get; init; }
 }

@@ -4,8 +4,8 @@ using Kapell.Base;
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>
-/// Everything that goes out on one connection: frames of all streams in one buffer. Any thread may write to it, and one at a time flushes
-/// it. Later frames go with the next flush. Holds data back as the other side's windows demand (RFC 9113 §5.2).
+/// The send side of one connection: buffers the frames of all streams and applies flow control (RFC 9113 §5.2). Any thread may write; one
+/// thread at a time flushes, and later frames go with the next flush.
 /// </summary>
 internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
 {
@@ -13,11 +13,11 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     private const int FrameBytesDefault = 16384;
     private const int FrameBytesMax = 1 << 20;
 
-    // A client with this much unread does not read. Streams that can wait do so, others are cut off.
+    // A client that leaves this many bytes unread is disconnected. Streams that can wait are paused much earlier.
     private const int BufferedBytesMax = 64 << 20;
-    private const int BufferedBytesFull = 256 << 10; // More goes out no faster, and an answer would stand behind it.
+    private const int BufferedBytesFull = 256 << 10; // Buffering more adds latency, not throughput.
 
-    // Of one stream before the next has its turn: a small message does not wait long behind a large one.
+    // Bytes that one stream may send per round-robin turn, so that a small message does not wait long behind a large one.
     private const int TurnBytes = 64 << 10;
 
     private readonly IHttp2Sink _sink;
@@ -25,7 +25,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     private readonly Action<Exception?> _ended;
     private readonly Lock _lock = new(); // Guards the fields below, and the outgoing half of every stream.
 
-    // Streams that wait for room in the buffer or in the connection's window; not those that wait for a window of their own.
+    // Streams that wait for buffer space or for the connection window. Streams that wait for their own window are not queued.
     private readonly Queue<Http2Stream> _blocked = new();
     private readonly Queue<(Http2Stream Stream, TaskCompletionSource Room)> _roomWaiters = new();
     private readonly FrameBuffer _frames = new();
@@ -35,17 +35,17 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     private TaskCompletionSource? _drained;
     private bool _isFlushing;
     private bool _isEnded;
-    private int _outgoing; // Messages of all streams that wait.
-    private bool _sentData; // Since the last ping.
+    private int _outgoing; // Queued messages of all streams.
+    private bool _sentData; // Whether a DATA frame was sent since the last PING.
     private readonly WaitingPongs? _pongs;
 
-    /// <param name="closed">Told, under the lock, when a stream has sent its last frame.</param>
-    /// <param name="ended">Told when the connection takes nothing any more.</param>
-    /// <param name="pongs">Notes that answers to pings wait; null: they never do.</param>
+    /// <param name="closed">Called under the lock when a stream has sent its last frame.</param>
+    /// <param name="ended">Called when the connection can no longer send.</param>
+    /// <param name="pongs">The timer for delayed PING acknowledgements; null for no delay.</param>
     public Http2Output(IHttp2Sink sink, Action<Http2Stream> closed, Action<Exception?> ended, HeldPongs? pongs = null) =>
         (_sink, _closed, _ended, _pongs) = (sink, closed, ended, pongs is null ? null : new WaitingPongs(this, pongs));
 
-    /// <summary>Of new streams; set by the other side.</summary>
+    /// <summary>The initial send window of new streams (the client's SETTINGS_INITIAL_WINDOW_SIZE).</summary>
     public int StreamWindow => Volatile.Read(ref _streamWindow);
 
     public void Frame(FrameType type, byte flags, int stream, ReadOnlySpan<byte> payload)
@@ -57,7 +57,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    /// <summary>The answer to a ping; one that comes because of data may be held for a while.</summary>
+    /// <summary>Acknowledges a PING. The acknowledgement may be delayed if data was sent since the previous PING.</summary>
     public void Pong(ReadOnlySpan<byte> data)
     {
         lock (_lock)
@@ -73,7 +73,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    /// <summary>They have waited long enough.</summary>
+    /// <summary>Sends the delayed PING acknowledgements when their timer fires.</summary>
     public void LetPongsGo()
     {
         lock (_lock)
@@ -91,7 +91,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         Frame(FrameType.ResetStream, 0, stream, payload);
     }
 
-    /// <param name="lastStream">Of the other side's, that is or will be answered.</param>
+    /// <summary>Sends a GOAWAY frame.</summary>
+    /// <param name="lastStream">The highest client stream that was or will be served.</param>
     public void GoAway(Http2ErrorCode code, int lastStream)
     {
         Span<byte> payload = stackalloc byte[8];
@@ -103,7 +104,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
         catch (Http2Exception)
         {
-            // Nobody reads anyhow.
+            // The client has stopped reading, so close without a GOAWAY.
             _ended(null);
         }
     }
@@ -116,8 +117,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     }
 
     /// <summary>
-    /// Headers (empty for none), data and trailers (empty for none) of a stream, in this order; trailers or <paramref name="ends"/> end it.
-    /// The data must not change until it has been sent; its <paramref name="owner"/> gets it back then.
+    /// Sends a stream's headers, data and trailers in this order; each may be empty. Trailers or <paramref name="ends"/> end the stream.
+    /// The data must not change until it is sent and returned to its <paramref name="owner"/>.
     /// </summary>
     /// <returns>Whether the stream has room for more. If not, wait for <see cref="RoomAsync"/> before the next message.</returns>
     public bool Send(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers, Lent owner,
@@ -157,7 +158,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     }
 
     /// <summary>
-    /// Ends when little of the stream waits to be sent, whatever waits of others, or when the stream or the connection is over.
+    /// Completes when the stream may send again, regardless of other streams' queues, or when the stream or connection closes.
     /// </summary>
     public Task RoomAsync(Http2Stream stream)
     {
@@ -174,7 +175,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    /// <summary>No more of this stream: what it still had to send is dropped.</summary>
+    /// <summary>Closes the stream's send side and drops its queued data.</summary>
     public void Close(Http2Stream stream)
     {
         lock (_lock)
@@ -184,7 +185,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    /// <summary>The other side allows more on the connection (0) or a stream.</summary>
+    /// <summary>Applies a WINDOW_UPDATE to a stream, or to the connection if the stream is null.</summary>
     public void Allow(Http2Stream? stream, int bytes)
     {
         lock (_lock)
@@ -237,7 +238,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    /// <summary>Nothing is sent any more.</summary>
+    /// <summary>Stops all sending and releases the waiting writers.</summary>
     public void End()
     {
         lock (_lock)
@@ -248,7 +249,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    /// <summary>The last words: ends when what is there has been sent, or cannot be.</summary>
+    /// <summary>Flushes the buffered frames, waiting at most <paramref name="patience"/>, then stops all sending.</summary>
     public async Task FinishAsync(TimeSpan patience, TimeProvider time)
     {
         TaskCompletionSource drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -270,7 +271,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
         catch (TimeoutException)
         {
-            // The other side does not read; it is not waited for.
+            // The client is not reading; close without flushing.
         }
 
         End();
@@ -281,7 +282,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     void IDeferred.Run() => Flush();
 
     /// <summary>
-    /// Flushes, one thread at a time: the one that set <see cref="_isFlushing"/>, or another for it. Goes on by itself when it has to wait.
+    /// Sends until the buffer is empty. <see cref="_isFlushing"/> allows one flush at a time; it continues asynchronously if the socket is
+    /// full.
     /// </summary>
     private async void Flush()
     {
@@ -316,7 +318,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
                 return null;
             }
 
-            // An answer that has waited half its time goes along.
+            // Piggyback PING acknowledgements that have waited half their maximum delay.
             if (_pongs?.IsHalfDue == true)
             {
                 PutHeld();
@@ -351,7 +353,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    // Round and round, a turn for each, until there is no room.
+    // Serves the blocked streams round-robin until the buffer or the connection window is full.
     private void PumpBlocked()
     {
         while (_window > 0 && _frames.Waiting <= BufferedBytesFull && _blocked.TryDequeue(out Http2Stream? stream))
@@ -362,7 +364,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    // A stream that waited for its own window is in line again.
+    // Requeues a stream that was blocked by its own flow-control window.
     private void Wake(Http2Stream stream)
     {
         if (stream is { IsBlocked: true, IsQueued: false, SendWindow: > 0 })
@@ -372,7 +374,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         }
     }
 
-    // Mostly a message is small and nothing stands in its way.
+    // The fast path: the message fits into one frame and both windows, and nothing is queued ahead of it.
     private bool CanPutWhole(Http2Stream stream, int bytes) => !stream.IsBlocked && stream.OutgoingIsEmpty && bytes <= _frameBytes
         && bytes <= _window && bytes <= stream.SendWindow && _frames.Waiting <= BufferedBytesFull;
 

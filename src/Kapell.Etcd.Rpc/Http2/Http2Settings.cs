@@ -2,10 +2,10 @@ using System.Buffers.Binary;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>What each side tells the other first (RFC 9113 §6.5).</summary>
+/// <summary>Reads and writes SETTINGS frames (RFC 9113 §6.5).</summary>
 internal static class Http2Settings
 {
-    /// <summary>Of ours.</summary>
+    /// <summary>The payload length of the server's SETTINGS frame.</summary>
     public const int Bytes = 4 * SettingBytes;
 
     private const int SettingBytes = 6;
@@ -22,8 +22,8 @@ internal static class Http2Settings
         Setting(into[(3 * SettingBytes)..], HeaderBytesId, headerBytesMax);
     }
 
-    /// <summary>Those of the other side that we heed: the window of new streams, and how large a frame may be.</summary>
-    /// <param name="bytes">Whole settings.</param>
+    /// <summary>Reads the two client settings that the server honours: the initial stream window and the maximum frame size.</summary>
+    /// <param name="bytes">The frame's payload, a multiple of six bytes.</param>
     /// <exception cref="Http2Exception">A value is out of range.</exception>
     public static (int? StreamWindow, int? FrameBytes) Read(ReadOnlySpan<byte> bytes)
     {

@@ -13,18 +13,18 @@ internal sealed class Http2Stream(int id, int sendWindow, List<HpackHeader> head
 
     public IReadOnlyList<HpackHeader> Headers => headers;
 
-    /// <summary>Of the application.</summary>
+    /// <summary>The application's receiver of the request body.</summary>
     public IHttp2Request? Request { get; set; }
 
-    // Incoming.
+    // Receive state; used only by the connection's reader.
     public bool IsReceiveClosed { get; set; }
 
     public int Unacknowledged { get; set; }
 
-    // Outgoing; under the lock of the output.
+    // Send state; guarded by the output's lock.
     public Queue<Outgoing> Outgoing => _outgoing ??= new Queue<Outgoing>(2);
 
-    /// <summary>Most streams never have anything that waits.</summary>
+    /// <summary>Checks for queued messages without allocating the queue, which most streams never need.</summary>
     public bool OutgoingIsEmpty => _outgoing is not { Count: > 0 };
 
     public long SendWindow { get; set; } = sendWindow;
@@ -34,18 +34,18 @@ internal sealed class Http2Stream(int id, int sendWindow, List<HpackHeader> head
     /// <summary>Data waits for the stream's window, or for room on the connection.</summary>
     public bool IsBlocked { get; set; }
 
-    /// <summary>In that line.</summary>
+    /// <summary>True while the stream is in the output's queue of blocked streams.</summary>
     public bool IsQueued { get; set; }
 
     public bool IsSendClosed { get; set; }
 
-    /// <summary>The client's deadline, once the application has read it; null for none.</summary>
+    /// <summary>The client's grpc-timeout, once the application has parsed it; null for none.</summary>
     public TimeSpan? Timeout { get; set; }
 
-    /// <summary>When the client has given up, in ticks of its connection; 0 for never.</summary>
+    /// <summary>The <c>TimeProvider</c> timestamp at which the client's timeout expires; 0 for none.</summary>
     public long Deadline { get; set; }
 
-    /// <summary>Cancelled when the client or the connection is gone, or its time is up.</summary>
+    /// <summary>Cancelled when the stream is reset, the connection closes or the deadline passes.</summary>
     public CancellationToken Ending
     {
         get
@@ -68,7 +68,7 @@ internal sealed class Http2Stream(int id, int sendWindow, List<HpackHeader> head
 
     public bool IsOver => Volatile.Read(ref _isOver);
 
-    /// <summary>From any thread, any number of times.</summary>
+    /// <summary>Cancels the stream. Idempotent and callable from any thread.</summary>
     public void Cancel()
     {
         CancellationTokenSource? ending;
@@ -101,18 +101,20 @@ internal sealed class Http2Stream(int id, int sendWindow, List<HpackHeader> head
     }
 }
 
-/// <summary>Takes the body of a request. Called by the connection's reader: it must not wait.</summary>
+/// <summary>Receives the body of a request. Called by the connection's reader, so it must not block.</summary>
 internal interface IHttp2Request
 {
-    /// <summary>A piece of the body; to be copied if it is kept. False refuses it: the stream is over.</summary>
+    /// <summary>
+    /// Receives part of the body, valid only during the call. Returns false if the request was refused and the stream is finished.
+    /// </summary>
     bool Data(ReadOnlySequence<byte> piece);
 
-    /// <summary>The client has sent all it wanted.</summary>
+    /// <summary>Called when the request body is complete (END_STREAM).</summary>
     void End();
 
-    /// <summary>The stream is over before its time.</summary>
+    /// <summary>Called when the stream is reset, times out or loses its connection.</summary>
     void Abort();
 
-    /// <summary>The server stops: what has no end of its own ends now, with an answer that says why. May come more than once.</summary>
+    /// <summary>Called on shutdown, possibly more than once. An endless call must end now, with a status that gives the reason.</summary>
     void ServerStops();
 }

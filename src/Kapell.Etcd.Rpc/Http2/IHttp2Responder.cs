@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>How responses get out.</summary>
+/// <summary>The interface through which a request handler responds on its HTTP/2 connection.</summary>
 internal interface IHttp2Responder
 {
     TimeProvider Time { get; }

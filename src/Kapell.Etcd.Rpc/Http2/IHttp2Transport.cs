@@ -4,40 +4,40 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>Where the bytes of a connection go. One send at a time.</summary>
+/// <summary>The send side of a connection's transport. Allows one send at a time.</summary>
 internal interface IHttp2Sink
 {
-    /// <summary>Ends when the bytes may be overwritten; false when the other side takes no more.</summary>
+    /// <summary>Sends the bytes and completes when their buffer may be reused. Returns false if the peer accepts no more.</summary>
     /// <exception cref="IOException">The connection is broken.</exception>
-    /// <exception cref="ObjectDisposedException">It was closed.</exception>
+    /// <exception cref="ObjectDisposedException">The connection was closed.</exception>
     ValueTask<bool> SendAsync(ReadOnlyMemory<byte> bytes);
 }
 
-/// <summary>Takes the bytes that come on a connection.</summary>
+/// <summary>Consumes the bytes that arrive on a connection.</summary>
 internal interface IByteTaker
 {
     /// <summary>
-    /// Called with all that has come and was not taken, which is gone when it returns; of nothing new when somebody wanted the reader
-    /// awake. Moves the beginning behind what it took.
+    /// Receives all unconsumed bytes and advances <paramref name="bytes"/> past those it consumes. The memory is valid only during the
+    /// call. With <paramref name="isWake"/> there may be no new bytes.
     /// </summary>
-    /// <returns>False: this was the last, the connection ends.</returns>
+    /// <returns>False to end the connection.</returns>
     bool Take(ref ReadOnlySequence<byte> bytes, bool isWake);
 }
 
-/// <summary>A connection's bytes, both ways.</summary>
+/// <summary>The bidirectional byte transport of an HTTP/2 connection.</summary>
 internal interface IHttp2Transport : IHttp2Sink
 {
-    /// <summary>Calls the taker, never twice at a time. Ends when it wants no more, or the other side has ended.</summary>
+    /// <summary>Passes received bytes to the taker, one call at a time, until it returns false or the peer closes.</summary>
     /// <exception cref="IOException">The connection broke.</exception>
-    /// <exception cref="OperationCanceledException">It was aborted.</exception>
-    /// <exception cref="Exception">What the taker threw.</exception>
+    /// <exception cref="OperationCanceledException">The connection was aborted.</exception>
+    /// <exception cref="Exception">Any exception that the taker threw.</exception>
     Task ReadAsync(IByteTaker taker);
 
-    /// <summary>The taker is called, though nothing may have come.</summary>
+    /// <summary>Calls the taker even if no bytes have arrived.</summary>
     void Wake();
 }
 
-/// <summary>A connection that Kestrel's transport has accepted; mostly it is encrypted.</summary>
+/// <summary>The transport of a connection that Kestrel accepted, usually one with TLS.</summary>
 internal sealed class PipeTransport(ConnectionContext connection) : IHttp2Transport
 {
     private readonly IDuplexPipe _pipe = connection.Transport;

@@ -2,12 +2,12 @@ using System.Buffers;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>Holds the bytes of a message until they have been sent: a rented array, a block, or nothing that must be given back.</summary>
+/// <summary>Owns a message's memory until it is sent: a pooled array, a native block, or nothing that needs releasing.</summary>
 internal readonly record struct Lent(byte[]? Rented, NativeBlock? Block = null)
 {
     public Memory<byte> Memory => Block?.Memory ?? Rented;
 
-    /// <summary>Once; nobody may look at the bytes after it.</summary>
+    /// <summary>Releases the memory. Call once, and do not use the bytes afterwards.</summary>
     public void GiveBack()
     {
         if (Rented is not null)

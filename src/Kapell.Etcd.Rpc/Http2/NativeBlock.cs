@@ -5,16 +5,16 @@ using Kapell.Base;
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>
-/// Bytes outside the collector's heap, for a message of megabytes. As an array it would wait for a full collection, and keep others
-/// waiting. The last user disposes of it, once. There is no finalizer, because a span of it could outlive it.
+/// Native memory for a message of megabytes, which as an array would need a full, blocking garbage collection. The last user disposes of
+/// it, once. The class has no finalizer, because a span could outlive the object.
 /// </summary>
 internal sealed unsafe class NativeBlock : MemoryManager<byte>
 {
     private readonly int _length;
     private void* _bytes;
 
-    /// <param name="length">In bytes, above zero; what is in them is anything.</param>
-    /// <exception cref="OutOfMemoryException">There are not so many.</exception>
+    /// <param name="length">In bytes, above zero. The memory is not initialized.</param>
+    /// <exception cref="OutOfMemoryException">The allocation failed.</exception>
     public NativeBlock(int length)
     {
         _length = length;
@@ -31,7 +31,7 @@ internal sealed unsafe class NativeBlock : MemoryManager<byte>
 
     public override void Unpin()
     {
-        // It never moves.
+        // Native memory never moves.
     }
 
     protected override void Dispose(bool disposing)

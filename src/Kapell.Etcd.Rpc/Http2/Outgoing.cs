@@ -7,12 +7,12 @@ internal sealed class Outgoing(ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> t
 
     public ReadOnlyMemory<byte> Trailers => trailers;
 
-    /// <summary>The stream ends with this, with trailers or without.</summary>
+    /// <summary>True if the stream ends after this message, with or without trailers.</summary>
     public bool Ends => ends;
 
-    /// <summary>The last piece of data has said so already.</summary>
+    /// <summary>True if the last DATA frame already carried END_STREAM.</summary>
     public bool IsEnded { get; set; }
 
-    /// <summary>Gets the data back when all is sent.</summary>
+    /// <summary>The owner of the data's memory, released once everything is sent.</summary>
     public Lent Owner => owner;
 }

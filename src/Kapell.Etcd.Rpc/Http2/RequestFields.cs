@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 [Flags]
 internal enum FieldKind
 {
-    /// <summary>Nobody has looked yet.</summary>
+    /// <summary>Not classified yet.</summary>
     Unknown = 0,
     Regular = 1,
     Method = 2,
@@ -17,14 +17,15 @@ internal enum FieldKind
 }
 
 /// <summary>
-/// Which fields make a request: what reads like one thing here and like another behind a proxy is refused. Source: RFC 9113 §8.2, §8.3
-/// (those that are missing are for the application to miss, as in Go's server).
+/// Validates request header fields, refusing those that a proxy could interpret differently (request smuggling). As in Go's server, missing
+/// pseudo-headers are left for the application to detect.
 /// </summary>
+/// <remarks>RFC 9113 §8.2, §8.3</remarks>
 internal static class RequestFields
 {
     private static readonly SearchValues<byte> NameBytes = SearchValues.Create("abcdefghijklmnopqrstuvwxyz0123456789!#$%&'*+-.^_`|~"u8);
 
-    /// <summary>The pseudo-fields come first, each is known and stands once. There are no fields of HTTP/1 alone.</summary>
+    /// <summary>True if pseudo-headers are known, unique and come first, and no field is malformed or specific to HTTP/1.</summary>
     public static bool AreWellFormed(List<HpackHeader> fields)
     {
         FieldKind seen = FieldKind.Unknown;

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>Cancels the streams of a connection when their client's time is up.</summary>
+/// <summary>Cancels the streams of a connection whose client timeout has expired.</summary>
 internal sealed class StreamDeadlines(ConcurrentDictionary<int, Http2Stream> streams, TimeProvider time) : IAsyncDisposable
 {
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(100);

@@ -2,7 +2,9 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Rpc.Http2;
 
-/// <summary>The answers to pings of one connection that wait for other frames to go out with. Guarded by the output's lock.</summary>
+/// <summary>
+/// The delayed PING acknowledgements of one connection, waiting to go out with other frames. Guarded by the output's lock.
+/// </summary>
 internal sealed class WaitingPongs(Http2Output output, HeldPongs all)
 {
     private const int PongBytes = 8;
@@ -12,13 +14,13 @@ internal sealed class WaitingPongs(Http2Output output, HeldPongs all)
     private int _taken;
     private long _since;
 
-    /// <summary>Whether somebody will come for them.</summary>
+    /// <summary>True while the connection is registered with the timer that flushes the acknowledgements.</summary>
     public bool IsListed { get; set; }
 
-    /// <summary>They have waited half the time that they may.</summary>
+    /// <summary>True if the oldest acknowledgement has waited half the maximum delay.</summary>
     public bool IsHalfDue => _count > 0 && all.Time.GetElapsedTime(_since) >= HeldPongs.LongestWait / 2;
 
-    /// <summary>False when there are too many.</summary>
+    /// <summary>Delays one acknowledgement; returns false if too many are delayed already.</summary>
     public bool TryAdd(ReadOnlySpan<byte> data)
     {
         Check.That(data.Length == PongBytes);
@@ -42,7 +44,7 @@ internal sealed class WaitingPongs(Http2Output output, HeldPongs all)
         return true;
     }
 
-    /// <summary>The next one, valid until another is added; false when all were taken, and others may come.</summary>
+    /// <summary>Takes the next PING payload, valid until another is added. Returns false and resets the buffer when none is left.</summary>
     public bool TryTake(out ReadOnlySpan<byte> data)
     {
         if (_taken == _count)

@@ -3,10 +3,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Rpc.Metrics;
 
-/// <summary>Answers requests with metrics.</summary>
+/// <summary>Serves metrics in Prometheus' text format.</summary>
 internal static class MetricsPage
 {
-    /// <summary>Nothing is sent before all of them are written, so a failure answers with 500.</summary>
+    /// <summary>Writes all metrics before sending anything, so that a failure results in status 500.</summary>
     public static async Task ServeAsync(HttpContext context, Action<MetricsText> write)
     {
         Announce(context.Response);
@@ -14,7 +14,7 @@ internal static class MetricsPage
         await context.Response.BodyWriter.FlushAsync(context.RequestAborted);
     }
 
-    /// <summary>The headers of such a text.</summary>
+    /// <summary>Sets the response headers of a metrics page.</summary>
     public static void Announce(HttpResponse response)
     {
         response.ContentType = MetricsText.ContentType;

@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Rpc.Metrics;
 
-/// <summary>How long something took, in seconds, apart for success and failure.</summary>
+/// <summary>Two duration histograms in seconds: one for successes, one for failures.</summary>
 internal sealed class OutcomeTimes(Func<Histogram> make)
 {
     private readonly Histogram _good = make();
@@ -10,7 +10,7 @@ internal sealed class OutcomeTimes(Func<Histogram> make)
 
     public void Observe(double seconds, bool success) => (success ? _good : _bad).Observe(seconds);
 
-    /// <summary>With labels, as upstream gives them. Without a failure there is no label for failures.</summary>
+    /// <summary>Returns the histograms with etcd's "success" label. The failure series appears only after the first failure.</summary>
     public IEnumerable<(string Labels, Histogram Times)> Show(string labels = "")
     {
         yield return (labels + "success=\"true\"", _good);

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Rpc.Ports;
 
-/// <summary>The process's logs for the web framework, which may only warn: each request would be a line otherwise.</summary>
+/// <summary>Limits ASP.NET Core's loggers to warnings and above; otherwise every request would be logged.</summary>
 internal sealed class FrameworkLogs(ILoggerFactory logs) : ILoggerFactory
 {
     public ILogger CreateLogger(string categoryName)
@@ -16,14 +16,13 @@ internal sealed class FrameworkLogs(ILoggerFactory logs) : ILoggerFactory
         ILogger logger = logs.CreateLogger(categoryName);
         if (categoryName == "Microsoft.AspNetCore.Server.Kestrel")
         {
-            // Warns that HTTP/2 needs TLS, which is not so here: see Http2Port.
+            // Kestrel warns that HTTP/2 needs TLS, which does not apply here: see Http2Port.
             return new AtLeast(logger, LogLevel.Error);
         }
 
         if (categoryName == "Microsoft.Extensions.Hosting.Internal.Host")
         {
-            // An error that keeps a server from starting is thrown as well, and its caller says it in one line. Here it would be a page of
-            // calls.
+            // A startup error is also thrown, and the caller reports it in one line. The host would log a whole stack trace.
             return new AtLeast(logger, LogLevel.Critical);
         }
 
@@ -34,7 +33,7 @@ internal sealed class FrameworkLogs(ILoggerFactory logs) : ILoggerFactory
 
     public void AddProvider(ILoggerProvider provider) => logs.AddProvider(provider);
 
-    /// <summary>The factory belongs to the process.</summary>
+    /// <summary>Does nothing, because the process owns the wrapped factory.</summary>
     public void Dispose()
     {
     }

@@ -8,26 +8,27 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace Kapell.Etcd.Rpc.Ports;
 
 /// <summary>
-/// One port serves HTTP/2 and HTTP/1.1, with and without TLS: looks at the first bytes of a connection. HTTP/2 is served here; the rest is
-/// Kestrel's.
+/// Serves HTTP/2 and HTTP/1.1 on one port, with or without TLS, by inspecting a connection's first bytes. HTTP/2 goes to
+/// <see cref="Http2Connection"/>, the rest to Kestrel.
 /// </summary>
-/// <param name="keepAlive">Null: silent clients are never asked.</param>
+/// <param name="keepAlive">Null disables keepalive pings.</param>
 internal sealed class Http2Port(TimeProvider time, int streamsMax, KeepAlivePolicy? keepAlive)
 {
-    private const int StreamsMax = 100_000; // Each costs memory: no client is believed to need more.
+    private const int StreamsMax = 100_000; // Cap per connection, because each stream costs memory.
     private readonly HeldPongs _pongs = new(time);
 
-    /// <summary>Set before the port opens.</summary>
+    /// <summary>The gRPC server for this port; set before the port opens.</summary>
     public GrpcServer Server { get; set; } = null!;
 
     /// <summary>
-    /// Connections wait for it, as with etcd those to a member that has not joined yet; HTTP/1.1, and so health and metrics, does not.
+    /// HTTP/2 connections wait for this task, as they do at an etcd member that has not joined yet. HTTP/1.1 (health, metrics) does not
+    /// wait.
     /// </summary>
     public Task Opened { get; init; } = Task.CompletedTask;
 
     public async Task RunAsync(ConnectionDelegate next, ConnectionContext connection)
     {
-        bool http2 = connection is IHttp2Transport; // It has said so.
+        bool http2 = connection is IHttp2Transport; // The socket loop has already seen the HTTP/2 preface.
         CancellationToken stopping = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested
             ?? CancellationToken.None;
         if (!http2)
@@ -40,7 +41,7 @@ internal sealed class Http2Port(TimeProvider time, int streamsMax, KeepAlivePoli
             }
             catch (Exception e) when (e is OperationCanceledException or IOException)
             {
-                // Nobody said anything: a port scan, or a connection kept for later and forgotten.
+                // The client sent nothing: a port scan, or a forgotten idle connection.
                 return;
             }
         }
@@ -77,7 +78,7 @@ internal sealed class Http2Port(TimeProvider time, int streamsMax, KeepAlivePoli
                 decided = false;
             }
 
-            // Nothing is consumed; only when more is needed does the next read wait for more.
+            // Consume nothing. Mark the bytes as examined only if more are needed, so that only then the next read waits.
             input.AdvanceTo(result.Buffer.Start, decided is null ? result.Buffer.End : result.Buffer.Start);
             if (decided is { } known)
             {

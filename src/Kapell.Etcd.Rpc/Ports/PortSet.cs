@@ -12,19 +12,20 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Rpc.Ports;
 
 /// <summary>
-/// Addresses to listen on. One port may be named twice, with TLS and without: the first byte of a connection says which it is (cmux in
-/// etcd). A connection that comes no further than TLS is logged.
+/// A set of listen addresses. One port may be listed both with and without TLS; a connection's first byte then decides (cmux in etcd).
+/// Failed TLS handshakes are logged.
 /// </summary>
 /// <param name="endpoint">"client" or "peer", for the log.</param>
-/// <param name="callers">Judges the addresses that callers come from; null allows all.</param>
+/// <param name="callers">Checks a client certificate against the client's address; null skips the check.</param>
 internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger, CallerAddresses? callers = null)
 {
     private const byte TlsHandshake = 0x16;
     private readonly Dictionary<EndPoint, Port> _ports = [];
 
-    /// <param name="urls">All of the same duty.</param>
-    /// <param name="duty">Their purpose.</param>
-    /// <exception cref="FlagException">One needs a certificate and there is none, or it is not an address.</exception>
+    /// <summary>Adds listen URLs.</summary>
+    /// <param name="urls">The URLs to listen on.</param>
+    /// <param name="duty">The protocols that these URLs serve.</param>
+    /// <exception cref="FlagException">A URL is invalid, or needs TLS while no certificate is configured.</exception>
     public void Add(IEnumerable<string> urls, PortDuty duty)
     {
         foreach (string url in urls.Distinct())
@@ -39,7 +40,7 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
 
             foreach (EndPoint point in address.EndPoints)
             {
-                // Port 0 is another port each time it is named.
+                // Each mention of port 0 gets its own ephemeral port.
                 EndPoint key = point is IPEndPoint { Port: 0 } ? new AnyPort(_ports.Count) : point;
                 Port port = _ports.GetValueOrDefault(key) ?? new Port(point, duty);
                 _ports[key] = port with { Plain = port.Plain || !address.IsTls, Tls = port.Tls || address.IsTls };
@@ -47,9 +48,10 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
         }
     }
 
-    /// <param name="kestrel">Not started yet.</param>
-    /// <param name="time">For what never sends its first byte.</param>
-    /// <param name="serve">Adds what serves a connection of this duty.</param>
+    /// <summary>Registers the addresses with Kestrel.</summary>
+    /// <param name="kestrel">The options of a server that has not started yet.</param>
+    /// <param name="time">The clock for the first-byte timeout.</param>
+    /// <param name="serve">Adds the connection middleware for a duty.</param>
     public void Listen(KestrelServerOptions kestrel, TimeProvider time, Action<ListenOptions, PortDuty> serve)
     {
         foreach (Port port in _ports.Values)
@@ -71,7 +73,7 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
 
             if (port.Point is UnixEndPoint unix)
             {
-                // etcd: a socket that is left over from a killed process is in nobody's use; the lock on the data directory says so.
+                // Remove a socket file left by a killed process, as etcd does. The lock on the data directory shows that it is not in use.
                 File.Delete(unix.Path);
                 kestrel.Listen(new UnixDomainSocketEndPoint(unix.Name), Configure);
             }
@@ -82,7 +84,7 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
         }
     }
 
-    /// <summary>Whether callers need no TLS there.</summary>
+    /// <summary>True if the endpoint accepts connections without TLS.</summary>
     public bool IsPlain(EndPoint point) =>
         _ports.Values.Any(p => p.Plain && (p.Point is UnixEndPoint unix ? unix.Name == point.ToString() : p.Point.Equals(point)));
 

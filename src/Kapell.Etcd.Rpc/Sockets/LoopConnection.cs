@@ -17,7 +17,7 @@ namespace Kapell.Etcd.Rpc.Sockets;
 [SupportedOSPlatform("linux")]
 internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
 {
-    // Of one connection before the others have their turn.
+    // Reads from one connection before the loop serves the others.
     private const int ReadsMax = 4;
 
     private readonly SocketLoop _loop;
@@ -26,13 +26,13 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
     private readonly TaskCompletionSource _over = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _gone = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private IByteTaker? _taker;
-    private byte[] _rest = []; // Of the array pool, unless it is empty: the beginning of a frame whose end has not come.
+    private byte[] _rest = []; // The bytes of an incomplete frame; rented from the array pool unless empty.
     private int _restBytes;
     private int _key;
     private bool _isWatched;
     private bool _isDecided;
     private bool _isOver;
-    private bool _hasHungUp; // There is an end behind what can be read, and no event will tell of it again.
+    private bool _hasHungUp; // End of stream follows the readable bytes; edge-triggered epoll will not report it again.
     private volatile ConnectionAbortedException? _aborted;
     private bool _roomSeen;
     private TaskCompletionSource? _room;
@@ -40,10 +40,10 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
     private string? _id;
 
     /// <param name="decided">
-    /// Told once, on the loop's thread, whether it speaks HTTP/2 without TLS; null when it ended or was ended before it said so. Only if it
-    /// does is this object of any more use.
+    /// Called once, on the loop's thread: true for cleartext HTTP/2, false for another protocol, null if the connection closed first. This
+    /// object is usable only after true.
     /// </param>
-    /// <exception cref="SocketException">It has ended already.</exception>
+    /// <exception cref="SocketException">The socket is already closed.</exception>
     public LoopConnection(Socket socket, SocketLoop loop, Action<LoopConnection, bool?> decided)
     {
         (Socket, _loop, _decided) = (socket, loop, decided);
@@ -70,7 +70,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         set => throw new InvalidOperationException("what comes on this connection goes to the one who called ReadAsync");
     }
 
-    /// <summary>Begins to watch the socket.</summary>
+    /// <summary>Registers the socket with the loop's epoll instance.</summary>
     public void Begin() => _loop.Ask(() =>
     {
         try
@@ -84,11 +84,11 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
             return;
         }
 
-        // Bytes that came before it was watched raise no event.
+        // Bytes that arrived before the registration raise no event.
         Decide();
     });
 
-    /// <summary>Ends it if it has not said what it speaks.</summary>
+    /// <summary>Closes the connection if its protocol is still unknown.</summary>
     public void EndUnlessDecided() => _loop.Ask(Undecided);
 
     public Task ReadAsync(IByteTaker taker)
@@ -109,7 +109,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         }
     });
 
-    /// <summary>On the loop's thread: events of epoll.</summary>
+    /// <summary>Handles epoll events. Runs on the loop's thread.</summary>
     public void Happened(uint events)
     {
         if ((events & (Native.Out | Native.Error | Native.HangUp)) != 0)
@@ -133,7 +133,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         }
         else if (_hasHungUp)
         {
-            // Nobody reads yet, and nobody needs to.
+            // The client hung up before reading began; just signal the close.
             TellClosed();
         }
     }
@@ -149,14 +149,14 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
     {
         _aborted ??= abortReason;
 
-        // The kernel tells the loop, and the writers that wait for room.
+        // shutdown(2) raises an event for the loop, which wakes the writers that wait for buffer space.
         try
         {
             Native.Shutdown(Socket.SafeHandle);
         }
         catch (ObjectDisposedException)
         {
-            // It is closed.
+            // The socket is already closed.
         }
 
         _loop.Ask(() => End(abortReason));
@@ -184,7 +184,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         await base.DisposeAsync();
     }
 
-    /// <summary>On the loop's thread: nothing is reported of the socket any more; it stays open.</summary>
+    /// <summary>Removes the socket from epoll without closing it. Runs on the loop's thread.</summary>
     private void Unwatch()
     {
         if (_isWatched)
@@ -261,7 +261,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
             Give(count, isWake: false);
             if (count < into.Length && !_hasHungUp)
             {
-                // All that was there; what comes now is an event. epoll(7)
+                // A short read means that the socket is drained; new data raises a new event (epoll(7)).
                 return;
             }
         }
@@ -272,7 +272,8 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         }
     }
 
-    /// <param name="count">Of bytes in the loop's buffer, behind the rest.</param>
+    /// <summary>Passes the leftover and the new bytes to the taker.</summary>
+    /// <param name="count">The number of new bytes in the loop's buffer, after the leftover.</param>
     private void Give(int count, bool isWake)
     {
         if (isWake)
@@ -288,14 +289,14 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
                 End(null);
             }
         }
-#pragma warning disable CA1031 // Only those that wait for the end of this connection get the error, not the others on this thread.
+#pragma warning disable CA1031 // The error must fail only this connection, not the others on this thread.
         catch (Exception e)
 #pragma warning restore CA1031
         {
             End(e);
         }
 
-        // When it is over nobody takes what is left, which may be all that there is room for.
+        // Drop the leftover of a closed connection: it will never be consumed, and it may fill the whole buffer.
         Keep(_isOver ? default : bytes);
     }
 
@@ -339,13 +340,13 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         else
         {
             _over.TrySetException(trouble);
-            _ = _over.Task.Exception; // Perhaps nobody reads any more.
+            _ = _over.Task.Exception; // Marks the exception as observed, in case the task is never awaited.
         }
 
         TellClosed();
     }
 
-    // Not on this thread: a callback may do anything.
+    // Cancel on the thread pool, because the token's callbacks could block the loop.
     private void TellClosed() => ThreadPool.UnsafeQueueUserWorkItem(static closed => closed.Cancel(), _closed, preferLocal: false);
 
     private int Send(ReadOnlySpan<byte> bytes)
@@ -387,7 +388,8 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         return true;
     }
 
-    // Room may have come between the kernel's refusal and this. Both sides write first and look second, so one of them sees it.
+    // The socket may become writable between EAGAIN and this call. Both sides write their field before reading the other's, so no wakeup is
+    // lost.
     private Task RoomAsync()
     {
         TaskCompletionSource room = new(TaskCreationOptions.RunContinuationsAsynchronously);

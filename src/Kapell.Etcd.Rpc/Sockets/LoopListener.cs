@@ -13,10 +13,10 @@ using Microsoft.Extensions.Options;
 namespace Kapell.Etcd.Rpc.Sockets;
 
 /// <summary>
-/// Ports that take HTTP/2 without TLS. A few <see cref="SocketLoop"/>s read such connections, and Kestrel's transport reads all others.
-/// Kestrel's takes each socket through a pipe and a queue, and asks it twice, which is half the cost of a small call.
+/// A Kestrel transport for ports that accept cleartext HTTP/2. A few <see cref="SocketLoop"/>s read those connections; Kestrel's socket
+/// transport reads the rest. Kestrel's pipe, queue and two reads per message are half the cost of a small call.
 /// </summary>
-/// <param name="plain">Whether HTTP/2 may come there without TLS.</param>
+/// <param name="plain">Whether an endpoint accepts HTTP/2 without TLS.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class LoopTransport(IOptions<SocketTransportOptions> options, ILoggerFactory logs, TimeProvider time,
     Func<EndPoint, bool> plain)
@@ -27,7 +27,7 @@ internal sealed class LoopTransport(IOptions<SocketTransportOptions> options, IL
         [.. Enumerable.Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, LoopsMax)).Select(i => new SocketLoop(i, time))];
 
     /// <summary>
-    /// After Kestrel's services: of several that could bind an address the last one does. Without it Kestrel's transport reads everything.
+    /// Registers the transport. Call after adding Kestrel's services, because the last transport that can bind an address wins.
     /// </summary>
     public static void Use(IServiceCollection services, TimeProvider time, Func<EndPoint, bool> plain) =>
         services.AddSingleton<IConnectionListenerFactory>(provider => new LoopTransport(
@@ -60,7 +60,7 @@ internal sealed class LoopTransport(IOptions<SocketTransportOptions> options, IL
     public void Dispose() => Array.ForEach(_loops, static l => l.Dispose());
 }
 
-/// <summary>Takes connections, and gives out those that have said what they speak.</summary>
+/// <summary>Accepts connections and hands them to Kestrel once their protocol is known.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class LoopListener : IConnectionListener
 {
@@ -73,7 +73,7 @@ internal sealed class LoopListener : IConnectionListener
     private readonly TimeProvider _time;
     private readonly SocketConnectionContextFactory _others;
     private readonly Channel<ConnectionContext> _decided = Channel.CreateUnbounded<ConnectionContext>();
-    private readonly ConcurrentDictionary<LoopConnection, long> _undecided = new(); // And when they came, a timestamp.
+    private readonly ConcurrentDictionary<LoopConnection, long> _undecided = new(); // Values are accept timestamps.
     private readonly CancellationTokenSource _stopping = new();
     private readonly ITimer _looks;
     private readonly Task _accepting;
@@ -138,12 +138,12 @@ internal sealed class LoopListener : IConnectionListener
             }
             catch (SocketException e) when (e.SocketErrorCode is SocketError.TooManyOpenSockets or SocketError.NoBufferSpaceAvailable)
             {
-                // They stay with the kernel until others have ended.
+                // Out of descriptors or buffers: new connections stay in the kernel's backlog until others close.
                 await Task.Delay(TooManyWait, _time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (SocketException)
             {
-                // It ended before it was taken.
+                // The connection was reset before it was accepted.
             }
         }
     }
@@ -185,7 +185,7 @@ internal sealed class LoopListener : IConnectionListener
             }
             catch (SocketException)
             {
-                // It has ended meanwhile.
+                // The client has disconnected in the meantime.
                 connection.Socket.Dispose();
                 return;
             }

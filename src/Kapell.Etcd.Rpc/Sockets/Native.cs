@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Etcd.Rpc.Sockets;
 
-/// <summary>Linux's calls for many sockets on one thread (epoll(7)). Those on sockets never block and never raise a signal.</summary>
+/// <summary>The Linux system calls for serving many sockets on one thread (epoll(7)). Socket calls never block or raise SIGPIPE.</summary>
 [SupportedOSPlatform("linux")]
 internal static partial class Native
 {
@@ -40,7 +40,7 @@ internal static partial class Native
 
     public static SafeFileHandle CreateEvent() => new(Demand(EventFd(0, CloseOnExec | NonBlocking), "eventfd"), ownsHandle: true);
 
-    /// <exception cref="IOException">The kernel refused it.</exception>
+    /// <exception cref="IOException">epoll_ctl failed.</exception>
     public static void Add(SafeHandle poll, SafeHandle watched, uint events, int key)
     {
         Span<byte> entry = stackalloc byte[16];
@@ -49,14 +49,14 @@ internal static partial class Native
         Demand(EpollControl(poll, ControlAdd, Descriptor(watched), ref MemoryMarshal.GetReference(entry)), "epoll_ctl");
     }
 
-    /// <param name="watched">Still open.</param>
+    /// <param name="watched">The descriptor to remove, which must still be open.</param>
     public static void Remove(SafeHandle poll, SafeHandle watched)
     {
         Span<byte> entry = stackalloc byte[16];
         Demand(EpollControl(poll, ControlRemove, Descriptor(watched), ref MemoryMarshal.GetReference(entry)), "epoll_ctl");
     }
 
-    /// <summary>How many events there are, once there are any; zero when it was interrupted.</summary>
+    /// <summary>Blocks until there are events and returns their number; zero if interrupted by a signal.</summary>
     public static int Wait(SafeHandle poll, Span<byte> events)
     {
         int count = EpollWait(poll, ref MemoryMarshal.GetReference(events), events.Length / EventBytes, -1);
@@ -72,7 +72,7 @@ internal static partial class Native
     public static void Signal(SafeHandle @event)
     {
         ulong one = 1;
-        _ = WriteEvent(@event, ref one, sizeof(ulong)); // It can only say that it is signalled already.
+        _ = WriteEvent(@event, ref one, sizeof(ulong)); // Fails only if the event is already signalled.
     }
 
     public static void Reset(SafeHandle @event)
@@ -82,25 +82,25 @@ internal static partial class Native
     }
 
     /// <summary>
-    /// How many bytes came; zero when the other side has ended, negative for an error (<see cref="Marshal.GetLastPInvokeError"/>).
+    /// Returns the number of bytes received: zero at end of stream, negative on error (<see cref="Marshal.GetLastPInvokeError"/>).
     /// </summary>
     public static int Receive(SafeHandle socket, Span<byte> into, bool peeks = false) =>
         (int)Receive(socket, ref MemoryMarshal.GetReference(into), into.Length, DontWait | (peeks ? Peeking : 0));
 
-    /// <summary>How many bytes were taken; negative for an error.</summary>
+    /// <summary>Returns the number of bytes sent; negative on error.</summary>
     public static int Send(SafeHandle socket, ReadOnlySpan<byte> bytes) =>
         (int)Send(socket, ref MemoryMarshal.GetReference(bytes), bytes.Length, DontWait | NoSignal);
 
-    public static void Shutdown(SafeHandle socket) => _ = Shutdown(socket, BothWays); // One that is not connected any more is shut already.
+    public static void Shutdown(SafeHandle socket) => _ = Shutdown(socket, BothWays); // ENOTCONN is harmless.
 
     /// <summary>
-    /// Whether the calling thread, when it is woken, lets others have their turn if no processor is free (sched(7), SCHED_BATCH), or drives
-    /// one of them from its own, as threads do by default.
+    /// Switches the calling thread between SCHED_BATCH, which does not preempt running threads on wakeup, and the default policy
+    /// (sched(7)).
     /// </summary>
     public static void BePatient(bool patient)
     {
         int priority = 0;
-        // Without the right to change it everything is as fast, with more changes between threads.
+        // A failure is harmless: it only causes more context switches.
         _ = SetScheduler(0, patient ? SchedulerBatch : SchedulerOther, ref priority);
     }
 

@@ -5,15 +5,13 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
 namespace Kapell.Etcd.Rpc.Sockets;
 
-/// <summary>
-/// Listening where another process does that allows it too: the kernel gives each of them some of the connections. socket(7)
-/// </summary>
+/// <summary>SO_REUSEPORT: several processes listen on one port, and the kernel spreads the connections among them (socket(7)).</summary>
 internal static class ReusedPort
 {
-    // The platform has no name for the option.
+    // .NET has no constant for SO_REUSEPORT.
     private static readonly (int Level, int Name) ReusePort = OperatingSystem.IsMacOS() ? (0xFFFF, 0x200) : (1, 15);
 
-    /// <exception cref="FlagException">The system cannot do that.</exception>
+    /// <exception cref="FlagException">The operating system does not support port reuse.</exception>
     public static void Allow(SocketTransportOptions sockets, bool allow)
     {
         if (allow && OperatingSystem.IsWindows())
@@ -39,7 +37,7 @@ internal static class ReusedPort
         {
             if (address.Address.Equals(IPAddress.IPv6Any))
             {
-                socket.DualMode = true; // As without the option.
+                socket.DualMode = true; // Matches Kestrel's default listen socket.
             }
 
             socket.SetRawSocketOption(ReusePort.Level, ReusePort.Name, BitConverter.GetBytes(1));

@@ -7,22 +7,22 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 namespace Kapell.Etcd.Rpc.Sockets;
 
 /// <summary>
-/// The memory that sockets read into and are written from, in larger pieces than Kestrel's four kilobytes: what has come is read by one
-/// call, and so all of it becomes one batch: one turn, one write of the log, one flush of the answers.
+/// A memory pool for socket I/O with larger blocks than Kestrel's 4 KiB. One read then returns all pending requests, which become one
+/// batch: one replica turn, one log write and one flush of the responses.
 /// </summary>
 internal sealed class SocketBlocks : MemoryPool<byte>, IMemoryPoolFactory<byte>
 {
     private const int BlockBytes = 32 * 1024;
 
-    // Blocks given back beyond these are left to the collector: a rush of clients must not hold its memory for ever.
+    // Further returned blocks go to the garbage collector, so that a burst of clients does not hold memory forever.
     private const int FreeMax = 128;
 
-    private readonly Lock _lock = new(); // Guards the stack: the block used last is the one in the processor's cache.
+    private readonly Lock _lock = new(); // Guards _free, a stack because the last block used is still in the CPU cache.
     private readonly Stack<Block> _free = new();
 
     public override int MaxBufferSize => BlockBytes;
 
-    /// <summary>After Kestrel's services: it adds a factory of its own, and the last one counts.</summary>
+    /// <summary>Replaces Kestrel's memory pool factory. Call after adding Kestrel's services, because the last registration wins.</summary>
     public static void Use(IServiceCollection services) =>
         services.Replace(ServiceDescriptor.Singleton<IMemoryPoolFactory<byte>, SocketBlocks>());
 

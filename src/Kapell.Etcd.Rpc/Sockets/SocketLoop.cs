@@ -6,9 +6,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Etcd.Rpc.Sockets;
 
 /// <summary>
-/// One thread that reads many sockets (epoll(7)). Everything that they hold when it looks is one batch (<see cref="WorkBatch"/>): one turn
-/// of the replica and one write of the log for the requests of many clients, then their answers. Apart from sending, all work of a
-/// connection happens on this thread.
+/// An epoll event loop: one thread that reads many sockets. Each wakeup is one <see cref="WorkBatch"/>: one replica turn and one log write
+/// for the requests of many clients, then their responses. All work of a connection except sending runs on this thread.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class SocketLoop : IDisposable
@@ -17,14 +16,14 @@ internal sealed class SocketLoop : IDisposable
     private const int EventsMax = 128;
     private const int WakeKey = 0;
 
-    // Woken more often than this, the loop lets others run first and finds more at once. That saves a tenth of its time. With less to do it
-    // would only wait behind the rest of the machine.
+    // Above this wakeup rate the loop switches to SCHED_BATCH and gets larger batches, which saves a tenth of its time. Below it, that
+    // policy would only add latency.
     private const int PatientFromWakesPerSecond = 4000;
     private const int WakesBetweenLooks = 1024;
 
     private readonly SafeFileHandle _poll = Native.CreatePoll();
     private readonly SafeFileHandle _wake = Native.CreateEvent(); // Stays open until the last possible signal.
-    private readonly Lock _late = new(); // Held while work is done that was asked for after the end.
+    private readonly Lock _late = new(); // Serializes work that is queued after the loop has stopped.
     private readonly ConcurrentQueue<Action> _asked = new();
     private readonly Dictionary<int, LoopConnection> _connections = [];
     private readonly byte[] _events = GC.AllocateUninitializedArray<byte>(EventsMax * Native.EventBytes, pinned: true);
@@ -47,10 +46,10 @@ internal sealed class SocketLoop : IDisposable
         _thread.Start();
     }
 
-    /// <summary>Sockets are read into this. Only the loop's thread may use it, and only until the next read.</summary>
+    /// <summary>The shared receive buffer. Only the loop's thread may use it, and only until the next read.</summary>
     public Memory<byte> Buffer { get; } = GC.AllocateUninitializedArray<byte>(BufferBytes, pinned: true);
 
-    /// <summary>Done by the loop's thread, in the order in which it is asked for; when the loop has ended, by the caller's.</summary>
+    /// <summary>Queues work for the loop's thread, in order. After the loop has stopped, the work runs on the caller's thread.</summary>
     public void Ask(Action work)
     {
         _asked.Enqueue(work);
@@ -64,9 +63,9 @@ internal sealed class SocketLoop : IDisposable
         }
     }
 
-    /// <summary>From now on events of the socket come to the connection. On the loop's thread.</summary>
-    /// <returns>For <see cref="Remove"/>.</returns>
-    /// <exception cref="IOException">The kernel watches no more sockets.</exception>
+    /// <summary>Routes the socket's events to the connection. Call on the loop's thread.</summary>
+    /// <returns>The key for <see cref="Remove"/>.</returns>
+    /// <exception cref="IOException">The loop has stopped, or epoll refused the socket.</exception>
     public int Add(LoopConnection connection, SafeHandle socket)
     {
         if (_hasEnded)
@@ -85,7 +84,7 @@ internal sealed class SocketLoop : IDisposable
         return _lastKey;
     }
 
-    /// <summary>On the loop's thread, while the socket is open.</summary>
+    /// <summary>Unregisters a socket. Call on the loop's thread, while the socket is still open.</summary>
     public void Remove(int key, SafeHandle socket)
     {
         _connections.Remove(key);
@@ -95,7 +94,7 @@ internal sealed class SocketLoop : IDisposable
         }
     }
 
-    /// <summary>Ends the thread when what was asked for before is done, and every connection that is left.</summary>
+    /// <summary>Finishes the queued work, aborts the remaining connections and stops the thread.</summary>
     public void Dispose()
     {
         Ask(() => _stops = true);
@@ -171,7 +170,7 @@ internal sealed class SocketLoop : IDisposable
 
     private void DoAsked()
     {
-        // Before the queue is looked at: what comes after the look wakes the loop once more.
+        // Clear the flag before reading the queue, so that work queued afterwards wakes the loop again.
         Interlocked.Exchange(ref _isWoken, 0);
         for (int i = _asked.Count; i > 0 && _asked.TryDequeue(out Action? work); i--)
         {

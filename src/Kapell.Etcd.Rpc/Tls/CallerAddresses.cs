@@ -5,24 +5,27 @@ using System.Security.Cryptography.X509Certificates;
 namespace Kapell.Etcd.Rpc.Tls;
 
 /// <summary>
-/// Whether a caller's certificate is good for the address it calls from: a stolen one is of no use elsewhere. One that names neither
-/// address nor host is good for all. etcd: client/pkg/transport/listener_tls.go checkCertSAN
+/// Checks a client certificate's subject alternative names against the client's IP address, so that a stolen certificate is useless
+/// elsewhere. A certificate without IP or DNS names always passes.
 /// </summary>
-/// <param name="addressesOf">Asks for the addresses of a host.</param>
-/// <param name="nameOf">Asks for the name of an address.</param>
+/// <remarks>etcd: client/pkg/transport/listener_tls.go checkCertSAN</remarks>
+/// <param name="addressesOf">The forward DNS lookup.</param>
+/// <param name="nameOf">The reverse DNS lookup.</param>
 internal sealed class CallerAddresses(
     Func<string, CancellationToken, Task<IPAddress[]>> addressesOf, Func<IPAddress, CancellationToken, Task<string>> nameOf,
     TimeProvider time)
 {
     private const int NamesMax = 100;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5); // For all questions.
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5); // Total for all DNS lookups of one check.
 
-    /// <summary>Asks the machine's resolver.</summary>
+    /// <summary>Creates a checker that uses the system's DNS resolver.</summary>
     public static CallerAddresses OfMachine(TimeProvider time) => new(
         Dns.GetHostAddressesAsync, static async (address, token) => (await Dns.GetHostEntryAsync(address.ToString(), token)).HostName,
         time);
 
-    /// <summary>Why not, or null. A caller on a socket of the file system has no address, and is not asked for one.</summary>
+    /// <summary>
+    /// Returns why the certificate does not match the client's address, or null. Clients on Unix domain sockets always pass.
+    /// </summary>
     public async Task<string?> TroubleAsync(X509Certificate2 certificate, EndPoint? caller)
     {
         if (caller is not IPEndPoint { Address: var address })
@@ -49,7 +52,7 @@ internal sealed class CallerAddresses(
         using CancellationTokenSource late = new(Patience, time);
         string lastTrouble = "";
 
-        // First the name of the address, which alone can be held against a wildcard.
+        // Try the reverse lookup first: only its result can match a wildcard name.
         try
         {
             string name = (await nameOf(address, late.Token)).TrimEnd('.');

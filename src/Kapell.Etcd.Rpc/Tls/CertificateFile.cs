@@ -6,8 +6,8 @@ using Kapell.Base;
 namespace Kapell.Etcd.Rpc.Tls;
 
 /// <summary>
-/// A certificate, those that lead from it to its authority (behind it in its file), and its key, read again when the files have changed:
-/// certificates are renewed while a member runs.
+/// A certificate, the intermediates that follow it in its file, and its key. They are reloaded when the files change, because certificates
+/// are renewed while a member runs.
 /// </summary>
 internal sealed class CertificateFile(string certFile, string keyFile)
 {
@@ -16,13 +16,13 @@ internal sealed class CertificateFile(string certFile, string keyFile)
     private (DateTime Cert, DateTime Key) _told;
     private SslStreamCertificateContext? _current;
 
-    /// <summary>Is told once of files that were changed and cannot be read: which, and why.</summary>
+    /// <summary>Called with the file name and the reason, once per change, when changed files cannot be loaded.</summary>
     public Action<string, string>? Unreadable { get; set; }
 
-    /// <summary>The newest that could be read.</summary>
+    /// <summary>The most recent certificate that loaded successfully.</summary>
     public X509Certificate2 Current => Chain.TargetCertificate;
 
-    /// <summary>It with those between it and its authority, as they are shown; another object when the files have changed.</summary>
+    /// <summary>The certificate with its intermediates, as sent in a handshake. A new object after the files change.</summary>
     public SslStreamCertificateContext Chain
     {
         get
@@ -35,7 +35,7 @@ internal sealed class CertificateFile(string certFile, string keyFile)
                 }
                 catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException && _current is not null)
                 {
-                    // Half written, or being exchanged: the one before is still good, and the next connection looks again.
+                    // The files may be half written: keep the previous certificate and retry on the next connection.
                     (DateTime, DateTime) stamp = Stamp();
                     if (stamp != _told)
                     {
@@ -49,8 +49,9 @@ internal sealed class CertificateFile(string certFile, string keyFile)
         }
     }
 
-    /// <exception cref="CryptographicException">They are not a certificate and key, or do not belong together.</exception>
-    /// <exception cref="IOException">A file is not there.</exception>
+    /// <summary>Loads the files if they have changed.</summary>
+    /// <exception cref="CryptographicException">The certificate or the key is invalid, or they do not match.</exception>
+    /// <exception cref="IOException">A file is missing.</exception>
     public void Read()
     {
         (DateTime, DateTime) stamp = Stamp();
@@ -61,7 +62,7 @@ internal sealed class CertificateFile(string certFile, string keyFile)
         }
     }
 
-    /// <summary>The certificate of a file that is read once, with those that follow it there.</summary>
+    /// <summary>Loads a certificate with its key and intermediates once, without reloading.</summary>
     public static SslStreamCertificateContext Load(string certFile, string keyFile)
     {
         X509Certificate2Collection all = [];

@@ -3,15 +3,15 @@ using System.Net.Security;
 namespace Kapell.Etcd.Rpc.Tls;
 
 /// <summary>
-/// Sends over connections that show our current certificate. After a change new requests make new connections, while old ones go on.
+/// An HTTP handler that presents the current client certificate. After a renewal, new requests use new connections while old ones continue.
 /// </summary>
-/// <param name="certificate">The newest; the same object until it changes.</param>
-/// <param name="connect">Makes connections that show it.</param>
+/// <param name="certificate">Returns the current certificate; the same object until it is renewed.</param>
+/// <param name="connect">Creates a handler that presents the given certificate.</param>
 internal sealed class RenewingHandler(Func<SslStreamCertificateContext> certificate,
     Func<SslStreamCertificateContext, SocketsHttpHandler> connect) : HttpMessageHandler
 {
     private readonly Lock _gate = new();
-    private readonly List<HttpMessageInvoker> _all = []; // The last one for new requests. Certificates are renewed after days or months.
+    private readonly List<HttpMessageInvoker> _all = []; // New requests use the last one. Renewals are rare, so the list stays short.
     private SslStreamCertificateContext? _shown;
 
     protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>

@@ -5,16 +5,17 @@ using System.Text;
 namespace Kapell.Etcd.Rpc.Tls;
 
 /// <summary>
-/// The numbers of certificates that are not good any more, from a file (PEM or DER) that is read again when it has changed. While it cannot
-/// be read nobody is believed. etcd: client/pkg/transport/listener_tls.go checkCRL, which compares numbers alone
+/// A certificate revocation list (PEM or DER), reloaded when its file changes. While it is unreadable, every certificate is rejected. As in
+/// etcd, only serial numbers are compared.
 /// </summary>
+/// <remarks>etcd: client/pkg/transport/listener_tls.go checkCRL</remarks>
 internal sealed class RevocationList(string path)
 {
     private readonly Lock _gate = new();
     private (DateTime Written, long Length) _stamp;
     private CertificateRevocationListBuilder? _list;
 
-    /// <summary>Why one of these certificates is not to be believed; null when nothing speaks against them.</summary>
+    /// <summary>Returns why the certificates are rejected; null if the list is readable and revokes none of them.</summary>
     public string? Objection(IEnumerable<X509Certificate2> shown)
     {
         lock (_gate)
@@ -32,8 +33,9 @@ internal sealed class RevocationList(string path)
         }
     }
 
-    /// <exception cref="CryptographicException">It is not a list.</exception>
-    /// <exception cref="IOException">It is not there.</exception>
+    /// <summary>Loads the file if it has changed.</summary>
+    /// <exception cref="CryptographicException">The file is not a valid CRL.</exception>
+    /// <exception cref="IOException">The file is missing.</exception>
     public void Read()
     {
         FileInfo file = new(path);
@@ -43,7 +45,7 @@ internal sealed class RevocationList(string path)
             return;
         }
 
-        // A file that cannot be read replaces the last good one.
+        // Fail closed: an unreadable file discards the previous list.
         _list = null;
         byte[] bytes = File.ReadAllBytes(path);
         _list = bytes.AsSpan().IndexOf("-----BEGIN"u8) >= 0
@@ -54,7 +56,7 @@ internal sealed class RevocationList(string path)
 
     private bool Holds(X509Certificate2 certificate)
     {
-        // The one way to ask this type whether it holds a number.
+        // The builder has no lookup method, so remove the serial number and add it back.
         byte[] serial = certificate.SerialNumberBytes.ToArray();
         bool held = _list!.RemoveEntry(serial);
         if (held)

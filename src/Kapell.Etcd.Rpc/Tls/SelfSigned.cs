@@ -6,9 +6,10 @@ using Kapell.Base;
 namespace Kapell.Etcd.Rpc.Tls;
 
 /// <summary>
-/// A certificate that a member makes for itself (--auto-tls). It encrypts, but proves nothing about the other side. Kept in the data
-/// directory and used again while it is valid. etcd: transport/listener.go SelfCert
+/// The self-signed certificate of --auto-tls, which gives encryption but no authentication. It is stored in the data directory and reused
+/// while valid.
 /// </summary>
+/// <remarks>etcd: client/pkg/transport/listener.go SelfCert</remarks>
 internal static class SelfSigned
 {
     private static readonly TimeSpan RenewBefore = TimeSpan.FromDays(1);

@@ -1,26 +1,26 @@
 namespace Kapell.Etcd.Rpc.Tls;
 
-/// <summary>Files of the server's certificate and of those it trusts to sign clients'.</summary>
+/// <summary>The TLS configuration of a listener: its certificate and key, and the CAs trusted for client certificates.</summary>
 internal sealed record ServerTls(string CertFile, string KeyFile, bool ClientCertAuth, string TrustedCaFile)
 {
-    /// <summary>Certificates that were revoked; empty for none.</summary>
+    /// <summary>The path of the certificate revocation list; empty for none.</summary>
     public string CrlFile { get; init; } = "";
 
-    /// <summary>The certificate that the member shows when it calls; empty: the same as when it is called.</summary>
+    /// <summary>The client certificate for outgoing connections; empty to use the server certificate.</summary>
     public string ClientCertFile { get; init; } = "";
 
     public string ClientKeyFile { get; init; } = "";
 
-    /// <summary>A caller's certificate must have one of these common names; without any, all signed ones may call.</summary>
+    /// <summary>The common names allowed in a client certificate; empty allows every certificate that a trusted CA signed.</summary>
     public IReadOnlyList<string> AllowedCommonNames { get; init; } = [];
 
-    /// <summary>Host names of which it must be good for one.</summary>
+    /// <summary>Host names of which a client certificate must match at least one; empty for no such check.</summary>
     public IReadOnlyList<string> AllowedHostNames { get; init; } = [];
 
-    /// <summary>Nobody vouches for it, so neither side checks it.</summary>
+    /// <summary>True for --auto-tls: no CA signed the certificate, so neither side verifies it.</summary>
     public bool IsSelfSigned { get; init; }
 
-    /// <summary>Whether a caller's certificate must be good for the address it calls from.</summary>
+    /// <summary>True if a client certificate must match the client's IP address.</summary>
     public bool ChecksCallerAddress { get; init; }
 
     public TlsRules Rules { get; init; } = TlsRules.Usual;

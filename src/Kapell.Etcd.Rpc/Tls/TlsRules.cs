@@ -4,12 +4,13 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Rpc.Tls;
 
-/// <summary>Versions of TLS and its ciphers. etcd: client/pkg/tlsutil</summary>
+/// <summary>The allowed TLS versions and cipher suites.</summary>
+/// <remarks>etcd: client/pkg/tlsutil</remarks>
 internal sealed record TlsRules(SslProtocols Protocols, IReadOnlyList<TlsCipherSuite> Suites)
 {
     public static readonly TlsRules Usual = new(SslProtocols.Tls12 | SslProtocols.Tls13, []);
 
-    /// <exception cref="FlagException">A name is unknown, or they contradict each other.</exception>
+    /// <exception cref="FlagException">A version or cipher suite is unknown, or the values contradict each other.</exception>
     public static TlsRules Parse(string min, string max, IReadOnlyList<string> suites)
     {
         SslProtocols least = VersionOf(min);
@@ -45,7 +46,7 @@ internal sealed record TlsRules(SslProtocols Protocols, IReadOnlyList<TlsCipherS
 
     private static TlsCipherSuite SuiteOf(string name)
     {
-        // Two older names of Go.
+        // Go also accepts the two ChaCha20 suites under older names without "_SHA256".
         string full = name.EndsWith("_CHACHA20_POLY1305", StringComparison.Ordinal) ? name + "_SHA256" : name;
         return Enum.TryParse(full, out TlsCipherSuite suite) && Enum.IsDefined(suite) && !char.IsDigit(name[0])
             ? suite

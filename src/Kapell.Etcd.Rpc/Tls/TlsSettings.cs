@@ -32,17 +32,17 @@ internal sealed class TlsSettings
         _revoked = files.CrlFile.Length > 0 ? new RevocationList(files.CrlFile) : null;
     }
 
-    /// <summary>Is told of each certificate that is not believed: its subject and why.</summary>
+    /// <summary>Called with the subject and the reason for each rejected certificate.</summary>
     public Action<string, string>? Refused { get; set; }
 
-    /// <summary>Is told of certificates of our own that were changed and cannot be read: the file and why.</summary>
+    /// <summary>Called with the file name and the reason when one of the member's own certificates cannot be reloaded.</summary>
     public Action<string, string>? Unreadable
     {
         set => _shown.Unreadable = _calling.Unreadable = value;
     }
 
-    /// <summary>Null when no certificate was named.</summary>
-    /// <exception cref="FlagException">The files do not go together.</exception>
+    /// <summary>Loads the configured files; returns null if no certificate is configured.</summary>
+    /// <exception cref="FlagException">A file is missing or invalid, or the settings are inconsistent.</exception>
     public static TlsSettings? Load(ServerTls files)
     {
         if (files.CertFile.Length == 0 && files.KeyFile.Length == 0)
@@ -114,7 +114,7 @@ internal sealed class TlsSettings
         {
             options.CipherSuitesPolicy = _files.Rules.Policy();
 
-            // The selector above can only show the certificate itself. Clients that know the root alone need the issuers between.
+            // The selector above sends only the leaf certificate, but clients that trust just the root need the intermediates.
             options.ServerCertificateSelectionCallback = null;
             options.ServerCertificateContext = _shown.Chain;
         };
@@ -122,17 +122,15 @@ internal sealed class TlsSettings
         https.ClientCertificateValidation = (certificate, sent, errors) => IsTrusted(certificate, sent, errors);
     }
 
-    /// <summary>The certificate for calls to members; another object when its file has changed.</summary>
+    /// <summary>The client certificate for calls to other members; a new object after its file changes.</summary>
     public SslStreamCertificateContext ClientCertificate => _calling.Chain;
 
-    /// <summary>
-    /// For the other direction: the certificate of a member we call. Without an authority of our own the machine's decide.
-    /// </summary>
+    /// <summary>Verifies the server certificate of another member. Without a configured CA, the system's trust store decides.</summary>
     public bool IsTrustedServer(X509Certificate2 certificate, X509Chain? sent, SslPolicyErrors errors)
     {
         if (_files.IsSelfSigned)
         {
-            return true; // Nobody's certificate says more than that there is one.
+            return true; // With --auto-tls no member's certificate can be verified.
         }
 
         if (errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch) || _authorities.Count == 0)
@@ -143,7 +141,7 @@ internal sealed class TlsSettings
         return IsTrusted(certificate, sent, errors, ServerAuthUsage);
     }
 
-    /// <param name="sent">With what else the other side showed.</param>
+    /// <param name="sent">The chain with the intermediates that the peer sent.</param>
     private bool IsTrusted(X509Certificate2 certificate, X509Chain? sent, SslPolicyErrors errors, string usage = ClientAuthUsage)
     {
         if (errors.HasFlag(SslPolicyErrors.RemoteCertificateNotAvailable))
@@ -168,7 +166,8 @@ internal sealed class TlsSettings
             && HasAllowedName(certificate);
     }
 
-    // etcd: client/pkg/transport/listener.go baseConfig: of callers and of those that are called.
+    // The allowed names apply to client and server certificates alike.
+    // etcd: client/pkg/transport/listener.go baseConfig
     private bool HasAllowedName(X509Certificate2 certificate)
     {
         if (_files.AllowedCommonNames.Count > 0)

@@ -4,13 +4,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Rpc.Tls;
 
-/// <summary>Why a TLS handshake failed. The web framework only logs it, so that is where it is taken from.</summary>
+/// <summary>Captures why a TLS handshake failed. Kestrel only logs the exception, so it is taken from Kestrel's logger.</summary>
 internal static partial class TlsTrouble
 {
     public const string FrameworkCategory = "Microsoft.AspNetCore.Server.Kestrel.Https.Internal.HttpsConnectionMiddleware";
     private static readonly AsyncLocal<StrongBox<string?>?> Watched = new();
 
-    /// <summary>The failure in the course of <paramref name="work"/>, or null.</summary>
+    /// <summary>Runs <paramref name="work"/> and returns the handshake failure logged during it, or null.</summary>
     public static async Task<string?> WatchAsync(Func<Task> work)
     {
         StrongBox<string?> box = new();
@@ -19,7 +19,9 @@ internal static partial class TlsTrouble
         return box.Value;
     }
 
-    /// <summary>The innermost reason; an alert of the other side in the words of Go, which operators search for.</summary>
+    /// <summary>
+    /// Returns the innermost exception's message. A TLS alert from the peer gets Go's wording, which operators search for.
+    /// </summary>
     public static string Describe(Exception failure)
     {
         string message = failure.Message;
@@ -35,7 +37,7 @@ internal static partial class TlsTrouble
         return message;
     }
 
-    /// <summary>Takes the framework's reasons for <see cref="WatchAsync"/>.</summary>
+    /// <summary>The logger that captures Kestrel's handshake exceptions for <see cref="WatchAsync"/>.</summary>
     public static ILogger Logger { get; } = new Catcher();
 
     [GeneratedRegex(@"\balert ([a-z ]+)")]

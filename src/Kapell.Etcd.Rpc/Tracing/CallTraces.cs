@@ -9,8 +9,8 @@ using StatusCode = Grpc.Core.StatusCode;
 namespace Kapell.Etcd.Rpc.Tracing;
 
 /// <summary>
-/// A span for each call, in the trace that its client says it belongs to (W3C Trace Context, header <c>traceparent</c>), named and marked
-/// as those of grpc-go's otelgrpc are. They are sent in batches; what the collector does not take is dropped, and no call waits for it.
+/// Records an OpenTelemetry span for each call, in the trace of the client's <c>traceparent</c> header, with the names and attributes of
+/// Go's otelgrpc. Spans are exported in batches and dropped if the collector fails; no call waits for the export.
 /// </summary>
 internal sealed class CallTraces : IDisposable
 {
@@ -33,14 +33,14 @@ internal sealed class CallTraces : IDisposable
             .Build();
     }
 
-    /// <summary>Null when nobody wants this call's.</summary>
-    /// <param name="method">"/etcdserverpb.KV/Put".</param>
+    /// <summary>Starts the span of a call; null if the call is not sampled.</summary>
+    /// <param name="method">The full method name, such as "/etcdserverpb.KV/Put".</param>
     public Activity? Begin(string method, Http2Stream stream)
     {
         ActivityContext parent = default;
         if (stream.Find("traceparent"u8)?.ValueText is { } trace)
         {
-            // An invalid trace begins a new one, as the standard says.
+            // An invalid traceparent starts a new trace, as W3C Trace Context requires.
             ActivityContext.TryParse(trace, stream.Find("tracestate"u8)?.ValueText, isRemote: true, out parent);
         }
 
@@ -49,7 +49,7 @@ internal sealed class CallTraces : IDisposable
         int slash = name.IndexOf('/', StringComparison.Ordinal);
         Activity? span = _source.StartActivity(ActivityKind.Server, parent, name: name);
 
-        // The thread that reads the socket goes on with other calls.
+        // Restore the current activity, because this thread goes on to serve other calls.
         Activity.Current = around;
         span?.SetTag("rpc.system", "grpc").SetTag("rpc.service", name[..slash]).SetTag("rpc.method", name[(slash + 1)..]);
         return span;
@@ -61,7 +61,7 @@ internal sealed class CallTraces : IDisposable
         if (code is StatusCode.Unknown or StatusCode.DeadlineExceeded or StatusCode.Unimplemented or StatusCode.Internal
             or StatusCode.Unavailable or StatusCode.DataLoss)
         {
-            // The others are the client's own doing. OpenTelemetry: semantic conventions of gRPC, status of server spans
+            // OpenTelemetry's gRPC conventions mark only these codes as server errors; the rest are client errors.
             span.SetStatus(ActivityStatusCode.Error);
         }
 
@@ -70,7 +70,7 @@ internal sealed class CallTraces : IDisposable
         Activity.Current = around;
     }
 
-    /// <summary>Sends the remaining spans, for some seconds at most.</summary>
+    /// <summary>Exports the remaining spans, waiting a few seconds at most.</summary>
     public void Dispose()
     {
         _provider.Dispose();
