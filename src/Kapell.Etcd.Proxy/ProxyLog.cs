@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Proxy;
 
-/// <summary>All that the proxies say in the log. One place, so that the texts are constant and easy to find.</summary>
+/// <summary>The log messages of the proxies, in one place so that their texts are constant and easy to find.</summary>
 internal static partial class ProxyLog
 {
     [LoggerMessage(EventId = 1041, Level = LogLevel.Warning,

@@ -8,28 +8,28 @@ internal sealed record GrpcProxyOptions
 {
     public required string ListenAddress { get; init; }
 
-    /// <summary>A URL for /metrics and /health; empty for no own address.</summary>
+    /// <summary>A separate listen URL for /metrics and /health; empty for none.</summary>
     public required string MetricsUrl { get; init; }
 
     public required IReadOnlyList<string> Endpoints { get; init; }
 
-    /// <summary>Reads never go back in time.</summary>
+    /// <summary>True if a read must never return an older revision than an earlier read.</summary>
     public bool OrdersReads { get; init; }
 
-    /// <summary>Prefix of the keys that say which keys are read in the proxy; empty: no key is.</summary>
+    /// <summary>The prefix of the leasing keys, which let the proxy serve reads from its cache; empty disables leasing.</summary>
     public string LeasingPrefix { get; init; } = "";
 
-    /// <summary>Zero: the endpoints stay as given.</summary>
+    /// <summary>How often the endpoints are refreshed from the member list; zero keeps the configured ones.</summary>
     public required TimeSpan SyncInterval { get; init; }
 
-    /// <summary>Zero: no pings.</summary>
+    /// <summary>The idle time before a keepalive ping to a member; zero disables pings.</summary>
     public required TimeSpan KeepAliveTime { get; init; }
 
     public required TimeSpan KeepAliveTimeout { get; init; }
 
     public required bool PingsWhenIdle { get; init; }
 
-    /// <summary>To look for endpoints in; empty: they are given.</summary>
+    /// <summary>The DNS domain for SRV discovery of endpoints; empty to use the configured ones.</summary>
     public required string Domain { get; init; }
 
     public required string ServiceName { get; init; }
@@ -50,21 +50,21 @@ internal sealed record GrpcProxyOptions
 
     public required int SelfSignedYears { get; init; }
 
-    /// <summary>Shown as the only member's address; empty: the cluster's members are shown.</summary>
+    /// <summary>The client URL that MemberList returns as the only member; empty to return the cluster's members.</summary>
     public required string AdvertiseUrl { get; init; }
 
     public required string ResolverPrefix { get; init; }
 
-    /// <summary>Seconds.</summary>
+    /// <summary>The TTL in seconds of the proxy's registration under <see cref="ResolverPrefix"/>.</summary>
     public required int ResolverTtl { get; init; }
 
-    /// <summary>Before every key; empty for none.</summary>
+    /// <summary>The prefix added to every key; empty for none.</summary>
     public required string Namespace { get; init; }
 
     public required bool Debug { get; init; }
 
     public required int ConcurrentStreamsMax { get; init; }
 
-    /// <summary>Null: a client that says nothing is never asked whether it is there.</summary>
+    /// <summary>The policy for keepalive pings to idle clients; null disables them.</summary>
     public required KeepAlivePolicy? KeepAlive { get; init; }
 }

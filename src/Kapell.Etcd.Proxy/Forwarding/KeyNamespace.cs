@@ -3,10 +3,8 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Proxy.Forwarding;
 
-/// <summary>
-/// Puts a prefix before every key that clients name and takes it away from every key that they are shown, so that they see a store of
-/// their own. etcd: client/v3/namespace
-/// </summary>
+/// <summary>Adds a prefix to every key in requests and strips it from responses, so that clients see a separate key space.</summary>
+/// <remarks>etcd: client/v3/namespace</remarks>
 internal sealed class KeyNamespace(string prefix)
 {
     private static readonly ByteString ToTheEnd = ByteString.CopyFrom(0);
@@ -39,11 +37,11 @@ internal sealed class KeyNamespace(string prefix)
         return new MessageView { Request = bytes => Change(requests, bytes, enter), Response = bytes => Change(responses, bytes, leave) };
     }
 
-    /// <summary>The range of keys with the prefix that stands for a client's range.</summary>
+    /// <summary>Maps a client's key range to the prefixed range in the store.</summary>
     public (ByteString Key, ByteString End) Inside(ByteString key, ByteString end) =>
         (Concat(key), end.IsEmpty ? end : end == ToTheEnd ? After(_prefix) : Concat(end));
 
-    /// <summary>The key with the prefix.</summary>
+    /// <summary>Prepends the prefix to a key.</summary>
     public ByteString Concat(ByteString key)
     {
         byte[] whole = new byte[_prefix.Length + key.Length];
@@ -52,7 +50,9 @@ internal sealed class KeyNamespace(string prefix)
         return UnsafeByteOperations.UnsafeWrap(whole);
     }
 
-    /// <summary>The first key after all with this prefix; without one, the end of the keys.</summary>
+    /// <summary>
+    /// Returns the range end for a prefix: the first key after all that have it, or "\0" (no upper bound) for a prefix of all 0xFF.
+    /// </summary>
     private static ByteString After(ByteString prefix)
     {
         byte[] end = prefix.ToByteArray();
@@ -68,7 +68,7 @@ internal sealed class KeyNamespace(string prefix)
         return ToTheEnd;
     }
 
-    /// <summary>The key without the prefix; one that has it not as it is.</summary>
+    /// <summary>Removes the prefix from a key; a key without the prefix is returned unchanged.</summary>
     public ByteString Strip(ByteString key) =>
         key.Span.StartsWith(_prefix.Span) ? UnsafeByteOperations.UnsafeWrap(key.Memory[_prefix.Length..]) : key;
 

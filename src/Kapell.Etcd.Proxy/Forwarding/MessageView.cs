@@ -11,6 +11,6 @@ internal sealed record MessageView
 
     public Func<byte[], byte[]> Response { get; init; } = static bytes => bytes;
 
-    /// <summary>Null, or gives null: the members are asked.</summary>
+    /// <summary>Answers a request in the proxy. If it is null or returns null, the request is forwarded to a member.</summary>
     public Func<byte[], ServerCallContext, Task<byte[]?>>? Answer { get; init; }
 }

@@ -2,7 +2,9 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Proxy.Forwarding;
 
-/// <summary>One address behind a gateway. Lower priorities come first; weights share one priority. RFC 2782</summary>
+/// <summary>
+/// One backend address of the gateway. As in RFC 2782, the lowest priority is preferred, and weights apply within a priority.
+/// </summary>
 internal sealed class Remote(string host, int port, int priority = 0, int weight = 0)
 {
     public string Host => host;
@@ -19,7 +21,8 @@ internal sealed class Remote(string host, int port, int priority = 0, int weight
     public override string ToString() => host.Contains(':', StringComparison.Ordinal) ? $"[{host}]:{port}" : $"{host}:{port}";
 }
 
-/// <summary>Chooses one of the addresses for each connection. etcd: server/proxy/tcpproxy/userspace.go pick</summary>
+/// <summary>Chooses one of the addresses for each connection.</summary>
+/// <remarks>etcd: server/proxy/tcpproxy/userspace.go pick</remarks>
 internal sealed class RemoteSet(IReadOnlyList<Remote> all, Prng prng)
 {
     private readonly Lock _gate = new();
@@ -27,7 +30,7 @@ internal sealed class RemoteSet(IReadOnlyList<Remote> all, Prng prng)
 
     public IReadOnlyList<Remote> All => all;
 
-    /// <summary>Null when all are inactive.</summary>
+    /// <summary>Picks an active address by priority and weight; null if all are inactive.</summary>
     public Remote? Pick()
     {
         lock (_gate)
@@ -43,7 +46,7 @@ internal sealed class RemoteSet(IReadOnlyList<Remote> all, Prng prng)
             Remote[] weighted = [.. class_.Where(static r => r.Weight > 0)];
             Remote[] plain = [.. class_.Where(static r => r.Weight == 0)];
 
-            // Beside weighted ones, one without a weight has a small chance.
+            // Among weighted addresses, those of weight zero get a 1% chance (RFC 2782).
             bool usePlain = weighted.Length == 0 || (plain.Length > 0 && prng.NextInt(0, 100) == 0);
             return usePlain ? plain[(int)((uint)_turn++ % (uint)plain.Length)] : ByWeight(weighted);
         }

@@ -3,18 +3,18 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Proxy.Forwarding;
 
-/// <summary>Single calls of the members, as bytes: of the next one, and of those after it when it says nothing.</summary>
+/// <summary>Forwards unary calls as raw bytes to the members round-robin, failing over when one is unavailable.</summary>
 internal sealed class UpstreamCalls(Upstreams upstreams)
 {
-    /// <summary>How many members there are to turn to.</summary>
+    /// <summary>The number of endpoints, at least one.</summary>
     public int Members => Math.Max(1, upstreams.Endpoints.Count);
 
-    /// <summary>The answer of the next member, or of one after it when that says nothing.</summary>
-    /// <param name="method">Which.</param>
+    /// <summary>Calls the next member and fails over to the others if it is unavailable.</summary>
+    /// <param name="method">The gRPC method to call.</param>
     /// <param name="sent">The request.</param>
     /// <param name="options">Headers, deadline and cancellation.</param>
-    /// <param name="isReader">Nothing happens twice if it is sent again to another member, after one did not answer.</param>
-    /// <exception cref="RpcException">As a member said it, or as no member can be reached.</exception>
+    /// <param name="isReader">True if the request is idempotent, so that it may be retried even after it was sent.</param>
+    /// <exception cref="RpcException">A member returned an error, or no member is reachable.</exception>
     public async Task<byte[]> AskAsync(Method<byte[], byte[]> method, byte[] sent, CallOptions options, bool isReader)
     {
         RpcException last = new(new Status(StatusCode.Unavailable, "no endpoint is known"));
@@ -41,13 +41,13 @@ internal sealed class UpstreamCalls(Upstreams upstreams)
         throw last;
     }
 
-    /// <summary>The client's headers, passed on to the members.</summary>
+    /// <summary>Builds call options that forward the client's headers, deadline and cancellation.</summary>
     public static CallOptions OptionsOf(ServerCallContext context)
     {
         Metadata headers = [];
         foreach (Metadata.Entry entry in context.RequestHeaders)
         {
-            // These headers belong to the client's own connection.
+            // Do not forward headers that describe the client's own connection.
             if (entry.Key is not ("user-agent" or "host" or "content-length"))
             {
                 headers.Add(entry);
@@ -59,15 +59,13 @@ internal sealed class UpstreamCalls(Upstreams upstreams)
     }
 
     /// <summary>
-    /// No member said this: it does not answer, or it has left the cluster and its channel was
-    /// closed, with what the client library says then.
+    /// True if the failure means that the member is unavailable, or that its channel was closed after it left the cluster.
     /// </summary>
     private static bool IsLost(Exception e, CancellationToken client) => !client.IsCancellationRequested
         && e is ObjectDisposedException or RpcException { StatusCode: StatusCode.Unavailable or StatusCode.Cancelled };
 
     /// <summary>
-    /// The status as the member gave it, without what the client library adds; which member does not
-    /// answer, and why, when it is one that does not.
+    /// Returns the member's status without the client library's additions. For a connection failure it names the member and the cause.
     /// </summary>
     public static RpcException Plain(Exception e, Upstream upstream) => e is RpcException { StatusCode: not StatusCode.Cancelled } told
         ? Plain(told, upstream)
@@ -79,7 +77,7 @@ internal sealed class UpstreamCalls(Upstreams upstreams)
             : NeverSent(e) ? $"etcd grpc-proxy: cannot connect to {upstream.Address}: {here.Message}"
             : $"etcd grpc-proxy: the connection to {upstream.Address} broke: {here.Message}"), e.Trailers);
 
-    // A channel says by a bare SocketException that it could not connect; what breaks later is wrapped.
+    // A channel reports a failed connect as a bare SocketException; later failures are wrapped.
     private static bool NeverSent(RpcException e) => e.Status.DebugException is SocketException
         or HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.SecureConnectionError
             or HttpRequestError.NameResolutionError };

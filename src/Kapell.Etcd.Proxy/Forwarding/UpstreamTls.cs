@@ -1,6 +1,6 @@
 namespace Kapell.Etcd.Proxy.Forwarding;
 
-/// <summary>How the proxy speaks to the members.</summary>
+/// <summary>The TLS settings of the proxy's connections to members.</summary>
 internal sealed record UpstreamTls(string CertFile, string KeyFile, string CaFile, bool SkipVerify)
 {
     public bool Wanted => CertFile.Length > 0 || KeyFile.Length > 0 || CaFile.Length > 0 || SkipVerify;

@@ -11,16 +11,14 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Proxy.Forwarding;
 
-/// <summary>
-/// The members behind a proxy: each call goes to the next one that is believed to be well; the list can follow the cluster's membership.
-/// etcd: client/v3/client.go (balancer, Sync)
-/// </summary>
+/// <summary>The members behind a proxy. Calls go round-robin to the healthy ones; the list can follow the cluster's membership.</summary>
+/// <remarks>etcd: client/v3/client.go (balancer, Sync)</remarks>
 internal sealed class Upstreams : IAsyncDisposable
 {
     private static readonly TimeSpan BadFor = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan SyncTimeout = TimeSpan.FromSeconds(5);
 
-    // Of a member that serves this and refuses that not every turn is worth a line.
+    // Rate limit for the log, because a member that serves some calls and refuses others flaps constantly.
     private static readonly TimeSpan SayPause = TimeSpan.FromSeconds(10);
     private readonly GrpcProxyOptions _options;
     private readonly TimeProvider _time;
@@ -31,7 +29,7 @@ internal sealed class Upstreams : IAsyncDisposable
     private IReadOnlyList<Upstream> _all;
     private int _turn;
 
-    /// <exception cref="FlagException">A certificate cannot be read, or names somebody.</exception>
+    /// <exception cref="FlagException">A certificate cannot be read, or has a common name.</exception>
     public Upstreams(GrpcProxyOptions options, IEnumerable<string> endpoints, TimeProvider time, ILogger logger)
     {
         (_options, _time, _logger) = (options, time, logger);
@@ -46,11 +44,11 @@ internal sealed class Upstreams : IAsyncDisposable
     public IReadOnlyList<string> Endpoints => [.. _all.Select(static u => u.Address)];
 
     /// <summary>
-    /// For requests of plain HTTP to a member; not that of the channels, which put what they know of an endpoint into its requests.
+    /// The handler for plain HTTP requests to members. It is separate because gRPC channels add endpoint state to their requests.
     /// </summary>
     public HttpMessageHandler Handler => _pages;
 
-    /// <summary>Each once, the best first.</summary>
+    /// <summary>Returns all members in round-robin order, with those that failed recently last.</summary>
     public IReadOnlyList<Upstream> InOrder()
     {
         lock (_gate)
@@ -61,7 +59,7 @@ internal sealed class Upstreams : IAsyncDisposable
         }
     }
 
-    /// <summary>It did not answer, or said that it does not serve: others are preferred for a while.</summary>
+    /// <summary>Marks a member as unavailable, so that others are preferred for a while.</summary>
     public void Suspect(Upstream upstream, string reason)
     {
         long now = _time.GetTimestamp();
@@ -73,7 +71,7 @@ internal sealed class Upstreams : IAsyncDisposable
         }
     }
 
-    /// <summary>It has answered.</summary>
+    /// <summary>Records a response from the member, and logs its recovery.</summary>
     public void Heard(Upstream upstream)
     {
         if (upstream.Becomes(isLost: false))
@@ -95,7 +93,7 @@ internal sealed class Upstreams : IAsyncDisposable
         }
         catch (OperationCanceledException)
         {
-            // Stopped.
+            // The proxy is shutting down.
         }
     }
 
@@ -163,7 +161,7 @@ internal sealed class Upstreams : IAsyncDisposable
         ProxyLog.EndpointsSynced(_logger, string.Join(", ", Endpoints));
         foreach (Upstream upstream in gone)
         {
-            // Its calls break off, and the clients make them again, as with a member that does not answer.
+            // Disposing aborts the channel's calls; clients retry them as they do for an unavailable member.
             upstream.Channel.Dispose();
         }
     }
@@ -171,7 +169,7 @@ internal sealed class Upstreams : IAsyncDisposable
     private string WithScheme(string endpoint) =>
         endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : (_options.Upstream.Wanted ? "https://" : "http://") + endpoint;
 
-    // A member may also listen where only its own machine reaches it (unix://).
+    // Skips client URLs that are reachable only on the member's own machine (unix://).
     private static bool IsAddress(string address) =>
         Uri.TryCreate(address, UriKind.Absolute, out Uri? uri) && uri.Scheme is "http" or "https";
 
@@ -185,7 +183,7 @@ internal sealed class Upstreams : IAsyncDisposable
 
         Uri uri = new(address);
 
-        // The message's size is the member's to judge, but a proxy must not be filled up by one.
+        // The member enforces the request size limit; these limits only protect the proxy's memory.
         return new Upstream(address, GrpcChannel.ForAddress(uri, new GrpcChannelOptions
         {
             HttpHandler = _handler,
@@ -196,10 +194,10 @@ internal sealed class Upstreams : IAsyncDisposable
         }));
     }
 
-    /// <summary>Connections to members of a cluster.</summary>
-    /// <param name="tls">Files for them.</param>
-    /// <param name="refuseNames">The own certificate must name nobody.</param>
-    /// <exception cref="FlagException">A certificate cannot be read, or names somebody.</exception>
+    /// <summary>Creates the HTTP handler for connections to members.</summary>
+    /// <param name="tls">The certificate, key and CA files.</param>
+    /// <param name="refuseNames">True to refuse a client certificate with a common name.</param>
+    /// <exception cref="FlagException">A certificate cannot be read, or has a common name.</exception>
     internal static SocketsHttpHandler HandlerOf(UpstreamTls tls, bool refuseNames)
     {
         SocketsHttpHandler handler = new() { UseProxy = false, EnableMultipleHttp2Connections = true,
@@ -215,7 +213,7 @@ internal sealed class Upstreams : IAsyncDisposable
             {
                 SslStreamCertificateContext own = CertificateFile.Load(tls.CertFile, tls.KeyFile);
 
-                // etcd: with a name in it all clients of the proxy would be that user.
+                // With a common name, every client of the proxy would act as that user. etcd refuses it too.
                 if (refuseNames && CertificateSubject.Of(own.TargetCertificate).CommonName is { Length: > 0 } name)
                 {
                     throw new FlagException($"cert has non empty Common Name ({name}): {tls.CertFile}");
@@ -247,28 +245,28 @@ internal sealed class Upstreams : IAsyncDisposable
     }
 }
 
-/// <summary>One member.</summary>
+/// <summary>One member behind the proxy, with its channel and health state.</summary>
 internal sealed class Upstream(string address, GrpcChannel channel)
 {
     private long _badUntil;
-    private int _isLost; // As the log has said it.
+    private int _isLost; // 1 if the member was last logged as unavailable.
 
-    /// <summary>A URL.</summary>
+    /// <summary>The member's client URL.</summary>
     public string Address => address;
 
     public GrpcChannel Channel => channel;
 
-    /// <summary>A time stamp until which others are preferred.</summary>
+    /// <summary>The timestamp until which other members are preferred.</summary>
     public long BadUntil
     {
         get => Interlocked.Read(ref _badUntil);
         set => Interlocked.Exchange(ref _badUntil, value);
     }
 
-    /// <summary>When the log last said that it does not serve, a time stamp; null: never.</summary>
+    /// <summary>The timestamp at which the member was last logged as unavailable; null if never.</summary>
     public long? SaidAt { get; set; }
 
-    /// <summary>Takes down that the log says so now; false when it has.</summary>
+    /// <summary>Sets the logged health state; returns false if it is unchanged.</summary>
     public bool Becomes(bool isLost)
     {
         int state = isLost ? 1 : 0;

@@ -20,7 +20,7 @@ internal sealed class KeepAliveBranch : Branch
         EndIfDone();
     }
 
-    /// <summary>It ends with its last answer.</summary>
+    /// <summary>Records that the client has half-closed; the stream ends after its last response.</summary>
     public void AskedAll()
     {
         _askedAll = true;

@@ -5,14 +5,15 @@ using Kapell.Etcd.Proxy.Shared;
 namespace Kapell.Etcd.Proxy.KeepAlives;
 
 /// <summary>
-/// Sends the keep-alives of many clients over one stream. Renewals of one lease that wait are sent once. A renewal that is already sent is
-/// not shared: the lease may have been renewed and have ended before the later client asked. etcd: server/proxy/grpcproxy/lease.go
+/// Multiplexes the keep-alives of many clients over one stream, coalescing queued renewals of the same lease. A renewal that was already
+/// sent is not shared: the lease may have been renewed and have ended before the later client asked.
 /// </summary>
-/// <param name="ask">Sends to the member, in this order.</param>
+/// <remarks>etcd: server/proxy/grpcproxy/lease.go</remarks>
+/// <param name="ask">Queues a request to the member, preserving order.</param>
 internal sealed class KeepAliveTrunk(Action<IMessage> ask) : ITrunk<KeepAliveBranch>
 {
-    private readonly Dictionary<long, Renewal> _waiting = []; // By lease; not sent yet.
-    private readonly Queue<Renewal> _asked = new(); // All that is not answered.
+    private readonly Dictionary<long, Renewal> _waiting = []; // Renewals not sent yet, by lease ID.
+    private readonly Queue<Renewal> _asked = new(); // All unanswered renewals, in order.
 
     public void Take(KeepAliveBranch branch, byte[] request)
     {
@@ -48,7 +49,7 @@ internal sealed class KeepAliveTrunk(Action<IMessage> ask) : ITrunk<KeepAliveBra
         }
     }
 
-    /// <summary>Its requests are still carried out, though nobody waits for them any more.</summary>
+    /// <summary>Detaches a client. Its pending renewals are still sent.</summary>
     public void Leave(KeepAliveBranch branch)
     {
         foreach (Renewal renewal in _asked)
@@ -62,7 +63,7 @@ internal sealed class KeepAliveTrunk(Action<IMessage> ask) : ITrunk<KeepAliveBra
     {
         public long Lease => lease;
 
-        /// <summary>As often as each has asked.</summary>
+        /// <summary>The waiting clients, once per request that each made.</summary>
         public List<KeepAliveBranch> Branches { get; } = [];
     }
 }

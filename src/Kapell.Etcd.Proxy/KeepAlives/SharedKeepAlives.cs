@@ -5,9 +5,9 @@ using Kapell.Etcd.Proxy.Forwarding;
 namespace Kapell.Etcd.Proxy.KeepAlives;
 
 /// <summary>The LeaseKeepAlive calls of a proxy.</summary>
-/// <param name="upstreams">Where to.</param>
+/// <param name="upstreams">The members to forward to.</param>
 /// <param name="view">Changes to messages to and from the member.</param>
-/// <param name="requestBytesMax">The largest request that a member takes.</param>
+/// <param name="requestBytesMax">The largest request that a member accepts.</param>
 internal sealed class SharedKeepAlives(Upstreams upstreams, MessageView view, int requestBytesMax, TimeProvider time)
     : SharedStreams<KeepAliveTrunk, KeepAliveBranch>(upstreams, view, requestBytesMax, time)
 {

@@ -3,17 +3,17 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Proxy.Leasing;
 
-/// <summary>A key that this proxy alone may write, or is about to be: what it holds is read here.</summary>
+/// <summary>A key that this proxy has leased, or is acquiring. Only the proxy may write it, so reads are served from the cache.</summary>
 internal sealed class LeasedKey(ByteString key)
 {
     public ByteString Key => key;
 
-    /// <summary>The revision that made the leasing key; 0 until then. One that was made later is another's.</summary>
+    /// <summary>The create revision of the leasing key; 0 until acquired. A leasing key created later belongs to another owner.</summary>
     public long Since { get; set; }
 
-    /// <summary>The key as it is, or that it is not there; null until it is known.</summary>
+    /// <summary>The cached range response for the key, empty if the key does not exist; null until loaded.</summary>
     public RangeResponse? Answer { get; set; }
 
-    /// <summary>Not null: one call asks or changes it, and the others wait.</summary>
+    /// <summary>Set while one call loads or writes the key; other calls wait for it.</summary>
     public TaskCompletionSource? Busy { get; set; }
 }

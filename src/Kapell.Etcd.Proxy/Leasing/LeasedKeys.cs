@@ -4,8 +4,8 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Proxy.Leasing;
 
 /// <summary>
-/// The keys that one proxy leases, and the callers that wait for each. It never says what a key holds after the lease may have ended, while
-/// the key is being changed, or once it was asked back. Safe for concurrent use; sends nothing.
+/// The cache of the keys that one proxy leases, and the callers that wait for each. It never returns a value after the lease may have
+/// expired, during a write, or after a revocation. Thread-safe; does no I/O.
 /// </summary>
 internal sealed class LeasedKeys(TimeProvider time)
 {
@@ -13,9 +13,8 @@ internal sealed class LeasedKeys(TimeProvider time)
     public const int KeysMax = 65_536;
     public const long BytesMax = 256 << 20;
 
-    /// <summary>
-    /// After a key was asked back, it is left to its writers for this long. etcd: client/v3/leasing/cache.go revokeBackoff
-    /// </summary>
+    /// <summary>After a revocation the key is not leased again for this long, so that writers can proceed.</summary>
+    /// <remarks>etcd: client/v3/leasing/cache.go revokeBackoff</remarks>
     public static readonly TimeSpan Backoff = TimeSpan.FromSeconds(2);
 
     private readonly Lock _gate = new();
@@ -23,14 +22,14 @@ internal sealed class LeasedKeys(TimeProvider time)
     private readonly Dictionary<ByteString, long> _askedBack = [];
     private readonly Dictionary<ByteString, Waiter> _waiters = [];
     private long _bytes;
-    private long _validUntil; // A time stamp.
+    private long _validUntil; // The timestamp until which the lease is certain to be valid.
 
-    /// <summary>The lease of the leasing keys; 0 while there is none.</summary>
+    /// <summary>The ID of the lease that the leasing keys are attached to; 0 without a lease.</summary>
     public long Lease { get; private set; }
 
-    /// <summary>A new lease, or the same one longer.</summary>
-    /// <param name="lease">Its number.</param>
-    /// <param name="until">A time stamp at which it lasts for certain.</param>
+    /// <summary>Records a new or renewed lease.</summary>
+    /// <param name="lease">The lease ID.</param>
+    /// <param name="until">The timestamp until which the lease is certain to be valid.</param>
     public void Renew(long lease, long until)
     {
         lock (_gate)
@@ -47,7 +46,7 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>The lease has ended.</summary>
+    /// <summary>Clears the cache, because the lease has ended.</summary>
     public void End()
     {
         lock (_gate)
@@ -58,9 +57,7 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>
-    /// The key's content, as a range of it alone with nothing left out. Busy: ask again when that has ended. Neither: it is not known here.
-    /// </summary>
+    /// <summary>Returns the key's cached response, or a task to await before retrying. Both are null on a cache miss.</summary>
     public (RangeResponse? Answer, Task? Busy) Read(ByteString key)
     {
         lock (_gate)
@@ -70,7 +67,9 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>The content of all keys at one time. Busy: ask again when that has ended. Neither: not all are known here.</summary>
+    /// <summary>
+    /// Returns the cached responses of all keys atomically, or a task to await before retrying. Both are null if any key is not cached.
+    /// </summary>
     public (IReadOnlyDictionary<ByteString, RangeResponse>? Answers, Task? Busy) Read(IReadOnlyCollection<ByteString> wanted)
     {
         Dictionary<ByteString, RangeResponse> answers = [];
@@ -92,8 +91,8 @@ internal sealed class LeasedKeys(TimeProvider time)
     }
 
     /// <summary>
-    /// Locks the key for the caller until <see cref="Release"/>, to acquire it; null when it must not be acquired, or somebody else holds
-    /// the lock.
+    /// Locks a key for acquisition until <see cref="Release"/>. Returns null if the key may not be leased now, or is already leased or
+    /// locked.
     /// </summary>
     public LeasedKey? Begin(ByteString key)
     {
@@ -142,7 +141,7 @@ internal sealed class LeasedKeys(TimeProvider time)
     /// <summary>Ends the lock of <see cref="Begin"/> or <see cref="LockAsync"/>.</summary>
     /// <param name="key">The locked key.</param>
     /// <param name="answer">The key's content now; null when it is not leased any more.</param>
-    /// <returns>Whether it is still leased: it may have been asked back meanwhile.</returns>
+    /// <returns>True if the key is still leased; it may have been revoked in the meantime.</returns>
     public bool Release(LeasedKey key, RangeResponse? answer)
     {
         lock (_gate)
@@ -165,7 +164,7 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>The key is not leased from now on, and not again for a while.</summary>
+    /// <summary>Drops the key from the cache and starts its back-off.</summary>
     public void GiveUp(ByteString key)
     {
         lock (_gate)
@@ -182,7 +181,7 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>Ends when the leasing key of the key is gone. To be given back with <see cref="Leave"/>.</summary>
+    /// <summary>Returns a task that completes when the key's leasing key is deleted. Pair each call with <see cref="Leave"/>.</summary>
     public Task Await(ByteString key)
     {
         lock (_gate)
@@ -208,7 +207,7 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>The leasing key of the key was deleted at the revision.</summary>
+    /// <summary>Handles the deletion of the key's leasing key at the revision, and wakes the waiting writers.</summary>
     public void Gone(ByteString key, long revision)
     {
         Lost(key, revision);
@@ -222,7 +221,7 @@ internal sealed class LeasedKeys(TimeProvider time)
         }
     }
 
-    /// <summary>A leasing key that was made before the revision, or just now, is not this proxy's any more.</summary>
+    /// <summary>Drops the key from the cache if its leasing key was created before the revision, or is still being acquired.</summary>
     public void Lost(ByteString key, long revision)
     {
         lock (_gate)

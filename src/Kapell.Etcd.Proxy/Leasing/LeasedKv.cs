@@ -6,27 +6,26 @@ using Kapell.Etcd.Proxy.Forwarding;
 namespace Kapell.Etcd.Proxy.Leasing;
 
 /// <summary>
-/// Answers linearizable reads of a key in the proxy, while a leasing key in the store keeps everybody else from writing it. All writers
-/// must go through proxies or clients with the same prefix, of Kapell or of etcd. A writer that finds a leasing key of another writes
-/// "REVOKE" into it, and waits until the other has deleted it. A call with a token is never
-/// answered here, because a member must judge its rights.
-/// etcd: client/v3/leasing
+/// Serves linearizable reads of a key from the proxy's cache, while a leasing key in the store blocks other writers. All writers must use
+/// proxies or clients (Kapell's or etcd's) with the same prefix. A writer that finds another owner's leasing key writes "REVOKE" into it
+/// and waits until the owner deletes it. A call with a token is never served from the cache, because a member must authorize it.
 /// </summary>
-/// <param name="prefix">Stands before the key in its leasing key.</param>
+/// <remarks>etcd: client/v3/leasing</remarks>
+/// <param name="prefix">The prefix that turns a key into its leasing key.</param>
 /// <param name="keys">The leased keys.</param>
 /// <param name="transact">Asks a member to carry out a transaction.</param>
-/// <param name="time">Paces callers that wait.</param>
+/// <param name="time">The clock for retries of waiting writers.</param>
 internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, CallOptions, Task<TxnResponse>> transact, TimeProvider time)
 {
     /// <summary>The value of a leasing key when another proxy wants to write.</summary>
     public static readonly ByteString Revoke = ByteString.CopyFromUtf8("REVOKE");
 
-    // The owner may be gone and with it the word that it has given up.
+    // Retry interval for a waiting writer, which may miss the deletion of the leasing key if its owner dies.
     private static readonly TimeSpan AskAgain = TimeSpan.FromSeconds(1);
 
     private readonly KeyNamespace _leasings = new(prefix);
 
-    /// <summary>The methods that it answers.</summary>
+    /// <summary>Returns the handlers of the KV methods that leasing intercepts, by method name.</summary>
     public IReadOnlyDictionary<string, Func<byte[], ServerCallContext, Task<byte[]?>>> Answers() =>
         new Dictionary<string, Func<byte[], ServerCallContext, Task<byte[]?>>>(StringComparer.Ordinal)
         {
@@ -36,7 +35,9 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
             ["/etcdserverpb.KV/Txn"] = Answer<TxnRequest, TxnResponse>(TxnRequest.Parser, TxnAsync),
         };
 
-    /// <summary>Null: ask a member, as if there were no leases.</summary>
+    /// <summary>
+    /// Serves a single-key read from the cache, leasing the key if possible. Returns null if the request should be forwarded.
+    /// </summary>
     public async Task<RangeResponse?> RangeAsync(RangeRequest request, CallOptions options)
     {
         if (!LeasedRead.IsOfOneKey(request) || NamesCaller(options))
@@ -62,7 +63,9 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
     }
 
-    /// <summary>Null: the member is asked.</summary>
+    /// <summary>
+    /// Writes a key after revoking other owners' leases on it. Returns null if the request should be forwarded unchanged.
+    /// </summary>
     public async Task<PutResponse?> PutAsync(PutRequest request, CallOptions options)
     {
         if (request.Key.IsEmpty)
@@ -75,7 +78,9 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         return response.ResponsePut;
     }
 
-    /// <summary>Null: the member is asked.</summary>
+    /// <summary>
+    /// Deletes keys after revoking other owners' leases on them. Returns null if the request should be forwarded unchanged.
+    /// </summary>
     public async Task<DeleteRangeResponse?> DeleteRangeAsync(DeleteRangeRequest request, CallOptions options)
     {
         if (request.Key.IsEmpty)
@@ -97,7 +102,9 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         return response;
     }
 
-    /// <summary>Null: it writes nothing, and asks for more than is known here, so that a member is asked.</summary>
+    /// <summary>
+    /// Runs a transaction under the leasing protocol. Returns null for a read-only one that the cache cannot answer, which is forwarded.
+    /// </summary>
     public async Task<TxnResponse?> TxnAsync(TxnRequest request, CallOptions options)
     {
         HashSet<ByteString> written = [];
@@ -114,7 +121,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         return response;
     }
 
-    /// <summary>Deletes the leasing key, unless it was made at the revision or after it.</summary>
+    /// <summary>Deletes the key's leasing key if it was created before the given revision.</summary>
     public async Task RescindAsync(ByteString key, long before, CallOptions options)
     {
         keys.GiveUp(key);
@@ -125,7 +132,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         await transact(request, options);
     }
 
-    /// <summary>Whether the call names its user.</summary>
+    /// <summary>True if the call carries an auth token.</summary>
     private static bool NamesCaller(CallOptions options) =>
         options.Headers is { } headers && headers.Any(static h => h.Key is "token" or "authorization");
 
@@ -141,7 +148,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
         catch (InvalidProtocolBufferException)
         {
-            // The member says what is wrong with it.
+            // Forward the malformed request, so that the member reports the error.
             return null;
         }
 
@@ -167,7 +174,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
     }
 
-    /// <summary>Reads the key and, if nobody has it, makes it this proxy's.</summary>
+    /// <summary>Reads the key and leases it if it has no owner.</summary>
     private async Task<RangeResponse?> AcquireAsync(RangeRequest request, LeasedKey begun, CallOptions options)
     {
         RangeResponse? held = null;
@@ -177,7 +184,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
             ByteString leasing = _leasings.Concat(request.Key);
             TxnRequest acquire = new();
 
-            // A key that goes when its lease ends goes without anybody asking.
+            // A key attached to a lease is not cached, because its expiry bypasses the revocation protocol.
             acquire.Compare.Add(MadeBefore(leasing, ByteString.Empty, 1));
             acquire.Compare.Add(new Compare
             {
@@ -197,7 +204,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
             }
             else if (done.Responses[1].ResponseRange.Kvs is [var other] && other.Lease == lease)
             {
-                // Its making was asked for and the answer lost. It may be asked back already.
+                // An earlier attempt created the leasing key, but its response was lost. Delete the key: it may already have been revoked.
                 await RescindAsync(request.Key, other.CreateRevision + 1, options);
             }
 
@@ -205,7 +212,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
         catch (RpcException) when (!options.CancellationToken.IsCancellationRequested)
         {
-            // A store that takes no writes can still be read.
+            // Fall back to a plain read, which works even if the store refuses writes.
             return null;
         }
         finally
@@ -214,19 +221,19 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
     }
 
-    /// <summary>One key is written.</summary>
+    /// <summary>Writes a single key under the leasing protocol.</summary>
     private async Task<(ResponseOp Response, ResponseHeader Header)> WriteAsync(ByteString key, RequestOp op, CallOptions options)
     {
         TxnResponse done = await GuardedAsync([key], [], op, options);
         return (done.Responses[0], done.Header);
     }
 
-    /// <summary>Carries out what writes these keys and all of these ranges as soon as nobody else has a lease of any of them.</summary>
+    /// <summary>Runs an operation that writes these keys and ranges, as soon as no other owner leases any of them.</summary>
     /// <returns>The answer to a transaction that begins with <paramref name="op"/>.</returns>
     private async Task<TxnResponse> GuardedAsync(
         IReadOnlyCollection<ByteString> written, IReadOnlyList<(ByteString Key, ByteString End)> ranges, RequestOp op, CallOptions options)
     {
-        // In one order, so that of two calls neither waits for the other.
+        // Lock the keys in sorted order to avoid deadlocks.
         ByteString[] sorted = [.. written];
         Array.Sort(sorted, static (a, b) => a.Span.SequenceCompareTo(b.Span));
         while (true)
@@ -288,7 +295,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
         finally
         {
-            // A failed write may have happened. Then nothing is known of the keys, and the next read finds our own leasing key.
+            // A failed write may still have been applied, so its keys leave the cache. The next read finds this proxy's own leasing key.
             for (int i = 0; i < own.Count; i++)
             {
                 keys.Release(own[i], i < after.Count ? after[i] : null);
@@ -296,7 +303,9 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
     }
 
-    /// <summary>The new content of our keys; null for a key that will end with a lease, when nobody asks.</summary>
+    /// <summary>
+    /// Returns the new values of the leased keys; null for a key that is now attached to a lease and so cannot be cached.
+    /// </summary>
     private static List<RangeResponse?> Changed(List<LeasedKey> own, TxnResponse done)
     {
         List<RangeResponse?> after = [];
@@ -310,7 +319,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         return after;
     }
 
-    /// <summary>The content of our keys when nothing was done; null for a key of another proxy.</summary>
+    /// <summary>Returns the cached values after a failed guard; null for a key whose leasing key this proxy has lost.</summary>
     private static List<RangeResponse?> Unchanged(List<LeasedKey> own, ByteString[] written, TxnResponse done)
     {
         List<RangeResponse?> after = [];
@@ -323,7 +332,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         return after;
     }
 
-    /// <summary>Nobody has a lease of a key of the range for a moment, this proxy included.</summary>
+    /// <summary>Revokes all leasing keys in a key range, including this proxy's own.</summary>
     private async Task ClearAsync(ByteString key, ByteString end, CallOptions options)
     {
         (ByteString from, ByteString to) = _leasings.Inside(key, end);
@@ -334,7 +343,8 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
     }
 
     /// <summary>
-    /// Deletes the own ones of leasing keys, and nobody's, and has others delete theirs; they may not have yet when it returns.
+    /// Deletes the leasing keys that are this proxy's or have no owner, and asks other owners to delete theirs. Those may still exist when
+    /// this returns.
     /// </summary>
     private async Task AskBackAsync(IEnumerable<KeyValue> leasings, CallOptions options)
     {
@@ -342,7 +352,7 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         {
             ByteString key = _leasings.Strip(leasing.Key);
 
-            // Without a lease nobody would ever give it up: its writer knows nothing of leases.
+            // A leasing key without a lease has no owner to delete it: its writer does not use the leasing protocol.
             if (leasing.Lease == 0 || leasing.Lease == keys.Lease)
             {
                 await RescindAsync(key, leasing.CreateRevision + 1, options);
@@ -371,7 +381,9 @@ internal sealed class LeasedKv(string prefix, LeasedKeys keys, Func<TxnRequest, 
         }
     }
 
-    /// <summary>A key that is not there was made at revision 0; of a range, all that are there.</summary>
+    /// <summary>
+    /// Builds the comparison "create revision is below this one". A missing key has create revision 0; for a range, every key must match.
+    /// </summary>
     private static Compare MadeBefore(ByteString key, ByteString end, long revision) => new()
     {
         Key = key, RangeEnd = end, Target = Compare.Types.CompareTarget.Create, Result = Compare.Types.CompareResult.Less,

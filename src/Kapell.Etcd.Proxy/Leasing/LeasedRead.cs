@@ -3,13 +3,15 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Proxy.Leasing;
 
-/// <summary>Reads of one key that are answered from all that is known of it.</summary>
+/// <summary>Evaluates single-key reads and read-only transactions against cached responses.</summary>
 internal static class LeasedRead
 {
-    /// <summary>Whether what a key holds now is the answer, or part of it.</summary>
+    /// <summary>True if the request reads one key at the current revision.</summary>
     public static bool IsOfOneKey(RangeRequest request) => request.Revision == 0 && request.RangeEnd.IsEmpty && !request.Key.IsEmpty;
 
-    /// <summary>The keys that decide a transaction which writes nothing; null when it asks for more than what single keys hold.</summary>
+    /// <summary>
+    /// Returns the keys that a read-only transaction depends on; null if it needs more than the current values of single keys.
+    /// </summary>
     public static IReadOnlyCollection<ByteString>? KeysOf(TxnRequest request)
     {
         HashSet<ByteString> keys = [];
@@ -37,7 +39,8 @@ internal static class LeasedRead
         return keys;
     }
 
-    /// <summary>The answer to such a transaction from what its keys, one at least, hold. etcd: server/etcdserver/txn applyCompare</summary>
+    /// <summary>Evaluates a read-only transaction against the cached responses of its keys, of which there must be at least one.</summary>
+    /// <remarks>etcd: server/etcdserver/txn applyCompare</remarks>
     public static TxnResponse Answer(TxnRequest request, IReadOnlyDictionary<ByteString, RangeResponse> known)
     {
         TxnResponse answer = new()
@@ -48,17 +51,17 @@ internal static class LeasedRead
         foreach (RequestOp op in answer.Succeeded ? request.Success : request.Failure)
         {
             RangeResponse range = Answer(op.RequestRange, known[op.RequestRange.Key]);
-            range.Header = new ResponseHeader { Revision = answer.Header.Revision }; // The rest stands in the transaction's.
+            range.Header = new ResponseHeader { Revision = answer.Header.Revision }; // The other fields are only in the outer header.
             answer.Responses.Add(new ResponseOp { ResponseRange = range });
         }
 
         return answer;
     }
 
-    /// <summary>All that there is to know of the key.</summary>
+    /// <summary>Builds the unfiltered range request for one key, whose response is cached.</summary>
     public static RangeRequest Of(ByteString key) => new() { Key = key };
 
-    /// <summary>The answer to the request from that to <see cref="Of"/>, as a member would give it.</summary>
+    /// <summary>Applies the request's filters to the cached response of <see cref="Of"/>, as a member would.</summary>
     public static RangeResponse Answer(RangeRequest request, RangeResponse whole)
     {
         RangeResponse answer = new() { Header = whole.Header, Count = whole.Count };

@@ -7,23 +7,24 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Proxy.Leasing;
 
 /// <summary>
-/// Holds the lease that all leasing keys of a proxy have, and gives up the keys that others ask back. While no member answers, keys are
-/// still read for as long as the lease is certain to last. The lease is renewed only at the member that is watched, so that one which has
-/// lost its cluster cannot keep it alive and miss what is asked back.
+/// Keeps alive the lease of a proxy's leasing keys, and releases the keys that others revoke. While no member responds, cached reads
+/// continue as long as the lease is certain to be valid. The lease is renewed only at the member that serves the watch, so that it cannot
+/// stay alive while a partitioned member hides revocations.
 /// </summary>
-/// <param name="leasings">The leasing keys as the members see them.</param>
-/// <param name="kv">Gives up a key.</param>
-/// <param name="keys">Those that are held.</param>
+/// <param name="leasings">The namespace of the leasing keys in the store.</param>
+/// <param name="kv">Deletes a leasing key when it is revoked.</param>
+/// <param name="keys">The cache of leased keys.</param>
 /// <param name="upstreams">The members.</param>
-/// <param name="time">For the lease, and pauses.</param>
-/// <param name="logger">Of the proxy.</param>
+/// <param name="time">The clock for lease expiry and retries.</param>
+/// <param name="logger">The proxy's logger.</param>
 internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedKeys keys, Upstreams upstreams, TimeProvider time,
     ILogger logger)
 {
     private const int TtlSeconds = 60; // etcd: concurrency.NewSession
     private const int RenewalsPerTtl = 6;
 
-    // Of the time that a member gave: what passes until it hears of it is on the safe side, clocks that run differently are not.
+    // The fraction of the TTL that is trusted, as a margin for clock drift. Network delay is safe, because the TTL is counted from the
+    // request.
     private const double SafeShare = 0.9;
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -31,12 +32,12 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
 
     private readonly (ByteString Key, ByteString End) _all = leasings.Inside(ByteString.Empty, ByteString.CopyFrom(0));
     private long _lease;
-    private long _validUntil; // A time stamp.
-    private long _next; // The revision after the last that was watched.
-    private bool _heard; // Something, since it was last asked for.
+    private long _validUntil; // The timestamp until which the lease is certain to be valid.
+    private long _next; // The revision at which the watch resumes.
+    private bool _heard; // Whether the watch has responded since the last progress request.
     private string _said = "";
 
-    /// <summary>Ends when the proxy stops.</summary>
+    /// <summary>Holds a lease, replacing it when it is lost, until the proxy stops.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         while (!stopping.IsCancellationRequested)
@@ -68,9 +69,9 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
         (_lease, _validUntil, _next) = (granted.ID, Until(asked, granted.TTL), granted.Header.Revision + 1);
     }
 
-    /// <summary>Until the lease is over, or it is not known what became of its keys.</summary>
-    /// <param name="upstream">The first to turn to.</param>
-    /// <param name="stopping">The proxy's.</param>
+    /// <summary>Watches and renews until the lease expires or the state of the leasing keys is unknown.</summary>
+    /// <param name="upstream">The member to try first.</param>
+    /// <param name="stopping">Cancelled when the proxy stops.</param>
     private async Task HoldAsync(Upstream upstream, CancellationToken stopping)
     {
         try
@@ -98,7 +99,9 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
         }
     }
 
-    /// <summary>Ends with an exception, and with it the watch.</summary>
+    /// <summary>
+    /// Watches the leasing keys and renews the lease at one member. Ends only by an exception, which also ends the watch.
+    /// </summary>
     private async Task WatchAsync(Upstream upstream, CancellationToken stopping)
     {
         using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(stopping);
@@ -158,7 +161,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
                 }
                 else if (one.Kv.Version > 1 && one.Kv.Lease != _lease)
                 {
-                    // It belongs to another proxy, or to a writer that knows nothing of leases.
+                    // The leasing key now belongs to another proxy, or was overwritten by a client that does not use leasing.
                     keys.Lost(key, one.Kv.ModRevision);
                 }
                 else if (one.Kv.Value == LeasedKv.Revoke && one.Kv.Lease == _lease)
@@ -167,7 +170,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
                 }
             }
 
-            // One revision comes in one message; what was not given up because that failed comes again.
+            // A revision arrives in one message. Advance only after handling it, so that a failed release is retried by the next watch.
             _next = response.Events.Count > 0 ? response.Events[^1].Kv.ModRevision + 1 : _next;
         }
 
@@ -178,7 +181,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
     {
         while (true)
         {
-            // Since users are needed, what was read without one must not be shown.
+            // A probe read that fails once authentication is enabled, so that values cached without a user stop being served.
             await new KV.KVClient(upstream.Channel).RangeAsync(new RangeRequest { Key = _all.Key, CountOnly = true }, Soon(cancellation));
             await KeepAliveAsync(upstream, cancellation);
             Volatile.Write(ref _heard, false);
@@ -217,7 +220,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
         }
     }
 
-    /// <summary>So that nobody waits for the lease to end.</summary>
+    /// <summary>Revokes the lease, so that writers need not wait for it to expire.</summary>
     private async Task RevokeAsync(Upstream upstream)
     {
         try
@@ -231,7 +234,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
         }
         catch (RpcException)
         {
-            // It is over already.
+            // The lease has already expired.
             return;
         }
     }

@@ -7,22 +7,23 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Proxy.Serving;
 
 /// <summary>
-/// Reads through a proxy never go back in time, whichever member answers: of one that is behind what was answered before, another is asked.
-/// Otherwise serializable reads by turns at different members may. etcd: client/v3/ordering
+/// Makes reads through a proxy monotonic: a response older than one already returned is retried on another member. Otherwise serializable
+/// reads at different members could go back in time.
 /// </summary>
+/// <remarks>etcd: client/v3/ordering</remarks>
 internal sealed class OrderedReads(TimeProvider time)
 {
-    // Enough for each member to be asked, though others' calls take turns too, and to catch up a little.
+    // Enough rounds to reach every member although other calls advance the round-robin, and to let members catch up a little.
     private const int RoundsMax = 5;
     private static readonly TimeSpan RoundPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan RecoveryPatience = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RecoveryPause = TimeSpan.FromSeconds(1);
 
-    private long _seen; // The newest revision of an answer.
+    private long _seen; // The highest revision returned so far.
 
     /// <summary>
-    /// Learns the newest revision, which an earlier proxy may have shown. Ends when a member has answered. Where users are needed the
-    /// answer is a refusal, and the first read of a client shows the revision.
+    /// Learns the current revision with a linearizable read, because an earlier proxy process may have returned it. Retries until a member
+    /// responds. If authentication refuses the read, the first client read supplies the revision.
     /// </summary>
     /// <exception cref="OperationCanceledException">The proxy stops.</exception>
     public async Task RecoverAsync(Upstreams upstreams, ILogger logger, CancellationToken stopping)
@@ -55,16 +56,16 @@ internal sealed class OrderedReads(TimeProvider time)
         }
     }
 
-    /// <summary>Whether answers of the method are held to it: <paramref name="fullName"/> as "/service/method".</summary>
+    /// <summary>True if responses of the method ("/service/method") are checked for monotonic revisions.</summary>
     public static bool Concerns(string fullName) => fullName is "/etcdserverpb.KV/Range" or "/etcdserverpb.KV/Txn";
 
     /// <summary>
-    /// Answers with a revision no older than any that was given before the call. Writes are
-    /// never asked twice: their revision is the newest.
+    /// Returns a response whose revision is at least that of every earlier response. Writes are never retried, because their revision is
+    /// the newest.
     /// </summary>
-    /// <param name="ask">Asks the next member.</param>
-    /// <param name="members">How many there are.</param>
-    /// <param name="cancellation">Of the call.</param>
+    /// <param name="ask">Calls the next member.</param>
+    /// <param name="members">The number of members.</param>
+    /// <param name="cancellation">The call's cancellation token.</param>
     /// <exception cref="RpcException">All members are behind.</exception>
     public async Task<byte[]> ReadAsync(Func<Task<byte[]>> ask, int members, CancellationToken cancellation)
     {
@@ -101,7 +102,7 @@ internal sealed class OrderedReads(TimeProvider time)
         }
     }
 
-    /// <summary>Of the header, the first field of every answer.</summary>
+    /// <summary>Reads the revision from the response header, which is field 1 of every response.</summary>
     private static long RevisionOf(byte[] answer)
     {
         try

@@ -8,13 +8,15 @@ using Kapell.Etcd.Rpc.Calls;
 
 namespace Kapell.Etcd.Proxy.Serving;
 
-/// <summary>Passes on calls as bytes. A method may be looked into on the way.</summary>
+/// <summary>
+/// Binds every method of the API to a handler that forwards its messages as raw bytes, optionally through a <see cref="MessageView"/>.
+/// </summary>
 /// <param name="upstreams">The members.</param>
-/// <param name="calls">For calls with one request and one answer.</param>
-/// <param name="views">By full name of the method: changes to its messages, or answers in place of the members.</param>
+/// <param name="calls">Forwards unary calls.</param>
+/// <param name="views">Message rewrites and local handlers, by full method name.</param>
 /// <param name="watches">Serves the watches.</param>
 /// <param name="keepAlives">Serves the keep-alives of leases.</param>
-/// <param name="order">Null: a member that is behind may answer a read after one that is not.</param>
+/// <param name="order">Enforces monotonic reads; null disables that.</param>
 internal sealed class ProxyBinder(
     Upstreams upstreams, UpstreamCalls calls, IReadOnlyDictionary<string, MessageView> views, SharedWatches watches,
     SharedKeepAlives keepAlives,
@@ -24,10 +26,10 @@ internal sealed class ProxyBinder(
 
     private static readonly Marshaller<byte[]> Bytes = new(static bytes => bytes, static bytes => bytes);
 
-    /// <summary>A transaction, as bytes.</summary>
+    /// <summary>The KV.Txn method with raw byte messages.</summary>
     public static Method<byte[], byte[]> TxnMethod { get; } = new(MethodType.Unary, "etcdserverpb.KV", "Txn", Bytes, Bytes);
 
-    /// <summary>Nothing happens twice if these are sent again to another member, after one did not answer.</summary>
+    /// <summary>The idempotent methods, which are safe to retry on another member.</summary>
     private static readonly FrozenSet<string> Readers = FrozenSet.Create(
         StringComparer.Ordinal,
         "/etcdserverpb.KV/Range", "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
@@ -139,7 +141,7 @@ internal sealed class ProxyBinder(
         }
         catch (Exception e) when (e is RpcException or OperationCanceledException or InvalidOperationException or IOException)
         {
-            // The other direction knows why.
+            // The response direction reports the error.
             return;
         }
     }

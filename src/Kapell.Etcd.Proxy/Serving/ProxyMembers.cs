@@ -8,16 +8,17 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Proxy.Serving;
 
 /// <summary>
-/// Answers questions about the cluster's members: with this proxy, or with all proxies registered under the same prefix. So clients that
-/// ask for the members stay behind the proxies. etcd: server/proxy/grpcproxy/cluster.go, register.go, client/v3/naming/endpoints
+/// Answers MemberList with this proxy, or with all proxies registered under the same prefix, so that clients which sync their endpoints
+/// keep using the proxies.
 /// </summary>
+/// <remarks>etcd: server/proxy/grpcproxy/cluster.go, server/proxy/grpcproxy/register.go, client/v3/naming/endpoints</remarks>
 internal sealed class ProxyMembers(GrpcProxyOptions options, Upstreams upstreams, string hostName, TimeProvider time, ILogger logger)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
 
     public MessageView View => options.AdvertiseUrl.Length == 0 ? MessageView.None : new MessageView { Answer = AnswerAsync };
 
-    /// <summary>Keeps this proxy registered, while the process lives.</summary>
+    /// <summary>Keeps this proxy registered under the resolver prefix until it stops.</summary>
     public async Task RegisterAsync(CancellationToken stopping)
     {
         while (options.ResolverPrefix.Length > 0 && !stopping.IsCancellationRequested)
@@ -62,7 +63,8 @@ internal sealed class ProxyMembers(GrpcProxyOptions options, Upstreams upstreams
         while (await renewal.ResponseStream.MoveNext(stopping) && renewal.ResponseStream.Current.TTL > 0);
     }
 
-    // etcd: naming/endpoints: the JSON that its resolver reads; the metadata is JSON in a string.
+    // The JSON that etcd's resolver reads; the metadata is JSON nested in a string.
+    // etcd: client/v3/naming/endpoints
     private ByteString OwnEntry()
     {
         JsonEncodedText metadata = JsonEncodedText.Encode($"{{\"name\":\"{JsonEncodedText.Encode(hostName)}\"}}");
@@ -103,7 +105,7 @@ internal sealed class ProxyMembers(GrpcProxyOptions options, Upstreams upstreams
         return members;
     }
 
-    /// <summary>Null for what somebody else wrote there.</summary>
+    /// <summary>Parses a proxy's registration; null for a value in another format.</summary>
     private static Member? ReadEntry(ReadOnlySpan<byte> json)
     {
         try

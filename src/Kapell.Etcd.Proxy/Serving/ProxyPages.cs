@@ -13,9 +13,9 @@ using Microsoft.AspNetCore.Routing;
 namespace Kapell.Etcd.Proxy.Serving;
 
 /// <summary>
-/// The pages of a proxy over plain HTTP: /metrics of a member, /health of the cluster, /proxy/metrics and /proxy/health of its own. etcd:
-/// server/proxy/grpcproxy/metrics.go, health.go
+/// The HTTP endpoints of a proxy: a member's /metrics, the cluster's /health, and the proxy's own /proxy/metrics and /proxy/health.
 /// </summary>
+/// <remarks>etcd: server/proxy/grpcproxy/metrics.go, health.go</remarks>
 internal sealed class ProxyPages(Upstreams upstreams, CallCounter calls, SharedWatches watches, TimeProvider time)
 {
     private static readonly TimeSpan HealthTimeout = TimeSpan.FromSeconds(5);
@@ -28,7 +28,7 @@ internal sealed class ProxyPages(Upstreams upstreams, CallCounter calls, SharedW
         routes.MapGet("/proxy/health", HealthAsync);
     }
 
-    // In pieces, because it may be large. If it breaks off before anything was passed on, another member is asked.
+    // Streams the page, because it may be large. Fails over to another member unless the response has already started.
     private async Task MemberMetricsAsync(HttpContext context)
     {
         using HttpClient client = new(upstreams.Handler, disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
@@ -62,7 +62,7 @@ internal sealed class ProxyPages(Upstreams upstreams, CallCounter calls, SharedW
         await WriteAsync(context, 503, "no member answers\n");
     }
 
-    // A key that nobody has: to be refused it is an answer too.
+    // Probes with a read of an arbitrary key. An authentication error also proves that the member is healthy.
     private async Task HealthAsync(HttpContext context)
     {
         string reason = "no endpoint is known";

@@ -6,15 +6,15 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Proxy.Serving;
 
 /// <summary>
-/// Passes on the bytes of connections: each goes to one of the addresses, the next one when that does not answer; what does not answer is
-/// tried again after a while. etcd: server/proxy/tcpproxy/userspace.go
+/// A TCP proxy that relays each connection to one backend, failing over to the next. Unreachable backends are probed periodically.
 /// </summary>
+/// <remarks>etcd: server/proxy/tcpproxy/userspace.go</remarks>
 internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvider time, ILogger logger)
 {
     private const int BufferBytes = 64 * 1024;
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Until stopped; open connections are then broken off.</summary>
+    /// <summary>Relays connections until cancelled, then aborts the open ones.</summary>
     public async Task RunAsync(IReadOnlyList<Socket> listeners, CancellationToken stopping)
     {
         await Task.WhenAll([.. listeners.Select(l => AcceptAsync(l, stopping)), ReviveAsync(stopping)]);
@@ -54,7 +54,7 @@ internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvi
                 }
                 catch (SocketException e) when (e.SocketErrorCode is SocketError.TooManyOpenSockets or SocketError.ConnectionReset)
                 {
-                    // It passes: connections end, and this client has gone.
+                    // Retry after a pause: descriptors are freed as connections close, and a reset affects only one client.
                     await Task.Delay(TimeSpan.FromMilliseconds(100), time, CancellationToken.None);
                     continue;
                 }
@@ -117,7 +117,7 @@ internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvi
         }
     }
 
-    // A side that has ended its half may still be answered; an error ends both.
+    // A half-close is passed on and leaves the other direction open; an error closes both.
     private static async Task CopyAsync(Socket from, Socket to, CancellationTokenSource ended)
     {
         byte[] buffer = new byte[BufferBytes];
@@ -153,7 +153,7 @@ internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvi
         }
         catch (OperationCanceledException)
         {
-            // Stopped.
+            // The gateway is shutting down.
         }
     }
 

@@ -4,23 +4,23 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Proxy.Shared;
 
-/// <summary>One client's stream: what waits to be sent to it.</summary>
+/// <summary>One client's side of a shared stream: the queue of responses for that client.</summary>
 internal class Branch
 {
-    // A client that does not read must not fill the proxy: it is cut off, and goes on from where it was on a new stream.
+    // A client that stops reading must not exhaust the proxy's memory. Its stream is closed, and it resumes on a new one.
     private const int ResponsesMax = 10_000;
     private const long BytesMax = 64 << 20;
 
     private readonly Channel<(IMessage Response, int Bytes)> _waiting =
         Channel.CreateBounded<(IMessage, int)>(new BoundedChannelOptions(ResponsesMax) { SingleReader = true });
 
-    private long _bytes; // Of what waits.
+    private long _bytes; // The size of the queued responses.
 
-    /// <summary>As much of it is under way as may be: it is heard again later. May be asked at any time.</summary>
+    /// <summary>True while the client has too many requests in flight, which pauses reading from it. Readable from any thread.</summary>
     public virtual bool IsBusy => false;
 
-    /// <summary>To be sent after all that was given before. Never waits.</summary>
-    /// <param name="bytes">About how much it is.</param>
+    /// <summary>Queues a response without blocking; ends the stream if the queue is full.</summary>
+    /// <param name="bytes">The approximate size of the response.</param>
     public void Give(IMessage response, int bytes)
     {
         if (Interlocked.Add(ref _bytes, bytes) > BytesMax || !_waiting.Writer.TryWrite((response, bytes)))
@@ -29,10 +29,11 @@ internal class Branch
         }
     }
 
-    /// <summary>After what waits the stream ends so; null: well.</summary>
+    /// <summary>Ends the stream after the queued responses: with this error, or normally if it is null.</summary>
     public void End(Exception? why) => _waiting.Writer.TryComplete(why);
 
-    /// <exception cref="RpcException">The end that was given.</exception>
+    /// <summary>Writes queued responses to the client until the stream ends.</summary>
+    /// <exception cref="RpcException">The error passed to <see cref="End"/>.</exception>
     public async Task SendAsync(IServerStreamWriter<byte[]> to, CancellationToken cancellation)
     {
         await foreach ((IMessage response, int bytes) in _waiting.Reader.ReadAllAsync(cancellation))

@@ -3,27 +3,27 @@ using Google.Protobuf;
 namespace Kapell.Etcd.Proxy.Shared;
 
 /// <summary>
-/// The calls of many clients on one stream to a member, without the stream: requests of clients and responses of the member come in, what
-/// either side must hear goes out. Not safe for concurrent use.
+/// The state machine that multiplexes many clients onto one stream to a member. It does no I/O: it consumes client requests and member
+/// responses, and queues messages for either side. Not thread-safe.
 /// </summary>
 /// <typeparam name="TBranch">One client's stream.</typeparam>
 internal interface ITrunk<TBranch>
     where TBranch : Branch
 {
-    /// <summary>A client asks.</summary>
-    /// <exception cref="InvalidProtocolBufferException">It is not a request.</exception>
+    /// <summary>Handles a client's request.</summary>
+    /// <exception cref="InvalidProtocolBufferException">The bytes are not a valid request.</exception>
     void Take(TBranch branch, byte[] request);
 
-    /// <summary>A client has asked all it wanted, and listens on.</summary>
+    /// <summary>Called when a client has half-closed its stream; it still receives responses.</summary>
     void AskedAll(TBranch branch);
 
-    /// <summary>The request is being sent now and cannot change any more.</summary>
+    /// <summary>Called when a queued request is sent to the member; nothing can be merged into it afterwards.</summary>
     void Sends(IMessage request);
 
-    /// <summary>The member says something.</summary>
-    /// <exception cref="InvalidDataException">It does not answer anything.</exception>
+    /// <summary>Handles a response from the member.</summary>
+    /// <exception cref="InvalidDataException">The response matches no request.</exception>
     void Received(byte[] response);
 
-    /// <summary>A client has gone.</summary>
+    /// <summary>Called when a client has disconnected.</summary>
     void Leave(TBranch branch);
 }

@@ -6,20 +6,22 @@ using Kapell.Etcd.Proxy.Forwarding;
 namespace Kapell.Etcd.Proxy.Shared;
 
 /// <summary>
-/// The calls of one method with streams both ways: clients that may do the same share one stream to a member. When that stream breaks,
-/// theirs do with the same status, and they go on as they do with a member.
+/// Serves a bidirectional streaming method: clients with the same credentials share one stream to a member. When that stream fails, their
+/// streams fail with the same status, and they reconnect as they would to a member.
 /// </summary>
-/// <param name="upstreams">Where to.</param>
+/// <param name="upstreams">The members to forward to.</param>
 /// <param name="view">Changes to messages to and from the member.</param>
-/// <param name="requestBytesMax">The largest request that a member takes. Larger ones would end the stream, which is shared.</param>
+/// <param name="requestBytesMax">
+/// The largest request that a member accepts. A larger one is refused here, because it would end the shared stream.
+/// </param>
 internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, MessageView view, int requestBytesMax, TimeProvider time)
     where TTrunk : ITrunk<TBranch>
     where TBranch : Branch, new()
 {
-    // Requests that may wait for the stream to the member before a client is heard again.
+    // Back-pressure: reading from clients pauses while more requests than this are queued for the member.
     private const int RequestsMax = 1024;
 
-    // The member judges by these: the caller, whether it wants a leader, which client it is. Other headers belong to each client.
+    // The headers that affect the member's behaviour. Clients share a stream only if these match; other headers are not forwarded.
     private static readonly string[] Told = ["token", "authorization", "hasleader", "client-api-version"];
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(5);
 
@@ -28,15 +30,14 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
     /// <summary>Guards all trunks.</summary>
     protected Lock Gate { get; } = new();
 
-    /// <summary>Of the streams that there are; under the gate.</summary>
+    /// <summary>The trunks of all open streams. Read only while holding <see cref="Gate"/>.</summary>
     protected IEnumerable<TTrunk> Trunks => _lines.Values.Select(static l => l.Trunk);
 
     public async Task ServeAsync(
         Method<byte[], byte[]> method, IAsyncStreamReader<byte[]> requests, IServerStreamWriter<byte[]> responses,
         ServerCallContext context)
     {
-        // A client whose stream ends before it has sent anything does not learn why. etcd's client takes that for an end, and does not try
-        // again.
+        // Wait for the first request before connecting. If the stream fails earlier, etcd's client sees a normal end and does not retry.
         if (!await requests.MoveNext(context.CancellationToken))
         {
             return;
@@ -49,7 +50,7 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
         Task receiving = ReceiveAsync(line, branch, requests, over.Token);
         try
         {
-            // The client may have asked all it wanted, and listens on.
+            // The call ends with the response side, because a client may half-close and keep receiving.
             await sending;
         }
         finally
@@ -60,7 +61,7 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
         }
     }
 
-    // The first is read.
+    // The caller has already read the first request into requests.Current.
     private async Task ReceiveAsync(Line line, TBranch branch, IAsyncStreamReader<byte[]> requests, CancellationToken over)
     {
         try
@@ -98,16 +99,16 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
         }
         catch (Exception e)
         {
-            // The client has gone, so nobody hears it.
+            // Usually the client has disconnected and never sees this error.
             branch.End(e);
         }
     }
 
-    /// <summary>A stream begins.</summary>
-    /// <param name="ask">Sends to the member, in this order.</param>
+    /// <summary>Creates the trunk for a new stream to a member.</summary>
+    /// <param name="ask">Queues a request to the member, preserving order.</param>
     protected abstract TTrunk Begin(Action<IMessage> ask);
 
-    /// <summary>A stream has ended; under the gate.</summary>
+    /// <summary>Called under <see cref="Gate"/> when a stream to a member has ended.</summary>
     protected virtual void Ended(TTrunk trunk)
     {
     }
@@ -197,13 +198,13 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
         }
         catch (Exception e)
         {
-            // Whatever it is: nobody is to wait on a line that is not heard any more.
+            // Any failure must end the clients' streams; otherwise they would wait on a dead stream forever.
             why = new RpcException(new Status(StatusCode.Unavailable, $"etcd grpc-proxy: {e.Message}"));
         }
 
         lock (Gate)
         {
-            // Later clients get a line of their own.
+            // Close the line first, so that new clients open a new stream.
             Close(line);
             foreach (TBranch branch in line.Branches)
             {
@@ -228,7 +229,7 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
         }
         catch (Exception e) when (e is RpcException or OperationCanceledException or InvalidOperationException or IOException)
         {
-            // The other direction knows why.
+            // The response direction reports the error.
             return;
         }
     }

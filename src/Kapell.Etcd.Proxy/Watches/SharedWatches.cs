@@ -4,16 +4,18 @@ using Kapell.Etcd.Proxy.Forwarding;
 
 namespace Kapell.Etcd.Proxy.Watches;
 
-/// <summary>The Watch calls of a proxy: clients that watch the same share one watch, too.</summary>
-/// <param name="upstreams">Where to.</param>
+/// <summary>The Watch calls of a proxy. Client watches on the same range are coalesced into one at the member.</summary>
+/// <param name="upstreams">The members to forward to.</param>
 /// <param name="view">Changes to messages to and from the member.</param>
-/// <param name="requestBytesMax">The largest request that a member takes.</param>
+/// <param name="requestBytesMax">The largest request that a member accepts.</param>
 internal sealed class SharedWatches(Upstreams upstreams, MessageView view, int requestBytesMax, TimeProvider time)
     : SharedStreams<WatchTrunk, WatchBranch>(upstreams, view, requestBytesMax, time)
 {
-    private long _sparedBefore; // On streams that have ended.
+    private long _sparedBefore; // Responses saved on streams that have ended.
 
-    /// <summary>Watches of clients that live on another's watch, and event responses that the members did not have to send.</summary>
+    /// <summary>
+    /// The savings from coalescing: client watches that share another's, and event responses that members did not have to send.
+    /// </summary>
     public (long Watches, long Responses) Spared
     {
         get

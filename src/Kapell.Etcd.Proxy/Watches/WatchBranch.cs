@@ -2,7 +2,7 @@ using Kapell.Etcd.Proxy.Shared;
 
 namespace Kapell.Etcd.Proxy.Watches;
 
-/// <summary>One client's stream: its watches by its own numbers.</summary>
+/// <summary>One client's Watch stream, with its watches by client-side watch ID.</summary>
 internal sealed class WatchBranch : Branch
 {
     private readonly HashSet<WatchReceiver> _receivers = [];
@@ -13,7 +13,7 @@ internal sealed class WatchBranch : Branch
 
     public WatchReceiver? Find(long id) => _named.GetValueOrDefault(id);
 
-    /// <param name="receiver">Has its number already if the client has chosen one.</param>
+    /// <param name="receiver">A new watch; its ID is already set if the client chose one.</param>
     public void Add(WatchReceiver receiver)
     {
         _receivers.Add(receiver);
@@ -23,7 +23,10 @@ internal sealed class WatchBranch : Branch
         }
     }
 
-    /// <summary>The member has begun the watch. Without a number it gets the next one. Refused watches take no number.</summary>
+    /// <summary>
+    /// Assigns the next free watch ID, unless the client chose one. Called once the member has created the watch, so refused watches use no
+    /// ID.
+    /// </summary>
     public void Name(WatchReceiver receiver)
     {
         if (receiver.Id is null)

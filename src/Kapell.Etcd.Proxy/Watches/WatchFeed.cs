@@ -4,17 +4,17 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Proxy.Watches;
 
-/// <summary>Two watches that agree in this can share one.</summary>
-/// <param name="Filters">Names of those that are asked for.</param>
+/// <summary>The key for coalescing: two watches with equal values can share one watch at the member.</summary>
+/// <param name="Filters">The sorted names of the requested event filters.</param>
 internal readonly record struct WatchedRange(ByteString Key, ByteString End, bool PreviousValues, bool Fragments, string Filters);
 
-/// <summary>One watch at a member, and the watches of clients that live on it.</summary>
-/// <param name="id">At the member.</param>
-/// <param name="startRevision">As the client asked; zero: from now on.</param>
+/// <summary>One watch at a member, and the client watches that it feeds.</summary>
+/// <param name="id">The watch ID at the member.</param>
+/// <param name="startRevision">The start revision that the client requested; zero for the current one.</param>
 internal sealed class WatchFeed(long id, WatchedRange range, long startRevision)
 {
     private bool _isWithinRevision;
-    private long _begunAt; // The store's revision when the member began it; zero: it has not.
+    private long _begunAt; // The store's revision when the member created the watch; zero until then.
 
     public long Id => id;
 
@@ -22,13 +22,13 @@ internal sealed class WatchFeed(long id, WatchedRange range, long startRevision)
 
     public List<WatchReceiver> Receivers { get; } = [];
 
-    /// <summary>Every event of the range from this revision on is still to come, and no earlier one.</summary>
+    /// <summary>The next revision to deliver: all events of the range from it on are still to come, and no earlier one.</summary>
     public long Next { get; private set; }
 
-    /// <summary>The member is told to end it: nobody is to join it.</summary>
+    /// <summary>True once the watch is being cancelled at the member; no other watch may join it.</summary>
     public bool IsEnding { get; set; }
 
-    /// <summary>It has sent all that had happened when it began: what comes next comes when it happens.</summary>
+    /// <summary>True once the watch is synced: it has delivered all history and now receives events as they happen.</summary>
     private bool IsOfThePresent => _begunAt > 0 && (startRevision == 0 || Next > _begunAt);
 
     public void Begin(long revision)
@@ -37,45 +37,47 @@ internal sealed class WatchFeed(long id, WatchedRange range, long startRevision)
         Next = startRevision > 0 ? startRevision : revision + 1;
     }
 
-    /// <param name="revision">Of the last event that came.</param>
-    /// <param name="isWithin">More events of that revision follow.</param>
+    /// <summary>Advances <see cref="Next"/> after a response.</summary>
+    /// <param name="revision">The revision of the response's last event.</param>
+    /// <param name="isWithin">True if more fragments of that revision follow.</param>
     public void Delivered(long revision, bool isWithin)
     {
         _isWithinRevision = isWithin;
         Next = Math.Max(Next, isWithin ? revision : revision + 1);
     }
 
-    /// <summary>Whether all events that are to come here come there too, and as soon.</summary>
+    /// <summary>True if the other feed will deliver all of this feed's future events, and no later.</summary>
     public bool MayJoin(WatchFeed other) =>
         _begunAt > 0 && !IsEnding && !other.IsEnding && other.IsOfThePresent && !_isWithinRevision && !other._isWithinRevision
             && other.Next <= Next;
 }
 
-/// <summary>A watch of a client.</summary>
-/// <param name="feed">Its first source of events.</param>
+/// <summary>A client's watch.</summary>
+/// <param name="feed">The feed that serves it until it is merged into another.</param>
 internal sealed class WatchReceiver(WatchBranch branch, WatchFeed feed)
 {
     public WatchBranch Branch => branch;
 
-    /// <summary>As the client knows it; null until it is begun, unless the client has chosen it.</summary>
+    /// <summary>The client-side watch ID; null until the watch is created, unless the client chose it.</summary>
     public long? Id { get; set; }
 
-    /// <exception cref="InvalidOperationException">It is not begun.</exception>
+    /// <summary>The client-side watch ID of a created watch.</summary>
+    /// <exception cref="InvalidOperationException">The watch has no ID yet.</exception>
     public long Number => Id ?? throw new InvalidOperationException("a watch was told something before it was begun");
 
     public WatchFeed Feed { get; set; } = feed;
 
     public bool NotifiesProgress { get; init; }
 
-    /// <summary>It has had, or has not asked for, what happened before this revision.</summary>
+    /// <summary>The first revision that the client still needs; earlier ones were delivered or not requested.</summary>
     public long Next { get; set; }
 }
 
-/// <summary>Responses of a member made responses to a client.</summary>
+/// <summary>Converts a member's watch responses into responses to a client.</summary>
 internal static class WatchResponses
 {
-    /// <summary>The same for a watch of another number; the events are shared.</summary>
-    /// <param name="from">Without the events before this revision.</param>
+    /// <summary>Copies a response with another watch ID; the event objects are shared.</summary>
+    /// <param name="from">Events before this revision are omitted.</param>
     public static WatchResponse For(this WatchResponse response, long id, long from = 0)
     {
         WatchResponse own = new()

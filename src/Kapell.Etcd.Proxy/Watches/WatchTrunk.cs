@@ -5,29 +5,30 @@ using Kapell.Etcd.Proxy.Shared;
 namespace Kapell.Etcd.Proxy.Watches;
 
 /// <summary>
-/// The watches of many clients. Every watch begins as one of its own at the member, so that its answer, its first revision and its refusal
-/// are the member's. As soon as it stands where another watch of the same range stands, both are one: the member sends each event once,
-/// however many clients wait for it. etcd: server/proxy/grpcproxy/watch_broadcast.go, watch_broadcasts.go
+/// Multiplexes the watches of many clients onto one stream. Each starts as its own watch at the member, so that the member decides its
+/// create response, start revision and errors. Once it has caught up with another watch of the same range, the two are merged and the
+/// member sends each event once.
 /// </summary>
-/// <param name="ask">Sends to the member, in this order.</param>
+/// <remarks>etcd: server/proxy/grpcproxy/watch_broadcast.go, server/proxy/grpcproxy/watch_broadcasts.go</remarks>
+/// <param name="ask">Queues a request to the member, preserving order.</param>
 internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
 {
     private const long NoWatch = -1; // etcd: clientv3.InvalidWatchID
 
-    private readonly Dictionary<long, WatchFeed> _feeds = []; // By number at the member.
+    private readonly Dictionary<long, WatchFeed> _feeds = []; // By watch ID at the member.
     private readonly Dictionary<WatchedRange, List<WatchFeed>> _ranges = [];
-    private readonly Queue<Creation> _creating = new(); // A stream is answered in the order in which it asks.
+    private readonly Queue<Creation> _creating = new(); // Create responses arrive in request order.
     private readonly HashSet<WatchBranch> _askedProgress = [];
-    private ResponseHeader _header = new(); // Of the last response.
+    private ResponseHeader _header = new(); // The header of the last response.
     private long _feedsBegun;
 
-    /// <summary>Watches at the member.</summary>
+    /// <summary>The number of watches at the member.</summary>
     public int Feeds => _ranges.Values.Sum(static r => r.Count);
 
-    /// <summary>Watches of clients.</summary>
+    /// <summary>The number of client watches.</summary>
     public int Receivers => _ranges.Values.Sum(static r => r.Sum(static f => f.Receivers.Count));
 
-    /// <summary>How often an event response was given to one more client than the member had to send it to, since the start.</summary>
+    /// <summary>The total number of event responses that coalescing has saved the member.</summary>
     public long Spared { get; private set; }
 
     public void Take(WatchBranch branch, byte[] request)
@@ -47,7 +48,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
         }
     }
 
-    /// <summary>Its watches go on until it leaves.</summary>
+    /// <summary>Does nothing: a client's watches continue after it half-closes.</summary>
     public void AskedAll(WatchBranch branch)
     {
     }
@@ -90,13 +91,13 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
     {
         if (branch.Find(id) is not { } receiver)
         {
-            // etcd: says nothing.
+            // Cancelling an unknown watch gets no response, as in etcd.
             return;
         }
 
         if (receiver.Feed.Receivers.Count == 1)
         {
-            // The member answers.
+            // The feed has only this client, so cancel at the member and pass on its response.
             receiver.Feed.IsEnding = true;
             ask(new WatchRequest { CancelRequest = new WatchCancelRequest { WatchId = receiver.Feed.Id } });
             return;
@@ -184,7 +185,9 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
         AnswerRefused();
     }
 
-    /// <summary>Those that were refused here and have nobody before them any more.</summary>
+    /// <summary>
+    /// Sends the refusals of duplicate watch IDs that have reached the head of the queue, which keeps create responses in order.
+    /// </summary>
     private void AnswerRefused()
     {
         while (_creating.TryPeek(out Creation? creation) && creation.Feed is null)
@@ -210,7 +213,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
         _askedProgress.Clear();
     }
 
-    /// <summary>By the client or, after a compaction, by the member.</summary>
+    /// <summary>Handles the end of a feed, cancelled by its client or by the member after a compaction.</summary>
     private void Canceled(WatchFeed feed, WatchResponse response)
     {
         Remove(feed);
@@ -242,7 +245,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
         }
     }
 
-    /// <summary>Makes the feed one with another that will have all its events; and others one with it.</summary>
+    /// <summary>Merges the feed into another that will deliver all its events, or merges others into it.</summary>
     private void Join(WatchFeed feed)
     {
         if (!_ranges.TryGetValue(feed.Range, out List<WatchFeed>? same) || same.Count < 2)
@@ -252,7 +255,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
 
         foreach (WatchFeed other in same.ToArray())
         {
-            // The one with fewer clients moves when either may.
+            // If both directions are possible, move the feed with fewer clients.
             bool mayGo = other != feed && feed.MayJoin(other);
             bool mayCome = other != feed && other.MayJoin(feed);
             if (mayCome && (!mayGo || other.Receivers.Count < feed.Receivers.Count))
@@ -280,7 +283,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
         Drop(from);
     }
 
-    /// <summary>Nobody waits for it: the member is told, and its answer is for nobody.</summary>
+    /// <summary>Cancels a feed that has no clients left. The member's response is discarded.</summary>
     private void Drop(WatchFeed feed)
     {
         feed.IsEnding = true;
@@ -302,6 +305,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
         }
     }
 
-    /// <param name="Feed">Null: it was refused here.</param>
+    /// <summary>A create request that awaits its response.</summary>
+    /// <param name="Feed">Null if the proxy refused the request.</param>
     private sealed record Creation(WatchFeed? Feed, WatchBranch Branch);
 }
