@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files;
 
-/// <summary>All that backups and takeover say in the log. One place, so that the texts are constant and easy to find.</summary>
+/// <summary>The log messages of backups, in one place so that their texts are constant and easy to find.</summary>
 internal static partial class FilesLog
 {
     [LoggerMessage(EventId = 1074, Level = LogLevel.Information, Message = "backup of revision {Revision} in {Directory}: {Bytes} bytes")]

@@ -3,16 +3,16 @@ using System.Globalization;
 namespace Kapell.Etcd.Files.Backups;
 
 /// <summary>
-/// The backups of one member since one founding of its cluster. A cluster that was restored or founded again counts its entries from the
-/// start, so its backups go into a folder of their own. The first history lies in the member's folder itself.
+/// The backups of one member since its cluster was bootstrapped. A restored or re-created cluster restarts its log indexes, so its backups
+/// get a new folder. The first history uses the member's folder itself.
 /// </summary>
-/// <param name="Start">When it began; the earliest time for the first history, whose beginning is unknown.</param>
+/// <param name="Start">When the history began; the minimum time for the first one, whose start is unknown.</param>
 internal sealed record BackupHistory(string Directory, DateTimeOffset Start)
 {
     private const string Extension = ".history";
     private const string Form = "yyyyMMdd'T'HHmmssfff'Z'";
 
-    /// <summary>In the order of their beginnings; always the first too.</summary>
+    /// <summary>Lists a member's histories, oldest first. The first history is always included.</summary>
     public static IReadOnlyList<BackupHistory> Of(string memberDirectory) =>
     [
         new BackupHistory(memberDirectory, DateTimeOffset.MinValue),
@@ -20,7 +20,7 @@ internal sealed record BackupHistory(string Directory, DateTimeOffset Start)
             .Select(Parse).OfType<BackupHistory>().OrderBy(static h => h.Start),
     ];
 
-    /// <summary>The one after this. Makes nothing on the disk.</summary>
+    /// <summary>Returns the history that follows this one, without creating its folder.</summary>
     public BackupHistory Next(string memberDirectory, DateTimeOffset now)
     {
         DateTimeOffset start = DateTimeOffset.FromUnixTimeMilliseconds(

@@ -12,14 +12,14 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Files.Backups;
 
 /// <summary>
-/// Keeps the backups of this member: everything that is applied goes into the log of the newest, with the time of day; a new whole one is
-/// written now and then beside everything else, and old ones go. Nothing of it holds the store up: when the place cannot keep pace or
-/// fails, the store goes on, and a new backup is begun when the place is well again.
+/// Maintains this member's backups: appends each applied entry with its wall-clock time to the newest backup's log, writes periodic full
+/// backups in the background, and deletes old ones. It never blocks the store: if the backup disk is slow or fails, a new backup starts
+/// once it recovers.
 /// </summary>
 internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaClient replica, SharedStore shared, ILogger logger)
     : IAppliedEntries, IAsyncDisposable
 {
-    // A slow disk may leave this much waiting in memory.
+    // Limit on the entries that wait in memory for a slow backup disk.
     private const long WaitingBytesMax = 128L << 20;
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan IdleMark = TimeSpan.FromSeconds(1);
@@ -30,54 +30,54 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
     private readonly OldBackups _old = new(disk,
         BackupPlace.MemberDirectory(settings.Directory, shared.Replica.ClusterId, shared.Replica.Raft.Id.Value), logger);
 
-    // Set before the replica starts: new entries follow this one, and entries of an earlier life end before it.
+    // Captured before the replica starts: newly applied entries follow this position, and those of earlier runs end before it.
     private readonly LogPosition _startedAt = shared.Replica.AppliedPosition;
     private readonly ulong _startedWith = shared.Replica.Raft.LastIndex.Value;
     private readonly ConcurrentQueue<Batch> _waiting = new();
     private readonly CancellationTokenSource _stopping = new();
     private long _waitingBytes;
     private long _clock;
-    private OpenBackup? _current; // Of the loop, as all below.
+    private OpenBackup? _current; // This field and those below belong to the background loop.
     private OpenBackup? _next;
     private Task<BackupInfo>? _writing;
     private Task<EtcdError?>? _barrier;
     private long _barrierBegan;
     private BackupHistory? _history;
-    private bool _unsure; // The end of the current one was not compared yet: nothing may go behind it.
-    private ulong _wholeTerm; // Of the whole backup that is compared.
+    private bool _unsure; // The reopened backup's last entry is not verified yet, so nothing may be appended.
+    private ulong _wholeTerm; // The term of the reopened full backup.
     private DateTimeOffset _taken;
     private Task _loop = Task.CompletedTask;
     private long _reachesSeconds;
     private long _takenSeconds;
     private long _failures;
 
-    /// <summary>Up to when the state is safe in the backup, in seconds since 1970; 0 for never.</summary>
+    /// <summary>The latest restorable time, in Unix seconds; 0 before the first time mark.</summary>
     public long ReachesSeconds => Interlocked.Read(ref _reachesSeconds);
 
-    /// <summary>When the newest whole backup was taken.</summary>
+    /// <summary>The time of the newest full backup, in Unix seconds.</summary>
     public long TakenSeconds => Interlocked.Read(ref _takenSeconds);
 
     public long Failures => Interlocked.Read(ref _failures);
 
     public void Start() => _loop = Task.Run(RunAsync);
 
-    /// <summary>On the owner's thread: these were just carried out. Waits for nothing.</summary>
+    /// <summary>Queues entries that were just applied. Called on the replica owner's thread; never blocks.</summary>
     public void Applied(IReadOnlyList<Entry> entries)
     {
         long bytes = entries.Sum(static e => (long)e.Data.Length + 64);
         if (Interlocked.Add(ref _waitingBytes, bytes) > WaitingBytesMax)
         {
-            // Left out: the gap is seen when the next ones are taken, and a new backup begun.
+            // Drop the batch. The next append detects the gap and starts a new backup.
             Interlocked.Add(ref _waitingBytes, -bytes);
             return;
         }
 
-        // A clock that is put back must not make the log's times fall.
+        // Keep the log's timestamps monotonic even if the clock is set back.
         _clock = Math.Max(_clock, shared.Time.GetUtcNow().ToUnixTimeMilliseconds());
         _waiting.Enqueue(new Batch(entries, _clock, bytes));
     }
 
-    /// <summary>When this ends, all applied entries are in the log on the disk, if the disk works.</summary>
+    /// <summary>Stops the backups after flushing all applied entries to the backup log, unless the disk fails.</summary>
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
@@ -130,7 +130,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
     }
 
-    /// <summary>After a restart the newest one goes on, when what is applied now joins on to it.</summary>
+    /// <summary>After a restart, continues the newest backup if the entries applied from now on follow it without a gap.</summary>
     private void OpenNewest()
     {
         disk.CreateDirectory(settings.Directory);
@@ -149,7 +149,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
         catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
         {
-            // Whether we could go on with it is not known, and will not be.
+            // The backup is unreadable, so it cannot be continued.
             BeginHistory(e is CorruptLogException damage ? $"{damage.File} is damaged at offset {damage.Offset}: {damage.Reason}"
                 : e.Message);
             return;
@@ -173,7 +173,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
     }
 
-    // As far as can be told, new entries have nothing to do with this history.
+    // Starts a new history, because the new entries cannot be shown to continue the current one.
     private void BeginHistory(string reason)
     {
         string before = _history!.Directory;
@@ -240,8 +240,8 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
     private static IOException TooSlow() => new("the place for backups is too slow for what is written: entries were left out");
 
     /// <summary>
-    /// So that a time at which nothing happened can be restored too. That nothing else was acknowledged until then only a read barrier
-    /// says which began then: a member that is cut off, lags or has just started does not know.
+    /// Writes time marks while idle, so that those times can be restored too. Each needs a read barrier started at that time: a
+    /// partitioned, lagging or restarted member cannot otherwise know that nothing else was acknowledged.
     /// </summary>
     private async Task MarkAsync()
     {
@@ -250,7 +250,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
             _barrier = null;
             if (asked.IsCompletedSuccessfully && await asked is null)
             {
-                // In a turn: what was applied until then waits for us, or was left out.
+                // Read the index in a replica turn, so that every entry up to it has been queued or dropped.
                 ulong applied = await shared.OwnAsync(static r => r.AppliedPosition.Index.Value, _stopping.Token);
                 Drain();
                 MarkUntil(_barrierBegan, applied);
@@ -279,7 +279,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
 
         if (_current is not null && _current.Last < applied)
         {
-            // Left out with nothing after it, or a checkpoint of the leader took the place of the store.
+            // The last entries were dropped, or a checkpoint from the leader replaced the store.
             GiveUpCurrent(applied);
         }
 
@@ -309,7 +309,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         {
             if (place.IsFinished && GoesOn(place))
             {
-                // Nothing has happened since: the one that is there will do.
+                // Nothing was applied since the last full backup, so keep it.
                 _taken = now;
                 shared.PostOwned(source.End);
                 return;
@@ -338,7 +338,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
         catch (Exception e) when (e is CorruptLogException or InvalidDataException)
         {
-            // The good part stays, as nothing has replaced it yet.
+            // Start a new history, so that the intact part of the damaged backup is kept.
             BeginHistory(e.Message);
             return false;
         }
@@ -365,7 +365,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
         finally
         {
-            // The store is held until now: nothing that was there has been freed.
+            // Release the checkpoint source only now: it keeps the store from freeing records that the backup reads.
             shared.PostOwned(source.End);
         }
     }
@@ -397,7 +397,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
         catch (OperationCanceledException)
         {
-            // The loop sees it.
+            // The loop checks the token and stops.
         }
     }
 
@@ -415,7 +415,8 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException or OperationCanceledException
             or InvalidOperationException)
         {
-            // It was reported, or we stop: what is not in the log of the backup is in the member's own, and joins on after the restart.
+            // The failure was already logged, or the member is stopping. The missing entries are in the member's own log and are appended
+            // after a restart.
             _waiting.Clear();
             Interlocked.Exchange(ref _waitingBytes, 0);
         }

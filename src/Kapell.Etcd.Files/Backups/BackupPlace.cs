@@ -8,7 +8,7 @@ using Kapell.Storage.Wal;
 namespace Kapell.Etcd.Files.Backups;
 
 /// <summary>The content of <c>backup.json</c>. It is written last, so a folder without it is unfinished.</summary>
-/// <param name="Sum">A checksum over the content (<see cref="ContentSum"/>): what is read back must have the same.</param>
+/// <param name="Sum">The checksum that the content must have when it is read back.</param>
 internal sealed record BackupInfo(
     ulong ClusterId, ulong MemberId, ulong Index, ulong Term, long Revision, long CompactRevision, DateTimeOffset TakenAt, ContentSum Sum)
 {
@@ -38,7 +38,7 @@ internal sealed record BackupInfo(
         return bytes.ToArray();
     }
 
-    /// <exception cref="InvalidDataException">It is not what <see cref="Encode"/> wrote.</exception>
+    /// <exception cref="InvalidDataException">The bytes are not a valid <c>backup.json</c>.</exception>
     public static BackupInfo Decode(byte[] bytes, string path)
     {
         try
@@ -65,15 +65,15 @@ internal sealed record BackupInfo(
 }
 
 /// <summary>
-/// One backup of a member: a folder with the whole content at one entry (<c>*.checkpoint</c>), the log of what was applied after it
-/// (<c>log/</c>, in the format of a member's own log, with the time of day before each batch), and <c>backup.json</c>.
+/// The folder of one backup: a full checkpoint at one log entry (<c>*.checkpoint</c>), the entries applied after it (<c>log/</c>, in the
+/// member's WAL format, with a time mark before each batch), and <c>backup.json</c>.
 /// </summary>
 internal sealed record BackupPlace(string Directory, ulong Index)
 {
     public const byte TimeType = 5;
     private const string Extension = ".backup";
 
-    /// <summary>Small, as they are filled with zeros ahead of time.</summary>
+    /// <summary>The options of a backup's log. Segments are small, because they are preallocated with zeros.</summary>
     public static WalOptions LogOptions { get; } = new() { SegmentBytes = 4 << 20 };
 
     public string LogDirectory => Path.Combine(Directory, "log");
@@ -90,7 +90,7 @@ internal sealed record BackupPlace(string Directory, ulong Index)
     public static BackupPlace New(string memberDirectory, ulong index) => new(
         Path.Combine(memberDirectory, index.ToString("x16", CultureInfo.InvariantCulture) + Extension), index);
 
-    /// <summary>In the order of their entries.</summary>
+    /// <summary>Lists the backups in a folder by ascending log index.</summary>
     public static IReadOnlyList<BackupPlace> Of(string memberDirectory) => !System.IO.Directory.Exists(memberDirectory) ? [] :
     [
         .. System.IO.Directory.EnumerateDirectories(memberDirectory, "*" + Extension)
@@ -100,8 +100,8 @@ internal sealed record BackupPlace(string Directory, ulong Index)
             .OfType<BackupPlace>().OrderBy(static p => p.Index),
     ];
 
-    /// <exception cref="InvalidDataException">The description is damaged.</exception>
-    /// <exception cref="IOException">It is not there, or cannot be read.</exception>
+    /// <exception cref="InvalidDataException"><c>backup.json</c> is damaged.</exception>
+    /// <exception cref="IOException"><c>backup.json</c> is missing or unreadable.</exception>
     public BackupInfo ReadInfo() => BackupInfo.Decode(File.ReadAllBytes(InfoPath), InfoPath);
 
     public void WriteInfo(IDisk disk, BackupInfo info)
@@ -117,7 +117,7 @@ internal sealed record BackupPlace(string Directory, ulong Index)
         disk.SyncDirectory(Directory);
     }
 
-    /// <summary>The entries that follow were applied at this time, or a little before. Milliseconds since 1970.</summary>
+    /// <summary>Builds a time mark in Unix milliseconds: the entries after it were applied at or shortly before this time.</summary>
     public static WalRecord TimeMark(long milliseconds)
     {
         byte[] payload = new byte[8];
@@ -129,6 +129,6 @@ internal sealed record BackupPlace(string Directory, ulong Index)
         ? BinaryPrimitives.ReadInt64LittleEndian(mark.Payload.Span)
         : throw new InvalidDataException($"a mark of time has {mark.Payload.Length} bytes");
 
-    /// <summary>As an entry of a member's own log.</summary>
+    /// <summary>Encodes an entry as in a member's own log.</summary>
     public static WalRecord Record(Raft.Entry entry) => LogRecords.Of(entry);
 }

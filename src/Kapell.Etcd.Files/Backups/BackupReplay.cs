@@ -9,12 +9,12 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Files.Backups;
 
-/// <summary>A backup that was read up to a point. The owner disposes of it.</summary>
-/// <param name="Reached">Whether the log goes on up to the point, or beyond it.</param>
-/// <param name="Last">The last entry carried out.</param>
-/// <param name="Time">When that was; null when only the whole backup was used.</param>
-/// <param name="Until">The last time that the backup and its log know of.</param>
-/// <param name="EndsBecause">Why the log goes no further, with the file.</param>
+/// <summary>A backup replayed up to a restore point. The caller must dispose of it.</summary>
+/// <param name="Reached">True if the log reaches the restore point.</param>
+/// <param name="Last">The index of the last applied entry.</param>
+/// <param name="Time">When that entry was originally applied; null if only the full backup was used.</param>
+/// <param name="Until">The latest time that the backup and its log cover.</param>
+/// <param name="EndsBecause">Why the log ends early, with the file's name; empty if it ends normally.</param>
 internal sealed record ReplayedBackup(
     BackupInfo From, Applier Content, bool Reached, ulong Last, DateTimeOffset? Time, DateTimeOffset Until, string EndsBecause)
     : IDisposable
@@ -25,8 +25,8 @@ internal sealed record ReplayedBackup(
 }
 
 /// <summary>
-/// Reads a whole backup and carries out the logs after it as a member would have. Each log joins on to the one before, so a damaged whole
-/// backup in between does no harm. Changes nothing.
+/// Loads a full backup and applies the logs after it, as a member would. Consecutive logs are contiguous, so a damaged full backup in
+/// between does no harm. Modifies no files.
 /// </summary>
 internal sealed class BackupReplay(IDisk disk, RestorePoint point)
 {
@@ -37,8 +37,8 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
     private bool _reached;
     private bool _gap;
 
-    /// <param name="from">Where to begin; those behind it only give their logs.</param>
-    /// <param name="later">Further backups of the same member, in order.</param>
+    /// <param name="from">The full backup to start from.</param>
+    /// <param name="later">The member's later backups in order; only their logs are read.</param>
     /// <exception cref="InvalidDataException">The backup is damaged; the message names the file.</exception>
     /// <exception cref="IOException">A file is damaged or cannot be read; the message names it.</exception>
     public ReplayedBackup Run(BackupPlace from, IReadOnlyList<BackupPlace> later)
@@ -92,7 +92,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         return content;
     }
 
-    /// <summary>Why it goes no further; empty when it simply ends.</summary>
+    /// <summary>Replays one backup's log. Returns why it ends early, or an empty string if it ends normally.</summary>
     private string ReadLog(BackupPlace place)
     {
         if (!Directory.Exists(place.LogDirectory))
@@ -107,7 +107,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         }
         catch (CorruptLogException e)
         {
-            // Everything before the gap was replayed, and may be all that is wanted. The exception's own advice is about a member's own
+            // The entries before the damage may be all that is needed. Do not use the exception's message: its advice is for a member's own
             // files.
             _gap = true;
             return $"{e.File} is damaged at offset {e.Offset}: {e.Reason}";
@@ -155,7 +155,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
     {
         if (point.Revision is { } wanted && _content.Store.Revision >= wanted)
         {
-            // Later records make no revision up to the wanted one, or belong to a later one.
+            // The requested revision is reached; the remaining entries belong to later revisions or change no keys.
             _reached = true;
             return;
         }

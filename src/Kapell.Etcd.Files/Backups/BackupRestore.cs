@@ -9,20 +9,19 @@ using Kapell.Storage.Checkpoints;
 namespace Kapell.Etcd.Files.Backups;
 
 /// <summary>The result of a restore.</summary>
-/// <param name="Revision">Of the store that was written; later than what was restored when that was asked for.</param>
-/// <param name="Hash">As etcd's HashKV gives it, over what was written to the new directory and read back.</param>
-/// <param name="RestoredRevision">Of the content.</param>
+/// <param name="Revision">The revision of the written store; above the restored one with --bump-revision.</param>
+/// <param name="Hash">The HashKV hash of the new directory's content, as read back.</param>
+/// <param name="RestoredRevision">The revision of the backup's content.</param>
 internal sealed record RestoredBackup(ReplayedBackup From, string Directory, long Revision, uint Hash, long RestoredRevision);
 
-/// <summary>Makes the data directory of a member of a new cluster with the content that a backed-up one had at a point.</summary>
+/// <summary>Point-in-time restore: builds the data directory of a new cluster's member from backups.</summary>
 internal static class BackupRestore
 {
     private static readonly Action<Action> Alone = static work => work();
 
     /// <param name="root">The folder of <c>--backup-dir</c>, or of one member in it.</param>
-    /// <param name="warn">Is told of damage that another backup made up for.</param>
-    /// <exception cref="InvalidDataException">No backup goes to that point, or all that do are damaged: the message names what there
-    /// is.</exception>
+    /// <param name="warn">Called for damage that another backup made up for.</param>
+    /// <exception cref="InvalidDataException">No intact backup reaches the restore point; the message says what is available.</exception>
     public static RestoredBackup Run(IDisk disk, string root, RestorePoint point, RestoreSettings settings, Action<string> warn)
     {
         SnapshotRestore.VerifySettings(settings);
@@ -53,9 +52,8 @@ internal static class BackupRestore
     }
 
     /// <summary>
-    /// Reads each member's backups up to the wanted point, and takes those that go furthest. A cluster that was restored before has several
-    /// histories in its folders. Without a point the newest is meant, for a time the one that was being written then, for a revision the
-    /// newest that has it.
+    /// Replays each member's backups up to the restore point and picks the one that gets furthest. Of several histories it uses the newest
+    /// by default, the one being written at a given time, or the newest that has a given revision.
     /// </summary>
     private static ReplayedBackup Find(IDisk disk, string root, RestorePoint point, Action<string> warn)
     {
@@ -124,7 +122,7 @@ internal static class BackupRestore
                 .Select(static g => g.First());
     }
 
-    /// <summary>Of one member's history: the newest whole backup that can be read, and its log.</summary>
+    /// <summary>Replays one member's history from its newest readable full backup.</summary>
     private static ReplayedBackup? Replay(IDisk disk, Chain chain, RestorePoint point, List<string> troubles)
     {
         ReplayedBackup? furthest = null;
@@ -146,7 +144,7 @@ internal static class BackupRestore
     }
 
     /// <summary>
-    /// No log reaches the point. As far as it goes is right when nothing else was asked for, or when the cluster was at rest then.
+    /// Returns the furthest replay if it reached the restore point, warning about damage; otherwise throws and says where the backups end.
     /// </summary>
     private static ReplayedBackup Furthest(ReplayedBackup? furthest, RestorePoint point, string root, List<string> troubles,
         Action<string> warn)
@@ -180,7 +178,7 @@ internal static class BackupRestore
         }
         catch (CorruptLogException e)
         {
-            // Its own advice is for a member's own files.
+            // Do not use the exception's message: its advice is for a member's own files.
             troubles.Add($"{e.File} is damaged at offset {e.Offset}: {e.Reason}");
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
@@ -235,13 +233,13 @@ internal static class BackupRestore
         }
     }
 
-    /// <summary>The whole backups of one history of one member, in order.</summary>
+    /// <summary>The full backups of one history of one member, in order.</summary>
     private sealed record Chain(string Member, BackupHistory History,
         IReadOnlyList<(BackupPlace Place, BackupInfo Info, BackupPlace[] Later)> Wholes);
 
     /// <summary>
-    /// Which history a backup that is read belongs to, over all members: one that ends before another member began its next is of an older
-    /// one, though it may go further. A history that a member began for reasons of its own parts it from no member that goes on.
+    /// Orders replayed backups by history across members. A backup that ends before another member began a new history is older, even if
+    /// its revision is higher. A history that one member began for local reasons does not outrank a member whose backup continues.
     /// </summary>
     private sealed class Eras(DateTimeOffset[] starts, DateTimeOffset? until)
     {

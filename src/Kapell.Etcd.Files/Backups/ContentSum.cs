@@ -2,14 +2,14 @@ using Kapell.Mvcc;
 
 namespace Kapell.Etcd.Files.Backups;
 
-/// <summary>A store at one revision in a few numbers: keys, changes, their bytes, a checksum in the order of keys.</summary>
+/// <summary>A digest of a store at one revision: the counts of keys, records and bytes, and a CRC in key order.</summary>
 internal readonly record struct ContentSum(long Keys, long Records, long Bytes, uint Crc)
 {
     private const int KeysPerPiece = 1000;
     private const long BytesPerPiece = 512 * 1024;
 
-    /// <param name="guarded">Runs a piece of work while nobody changes the store; a piece takes about a millisecond.</param>
-    /// <param name="compactRevision">Not below that of the store, or of a picture of it that is held.</param>
+    /// <param name="guarded">Runs an action while the store cannot change; each takes about a millisecond.</param>
+    /// <param name="compactRevision">At least the compacted revision of the store, or of a checkpoint source that is held open.</param>
     public static ContentSum Of(MvccStore store, long revision, long compactRevision, Action<Action> guarded)
     {
         ContentSum sum = default;

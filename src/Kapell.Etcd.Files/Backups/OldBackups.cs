@@ -3,16 +3,16 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files.Backups;
 
-/// <summary>Deletes backups of a member that nobody needs any more.</summary>
-/// <param name="directory">Where all of this member's lie.</param>
+/// <summary>Deletes a member's unfinished and expired backups.</summary>
+/// <param name="directory">The member's backup folder.</param>
 internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
 {
     private readonly HashSet<string> _unreadable = [];
 
-    /// <summary>One may go when the next, of whatever history, was taken before the boundary.</summary>
-    /// <param name="boundary">What was there at this time must stay restorable.</param>
-    /// <param name="history">New ones go there.</param>
-    /// <param name="current">The one that goes on.</param>
+    /// <summary>Deletes each backup whose successor, in any history, was taken before the boundary.</summary>
+    /// <param name="boundary">The oldest time that must stay restorable.</param>
+    /// <param name="history">The folder of the current history, which is kept.</param>
+    /// <param name="current">The folder of the open backup, which is kept.</param>
     public void DeleteOld(DateTimeOffset boundary, string history, string current)
     {
         List<(BackupPlace Place, DateTimeOffset TakenAt)> whole = [];
@@ -47,7 +47,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
         }
     }
 
-    /// <summary>The description first: a folder that is half deleted must not look whole.</summary>
+    /// <summary>Deletes a backup, <c>backup.json</c> first, so that a half-deleted folder never looks complete.</summary>
     public void DeleteFolder(BackupPlace place)
     {
         if (Directory.Exists(place.Directory))
@@ -72,7 +72,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
     private bool Delete(BackupPlace place, string current) =>
         place.Directory != current && Attempt(place.Directory, () => DeleteFolder(place));
 
-    /// <summary>A fault of an old backup must not stop new ones. It is reported once.</summary>
+    /// <summary>Runs the work and logs a failure once per folder, because a damaged old backup must not stop new ones.</summary>
     private bool Attempt(string directory, Action work)
     {
         try

@@ -10,13 +10,13 @@ internal sealed class OpenBackup : IDisposable
     private readonly WriteAheadLog _log;
     private bool _dirty;
     private long _time;
-    private uint? _lastSum; // Of the record of the last entry, when it is in the log.
+    private uint? _lastSum; // The CRC of the last entry's record; null while the log has no entry.
 
     private OpenBackup(BackupPlace place, WriteAheadLog log, ulong last) => (Place, _log, Last) = (place, log, last);
 
     public BackupPlace Place { get; }
 
-    /// <summary>The last entry that it has.</summary>
+    /// <summary>The index of the last entry in the backup.</summary>
     public ulong Last { get; private set; }
 
     public static OpenBackup Begin(IDisk disk, BackupPlace place)
@@ -27,8 +27,9 @@ internal sealed class OpenBackup : IDisposable
         return new OpenBackup(place, log, place.Index);
     }
 
+    /// <summary>Reopens an existing backup for appending.</summary>
     /// <exception cref="CorruptLogException">The log is damaged before its end.</exception>
-    /// <exception cref="InvalidDataException">A record is not of our making.</exception>
+    /// <exception cref="InvalidDataException">A record is malformed.</exception>
     public static OpenBackup GoOn(IDisk disk, BackupPlace place)
     {
         ulong last = place.Index;
@@ -49,14 +50,14 @@ internal sealed class OpenBackup : IDisposable
     }
 
     /// <summary>
-    /// Whether its last entry is this one, which has the same index. Terms alone say little, because a new cluster counts them from the
-    /// start too. No two commands have the same number.
+    /// True if the backup's last entry is this one. Compares checksums, because a new cluster restarts its terms, while command IDs are
+    /// unique.
     /// </summary>
-    /// <param name="wholeTerm">The term at which the whole backup was taken, for a backup without later entries.</param>
+    /// <param name="wholeTerm">The term of the full backup, compared if its log is empty.</param>
     public bool EndsWith(Entry entry, ulong wholeTerm) => entry.Index.Value == Last
         && (_lastSum is { } sum ? sum == Crc32C.Compute(BackupPlace.Record(entry).Payload.Span) : entry.Term.Value == wholeTerm);
 
-    /// <summary>Appends the entries that it does not have yet; false when some are missing before them.</summary>
+    /// <summary>Appends the entries that the backup lacks; returns false if they would leave a gap.</summary>
     public bool TryAppend(IReadOnlyList<Entry> entries, long time)
     {
         if (entries[0].Index.Value > Last + 1)
@@ -82,10 +83,10 @@ internal sealed class OpenBackup : IDisposable
         return true;
     }
 
-    /// <summary>Nothing else was applied until this time.</summary>
+    /// <summary>Records that nothing else was applied up to this time.</summary>
     public void Mark(long time)
     {
-        // Later records say it already.
+        // Skip a mark that is not newer than the last one.
         if (time > _time)
         {
             _log.Append([BackupPlace.TimeMark(time)]);

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Kapell.Etcd.Files.Backups;
 
-/// <summary>Up to where a backup is to be restored: a revision, a time of day, or (neither) as far as it goes.</summary>
+/// <summary>The target of a restore: a revision, a time, or (with neither) the end of the backups.</summary>
 internal readonly record struct RestorePoint(long? Revision, DateTimeOffset? Time)
 {
     public override string ToString() => Revision is { } revision ? string.Create(CultureInfo.InvariantCulture, $"revision {revision}")
@@ -12,7 +12,7 @@ internal readonly record struct RestorePoint(long? Revision, DateTimeOffset? Tim
     public static string Show(DateTimeOffset time) =>
         time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
-    /// <summary>A backup that was taken there can be gone on from.</summary>
+    /// <summary>True if the full backup was taken at or before this restore point.</summary>
     public bool IsReachableFrom(BackupInfo info) =>
         (Revision is null || info.Revision <= Revision) && (Time is null || info.TakenAt <= Time);
 }

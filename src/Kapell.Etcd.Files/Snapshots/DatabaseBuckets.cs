@@ -1,6 +1,7 @@
 namespace Kapell.Etcd.Files.Snapshots;
 
-/// <summary>The names in etcd's database. etcd: storage/schema/bucket.go</summary>
+/// <summary>The bucket and key names in etcd's bbolt database.</summary>
+/// <remarks>etcd: server/storage/schema/bucket.go</remarks>
 internal static class DatabaseBuckets
 {
     public const string Key = "key";
@@ -20,6 +21,8 @@ internal static class DatabaseBuckets
     public const string AuthEnabled = "authEnabled";
     public const string AuthRevision = "authRevision";
 
-    /// <summary>Those that etcd expects and that hold nothing here: no version is agreed on, so that any may restore it.</summary>
+    /// <summary>
+    /// Buckets that etcd expects but Kapell leaves empty. Without a cluster version, any etcd version can restore the snapshot.
+    /// </summary>
     public static readonly string[] AlwaysEmpty = ["cluster", "members_removed"];
 }

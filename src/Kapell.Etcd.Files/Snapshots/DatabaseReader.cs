@@ -10,12 +10,13 @@ namespace Kapell.Etcd.Files.Snapshots;
 /// <summary>The facts that `snapshot status` prints.</summary>
 internal sealed record DatabaseStatus(uint Hash, long Revision, long TotalKeys, long TotalBytes, string Version);
 
-/// <summary>Reads a database of etcd, its own or ours, into a store. etcd: mvcc/kvstore.go restore, etcdutl/snapshot</summary>
+/// <summary>Reads a bbolt database in etcd's schema, written by etcd or Kapell, into a store.</summary>
+/// <remarks>etcd: server/storage/mvcc/kvstore.go restore, etcdutl/snapshot</remarks>
 internal sealed class DatabaseReader(IDiskFile file, string path, long length)
 {
     private readonly BoltReader _bolt = new(file, path, length);
 
-    /// <exception cref="CorruptDatabaseException">It is damaged, or no database of etcd.</exception>
+    /// <exception cref="CorruptDatabaseException">The file is damaged or is not an etcd database.</exception>
     public MvccStore ReadStore()
     {
         using StoreBuilder builder = new();
@@ -40,8 +41,8 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         }
     }
 
-    /// <summary>Users and roles.</summary>
-    /// <exception cref="CorruptDatabaseException">It is damaged.</exception>
+    /// <summary>Reads the users and roles.</summary>
+    /// <exception cref="CorruptDatabaseException">The database is damaged.</exception>
     public AuthTables ReadAuth()
     {
         AuthTables auth = new() { Revision = 1 };
@@ -70,8 +71,8 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         }
     }
 
-    /// <summary>Alarms that are raised.</summary>
-    /// <exception cref="CorruptDatabaseException">It is damaged.</exception>
+    /// <summary>Reads the active alarms.</summary>
+    /// <exception cref="CorruptDatabaseException">The database is damaged.</exception>
     public List<AlarmMember> ReadAlarms() => Guarded(() =>
     {
         List<AlarmMember> alarms = [];
@@ -79,8 +80,8 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         return alarms;
     });
 
-    /// <summary>Leases of which less than the whole time is left, in seconds, where that was kept.</summary>
-    /// <exception cref="CorruptDatabaseException">It is damaged.</exception>
+    /// <summary>Reads the remaining TTL in seconds of the leases that have a checkpoint.</summary>
+    /// <exception cref="CorruptDatabaseException">The database is damaged.</exception>
     public List<LeaseCheckpoint> ReadTimesLeft() => Guarded(() =>
     {
         List<LeaseCheckpoint> left = [];
@@ -95,8 +96,8 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         return left;
     });
 
-    /// <summary>The entry of the log up to which everything is in here; 0 when that was never said.</summary>
-    /// <exception cref="CorruptDatabaseException">It is damaged.</exception>
+    /// <summary>Reads the index of the last log entry applied to the database; 0 if it was never saved.</summary>
+    /// <exception cref="CorruptDatabaseException">The database is damaged.</exception>
     public ulong ReadConsistentIndex() => Guarded<ulong>(() => Meta(DatabaseBuckets.ConsistentIndex) switch
     {
         null => 0,
@@ -104,10 +105,10 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         { Length: var length } => throw new FormatException($"the consistent index has {length} bytes"),
     });
 
-    /// <summary>As versions since 3.6 say it; empty before.</summary>
+    /// <summary>Reads the storage version, which etcd writes since 3.6; empty for older databases.</summary>
     public string ReadStorageVersion() => MetaText(DatabaseBuckets.StorageVersion);
 
-    /// <summary>Reads all of it.</summary>
+    /// <summary>Scans the whole database to compute its hash, revision and key count.</summary>
     public DatabaseStatus ReadStatus()
     {
         uint hash = 0;
@@ -132,7 +133,7 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
 
     private MvccStore Build(StoreBuilder builder)
     {
-        // A compaction that was begun is finished here, as etcd does at its start.
+        // Finish a scheduled compaction, as etcd does at startup.
         long compacted = Math.Max(MetaRevision(DatabaseBuckets.ScheduledCompaction), MetaRevision(DatabaseBuckets.FinishedCompaction));
         return builder.Build(Math.Max(builder.LastRevision, compacted), compacted);
     }
@@ -164,7 +165,7 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         }
     }
 
-    /// <summary>leasepb.Lease: ID = 1, TTL = 2, RemainingTTL = 3; the last is 0 where it was not kept.</summary>
+    /// <summary>Parses a leasepb.Lease: ID = 1, TTL = 2, RemainingTTL = 3 (zero without a checkpoint).</summary>
     private static (long Id, long Ttl, long Remaining) ReadLease(ReadOnlySpan<byte> value)
     {
         CodedInputStream input = new(value.ToArray());

@@ -14,17 +14,17 @@ using Kapell.Storage.Bolt;
 namespace Kapell.Etcd.Files.Snapshots;
 
 /// <summary>
-/// Writes the store at one revision as the database that etcd keeps (the buckets of its versions 3.4 to 3.6), piece by piece beside
-/// the writes that go on. etcd: storage/schema, storage/mvcc
+/// Writes the store at one revision as a bbolt database in the schema of etcd 3.4 to 3.6, in chunks while writes continue.
 /// </summary>
+/// <remarks>etcd: server/storage/schema, server/storage/mvcc</remarks>
 internal static class DatabaseWriter
 {
     private const int PieceBytes = 512 * 1024;
     private static readonly JsonWriterOptions AsGoWrites = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <param name="source">Disposed, but not ended.</param>
-    /// <param name="guarded">Runs a piece of work while nobody changes the store.</param>
-    /// <returns>Bytes of the database.</returns>
+    /// <param name="source">The revisions to write. This method disposes of it; the caller must still end it.</param>
+    /// <param name="guarded">Runs an action while the store cannot change.</param>
+    /// <returns>The size of the database in bytes.</returns>
     public static long Write(IDiskFile file, CheckpointHead head, RevisionSource source, Action<Action> guarded, CancellationToken stopping)
     {
         BoltWriter writer = new(file);
@@ -69,10 +69,11 @@ internal static class DatabaseWriter
         writer.EndBucket();
     }
 
-    /// <summary>Copies a pair into the piece: nothing is written to the disk while the store must hold still.</summary>
+    /// <summary>Copies a key-value pair into the chunk, so that no disk write happens while the store is locked.</summary>
     private static void Take(ArrayBufferWriter<byte> piece, RevisionKey key, in KeyValueRecord record)
     {
-        // A deletion has nothing but its key in etcd's database. etcd: kvstore_txn.go delete
+        // In etcd's database a tombstone holds only its key.
+        // etcd: server/storage/mvcc/kvstore_txn.go delete
         ReadOnlySpan<byte> value = key.IsTombstone ? record.KeyField : record.Bytes;
         Span<byte> into = piece.GetSpan(5 + RevisionKey.BytesMax + value.Length);
         int length = key.Write(into[5..]);
@@ -132,7 +133,7 @@ internal static class DatabaseWriter
         return bytes;
     }
 
-    /// <summary>leasepb.Lease: ID = 1, TTL = 2.</summary>
+    /// <summary>Encodes a leasepb.Lease: ID = 1, TTL = 2.</summary>
     private static byte[] LeaseBytes(LeaseInfo lease)
     {
         ReplyWriter writer = new(32);

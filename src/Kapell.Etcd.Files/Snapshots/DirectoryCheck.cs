@@ -10,9 +10,9 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Files.Snapshots;
 
-/// <summary>Something wrong with a member's files.</summary>
-/// <param name="Offset">In the file; null when it is of no one place, and the reason says where.</param>
-/// <param name="Next">Advice.</param>
+/// <summary>A fault in a member's files.</summary>
+/// <param name="Offset">The byte offset in the file; null if the fault has no single position.</param>
+/// <param name="Next">What the operator should do.</param>
 internal sealed record DirectoryFault(string File, long? Offset, string Reason, string Next);
 
 /// <summary>The content of a member's files, as far as they could be read.</summary>
@@ -22,14 +22,14 @@ internal sealed record DirectoryFindings
 
     public int Members { get; set; }
 
-    /// <summary>The newest whole checkpoint; null without one.</summary>
+    /// <summary>The newest intact checkpoint; null if the member has none.</summary>
     public CheckpointInfo? Checkpoint { get; set; }
 
     public int Checkpoints { get; set; }
 
     public int Segments { get; set; }
 
-    /// <summary>Entries after the checkpoint; zeros when there are none.</summary>
+    /// <summary>The index range of the entries after the checkpoint; zeros if the log has none.</summary>
     public (ulong First, ulong Last) Entries { get; set; }
 
     public HardState State { get; set; }
@@ -40,7 +40,7 @@ internal sealed record DirectoryFindings
 
     public long Keys { get; set; }
 
-    /// <summary>As HashKV gives it at the newest revision.</summary>
+    /// <summary>The HashKV hash at the newest revision.</summary>
     public uint Hash { get; set; }
 
     /// <summary>Remarks that are not faults.</summary>
@@ -50,8 +50,8 @@ internal sealed record DirectoryFindings
 }
 
 /// <summary>
-/// Reads all files of a member that is not running as a start would, and the older checkpoints too, and carries out what was committed.
-/// Changes nothing.
+/// Verifies a stopped member's files: reads them as startup would, plus the older checkpoints, and applies the committed entries in memory.
+/// Modifies no files.
 /// </summary>
 internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
 {
@@ -100,7 +100,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         return _found;
     }
 
-    /// <summary>All of them; the newest that is whole is kept.</summary>
+    /// <summary>Verifies all checkpoints and returns the newest intact one.</summary>
     private LoadedCheckpoint? ReadCheckpoints()
     {
         if (!Directory.Exists(settings.CheckpointDirectory))
@@ -140,7 +140,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         {
             using CheckpointReadStream reader = CheckpointFile.Open(disk, path);
             content = CheckpointContent.Read(reader);
-            reader.CopyTo(Stream.Null); // Reading verifies.
+            reader.CopyTo(Stream.Null); // Reading to the end verifies the checksum.
             if (reader.Tag != content.Head.Index || name != CheckpointFile.NameOf(reader.Tag))
             {
                 throw new InvalidDataException(
@@ -181,7 +181,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         return log;
     }
 
-    /// <summary>Checks what must never change or go back from one record to the next, beyond the checks of a start.</summary>
+    /// <summary>Checks what startup does not: the identity never changes and the term never decreases.</summary>
     private void Follow(WalRecord record)
     {
         if (record.Type == LogRecords.IdentityType)
@@ -209,7 +209,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
     }
 
-    /// <summary>Carries out what was committed, as a member does; of the rest it only sees that it can be read.</summary>
+    /// <summary>Applies the committed entries as a member would; uncommitted ones are only decoded.</summary>
     private void Replay(ReplicaLoader.LogContent log, CheckpointHead? head, Applier content)
     {
         ulong committed = Math.Max(log.State.Commit.Value, head?.Index ?? 0);

@@ -4,9 +4,10 @@ using Kapell.Storage;
 namespace Kapell.Etcd.Files.Snapshots;
 
 /// <summary>
-/// A saved snapshot: the database in sectors of 512 bytes, then the 32 bytes of its SHA-256. A database copied from a data directory
-/// has no such end. etcd: etcdutl/snapshot/v3_snapshot.go hasChecksum
+/// A saved snapshot: the database in sectors of 512 bytes, then the 32 bytes of its SHA-256. A database copied from a data directory has no
+/// such end.
 /// </summary>
+/// <remarks>etcd: etcdutl/snapshot/v3_snapshot.go hasChecksum</remarks>
 internal static class SnapshotFile
 {
     public const int DigestBytes = 32;
@@ -14,7 +15,7 @@ internal static class SnapshotFile
 
     public static bool HasDigest(long length) => length % SectorBytes == DigestBytes;
 
-    /// <summary>Bytes of the database in the file.</summary>
+    /// <summary>Returns the length of the database in the file, without the digest.</summary>
     public static long DatabaseBytes(IDiskFile file) => HasDigest(file.Length) ? file.Length - DigestBytes : file.Length;
 
     /// <exception cref="InvalidDataException">The digest is not there or not that of the content.</exception>

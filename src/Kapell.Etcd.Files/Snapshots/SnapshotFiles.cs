@@ -6,13 +6,14 @@ using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Snapshots;
 
-/// <summary>Keeps databases while they are sent. It deletes what a crash left there.</summary>
+/// <summary>Manages the temporary database files of the Snapshot call. Files left by a crash are deleted at startup.</summary>
 public sealed class SnapshotFiles
 {
     private readonly IDisk _disk;
     private readonly string _directory;
     private long _next;
 
+    /// <summary>Creates the directory for snapshot files and deletes any files left in it.</summary>
     public SnapshotFiles(IDisk disk, string directory)
     {
         (_disk, _directory) = (disk, directory);
@@ -23,7 +24,7 @@ public sealed class SnapshotFiles
         }
     }
 
-    /// <summary>The store of now as a database of etcd in a file, written beside everything else.</summary>
+    /// <summary>Writes the current store to a file in etcd's database format, without blocking writes.</summary>
     public async Task<SavedSnapshot> SaveAsync(SharedStore shared, CancellationToken cancellation)
     {
         (CheckpointHead head, RevisionSource source) = await shared.OwnAsync(
@@ -60,10 +61,13 @@ public sealed class SnapshotFiles
 /// <summary>A snapshot file, deleted with this object.</summary>
 public sealed class SavedSnapshot(IDisk disk, string path, IDiskFile file, long bytes) : IDisposable
 {
+    /// <summary>The size of the database in bytes.</summary>
     public long Bytes => bytes;
 
+    /// <summary>The open database file.</summary>
     public IDiskFile File => file;
 
+    /// <summary>Closes and deletes the snapshot file.</summary>
     public void Dispose()
     {
         file.Dispose();

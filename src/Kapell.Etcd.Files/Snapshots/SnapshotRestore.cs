@@ -10,12 +10,12 @@ namespace Kapell.Etcd.Files.Snapshots;
 /// <summary>The settings of a member restored from a snapshot. Names and defaults are those of upstream's flags.</summary>
 internal sealed record RestoreSettings
 {
-    /// <summary>Empty when the content comes from elsewhere.</summary>
+    /// <summary>The snapshot file; empty when restoring from a backup.</summary>
     public string SnapshotPath { get; init; } = "";
 
     public required string DataDirectory { get; init; }
 
-    /// <summary>Null: the log goes to the data directory.</summary>
+    /// <summary>The WAL directory; null to keep the log in the data directory.</summary>
     public string? WalDirectory { get; init; }
 
     public required string Name { get; init; }
@@ -30,23 +30,23 @@ internal sealed record RestoreSettings
     public bool SkipHashCheck { get; init; }
 
     /// <summary>
-    /// By how much the newest revision is raised, which is compacted then: 0 for not, at most <see
-    /// cref="SnapshotRestore.RevisionBumpMax"/>.
+    /// The amount added to the latest revision, which is then marked compacted. From 0 (no bump) to
+    /// <see cref="SnapshotRestore.RevisionBumpMax"/>.
     /// </summary>
     public long RevisionBump { get; init; }
 }
 
-/// <summary>Makes the data directory of a member of a new cluster that has the content of a snapshot.</summary>
+/// <summary>Builds the data directory of a new cluster's member from a snapshot.</summary>
 internal static class SnapshotRestore
 {
-    // Every member of the new cluster begins with the same log: one entry a member, as if they had been added one after another.
+    // All members of the new cluster start at the same log position: one entry per member, as if they had been added one by one.
     private const ulong FirstTerm = 1;
 
-    /// <summary>Above it there are as many revisions again for what is written later.</summary>
+    /// <summary>The largest revision bump; it leaves at least as many revisions for later writes.</summary>
     public const long RevisionBumpMax = 1L << 61;
 
     /// <exception cref="InvalidDataException">The snapshot or the settings are wrong.</exception>
-    /// <exception cref="IOException">The disk refused, or the file is damaged.</exception>
+    /// <exception cref="IOException">A disk operation failed, or the file is damaged.</exception>
     public static void Run(IDisk disk, RestoreSettings settings)
     {
         VerifySettings(settings);
@@ -89,8 +89,8 @@ internal static class SnapshotRestore
         }
     }
 
-    /// <summary>Raises the newest revision by this much, and compacts to it; 0 for neither.</summary>
-    /// <exception cref="InvalidDataException">There is no such revision.</exception>
+    /// <summary>Raises the latest revision by the bump and compacts to it; 0 does nothing.</summary>
+    /// <exception cref="InvalidDataException">The revision would overflow.</exception>
     internal static void Raise(MvccStore store, long bump)
     {
         if (bump > long.MaxValue - store.Revision)
@@ -114,8 +114,8 @@ internal static class SnapshotRestore
     /// <summary>
     /// Writes the directory of a member of a new cluster: a checkpoint with this content, and a log with the member's identity.
     /// </summary>
-    /// <param name="store">Its revision is raised when the settings say so.</param>
-    /// <exception cref="InvalidDataException">There is no such revision.</exception>
+    /// <param name="store">The content; its revision is bumped if the settings ask for that.</param>
+    /// <exception cref="InvalidDataException">The bumped revision would overflow.</exception>
     public static void Write(IDisk disk, RestoreSettings settings, MvccStore store, AuthTables auth)
     {
         Raise(store, settings.RevisionBump);
@@ -131,7 +131,7 @@ internal static class SnapshotRestore
         using DirectoryLock directoryLock = DirectoryLock.Acquire(settings.DataDirectory);
         if (settings.ClusterToken != FoundingToken.Default)
         {
-            // Scripts for etcd restore without a token and name one at the start. Both must fit.
+            // Store only a non-default token: scripts for etcd restore without a token and then start with one, which must be accepted.
             FoundingToken.Write(disk, settings.DataDirectory, settings.ClusterToken);
         }
 

@@ -9,9 +9,10 @@ using Kapell.Raft;
 namespace Kapell.Etcd.Files.Takeover;
 
 /// <summary>
-/// Translates entries of etcd's log into ours, with the same index, term and effect. Entries without an effect here (reads, agreed
-/// versions, keys of the v2 API) become empty. etcd: etcdserver/server.go applyEntryNormal, applyConfChange
+/// Translates etcd's log entries into Kapell's, with the same index, term and effect. Entries without an effect in Kapell (reads, cluster
+/// versions, v2 keys) become empty.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/server.go applyEntryNormal, applyConfChange</remarks>
 internal sealed class EntryTranslator(ulong cluster, string log)
 {
     private const int NormalType = 0;
@@ -22,10 +23,10 @@ internal sealed class EntryTranslator(ulong cluster, string log)
     private const string AttributesName = "/attributes";
     private static readonly string[] MethodsV2 = ["PUT", "POST", "DELETE", "QGET", "GET", "SYNC", "HEAD"];
 
-    /// <summary>Requests of the API of version 2 for users' keys, which nothing here serves.</summary>
+    /// <summary>The number of v2 API requests on user keys seen so far; Kapell does not serve those keys.</summary>
     public int UserRequestsV2 { get; private set; }
 
-    /// <summary>More etcd did not take in at a time.</summary>
+    /// <summary>The learner limit that etcd enforced (--max-learners).</summary>
     public int LearnersMax { get; init; } = 1;
 
     /// <exception cref="TakeoverException">The entry is not understood.</exception>
@@ -48,7 +49,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         }
     }
 
-    /// <summary>Whether the entry may say something of the members.</summary>
+    /// <summary>True if the entry may change the membership or a member's attributes.</summary>
     public static bool ConcernsMembers(EtcdEntry entry) =>
         entry.Type != NormalType
             || (!entry.Data.IsEmpty && (OfVersion2(entry.Data) is not null
@@ -66,7 +67,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         }
     }
 
-    /// <summary>The request, when the data is one of the API of version 2 by itself, as members up to 3.4 write them.</summary>
+    /// <summary>Parses a bare v2 request, as etcd up to 3.4 writes them; null if the data is something else.</summary>
     private static EtcdRequestV2? OfVersion2(ByteString data)
     {
         try
@@ -75,7 +76,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         }
         catch (InvalidProtocolBufferException)
         {
-            // Then it is an entry of version 3, or nothing. The translator says so.
+            // The data is a v3 request or invalid; the caller reports invalid data.
             return null;
         }
     }
@@ -104,7 +105,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
             return HasNoEffect(request) ? [] : throw new FormatException("it holds a request that this version does not know");
         }
 
-        // Nobody waits for the answer any more, so it has no number.
+        // The command gets ID 0, because no client waits for its response.
         EtcdRequestHeader? header = request.Header;
         Caller caller = string.IsNullOrEmpty(header?.Username) ? default : new Caller(header.Username, header.AuthRevision);
         return new Command(0, kind, message) { Caller = caller }.Encode();
@@ -172,7 +173,8 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         return hashed;
     }
 
-    /// <summary>Members tell their names so up to 3.5. etcd: apply_v2.go Put</summary>
+    /// <summary>Translates a v2 request. Only member attributes matter, which etcd up to 3.5 publishes this way.</summary>
+    /// <remarks>etcd: server/etcdserver/apply_v2.go Put</remarks>
     private byte[] Version2(EtcdRequestV2 request)
     {
         bool names = request.Method == "PUT" && request.Path.StartsWith(MembersPath, StringComparison.Ordinal)

@@ -4,13 +4,14 @@ using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>Facts in the log beside its entries.</summary>
+/// <summary>The metadata of etcd's write-ahead log: identity, hard state and snapshot markers.</summary>
 /// <param name="Snapshots">Index and term of each committed snapshot that the log knows.</param>
-/// <param name="Torn">Where a crash stopped a write; null when none did.</param>
+/// <param name="Torn">The position of a torn write; null if the log ends cleanly.</param>
 internal sealed record EtcdLogOverview(
     ulong Cluster, ulong Member, EtcdHardState State, IReadOnlySet<(ulong Index, ulong Term)> Snapshots, string? Torn);
 
-/// <summary>Reads etcd's write-ahead log, trusting nothing in it. etcd: storage/wal/wal.go ReadAll, ValidSnapshotEntries</summary>
+/// <summary>Reads and validates etcd's write-ahead log.</summary>
+/// <remarks>etcd: server/storage/wal/wal.go ReadAll, ValidSnapshotEntries</remarks>
 internal sealed class EtcdLogReader
 {
     private const long IdentityType = 1;
@@ -22,7 +23,7 @@ internal sealed class EtcdLogReader
     private readonly List<EtcdSegment> _segments;
     private string? _torn;
 
-    /// <exception cref="TakeoverException">There is no log.</exception>
+    /// <exception cref="TakeoverException">The directory has no etcd WAL segment.</exception>
     public EtcdLogReader(IDisk disk, string directory)
     {
         (_disk, _directory) = (disk, directory);
@@ -32,7 +33,7 @@ internal sealed class EtcdLogReader
             throw new TakeoverException($"{directory} has no file of etcd's write-ahead log (wal: file not found)");
         }
 
-        // Of old ones the purge may have left some behind: what counts is the newest run without a gap.
+        // The purge may have left old segments behind, so use only the newest run of consecutive ones.
         int begin = _segments.Count - 1;
         while (begin > 0 && _segments[begin - 1].Number + 1 == _segments[begin].Number)
         {
@@ -46,7 +47,7 @@ internal sealed class EtcdLogReader
 
     public int Segments => _segments.Count;
 
-    /// <summary>The files of etcd's log in a directory, which must exist.</summary>
+    /// <summary>Lists etcd's WAL segments in a directory, which must exist.</summary>
     public static IEnumerable<EtcdSegment> Find(IDisk disk, string directory) =>
         disk.List(directory).Select(n => EtcdSegment.Parse(directory, n)).OfType<EtcdSegment>();
 
@@ -91,12 +92,10 @@ internal sealed class EtcdLogReader
         return new EtcdLogOverview(identity.ClusterId, identity.NodeId, state, snapshots, _torn);
     }
 
-    /// <summary>
-    /// The entries after an index, in order and without a gap: where one was written again, it and all after it are the later ones.
-    /// </summary>
-    /// <param name="after">The index of the snapshot that is begun with.</param>
-    /// <param name="keepData">Whether the data of an entry is wanted; else it is left away.</param>
-    /// <exception cref="TakeoverException">The log is damaged, or does not reach back to there.</exception>
+    /// <summary>Reads the consecutive entries after an index. A rewritten entry replaces the earlier one and all after it.</summary>
+    /// <param name="after">The index of the snapshot to start from.</param>
+    /// <param name="keepData">Selects the entries whose data is kept; the data of others is dropped.</param>
+    /// <exception cref="TakeoverException">The log is damaged, or does not reach back to that index.</exception>
     public List<EtcdEntry> ReadEntries(ulong after, Func<EtcdEntry, bool> keepData)
     {
         int begin = _segments.FindLastIndex(s => s.FirstIndex <= after);

@@ -8,32 +8,30 @@ using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>A member as etcd left it, in our terms.</summary>
-/// <param name="State">Term, vote and commit exactly as the log has them; the commit is at least what the database holds.</param>
-/// <param name="Head">Everything but the keys at the entry up to which the database is; its
-/// index is 0 when the database holds nothing.</param>
-/// <param name="Entries">All entries after that, committed or not: one that was acknowledged may
-/// be among those that are not known to be.</param>
+/// <summary>The state of an etcd member, converted to Kapell's types.</summary>
+/// <param name="State">The term, vote and commit index from the log; the commit index is at least the database's consistent index.</param>
+/// <param name="Head">All state except the keys, at the consistent index; that index is 0 for an empty database.</param>
+/// <param name="Entries">All later entries, committed or not, because an acknowledged entry may not be known as committed yet.</param>
 internal sealed record EtcdMember(ulong Cluster, ulong Id, HardState State, CheckpointHead Head, IReadOnlyList<Entry> Entries)
 {
     public required MvccStore Store { get; init; }
 
-    /// <summary>Remarks for the operator, in words.</summary>
+    /// <summary>Warnings to log for the operator.</summary>
     public required IReadOnlyList<string> Remarks { get; init; }
 }
 
 /// <summary>
-/// Reads a member that etcd 3.4 to 3.6 wrote: database, log and snapshots. The database holds everything that was applied up to its
-/// consistent index. The members at that index come from the newest snapshot and the entries since, because only there they belong to an
-/// entry: the database of 3.4 may be ahead. etcd: etcdserver/bootstrap.go
+/// Reads the database, log and snapshots of an etcd 3.4 to 3.6 member. The database holds everything applied up to its consistent index.
+/// The membership at that index is rebuilt from the newest snapshot and the entries since, because in a 3.4 database it may be ahead.
 /// </summary>
-/// <param name="learnersMax">How many learners etcd took in at a time: its --max-learners.</param>
+/// <remarks>etcd: server/etcdserver/bootstrap.go</remarks>
+/// <param name="learnersMax">etcd's --max-learners.</param>
 internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log, int learnersMax)
 {
     private readonly List<string> _remarks = [];
 
-    /// <exception cref="TakeoverException">Something is damaged or contradicts the rest.</exception>
-    /// <exception cref="IOException">It cannot be read, or the database is damaged.</exception>
+    /// <exception cref="TakeoverException">A file is damaged or contradicts the others.</exception>
+    /// <exception cref="IOException">A file cannot be read, or the database is damaged.</exception>
     public EtcdMember Read(string databasePath)
     {
         EtcdLogReader reader = new(disk, log);
@@ -72,9 +70,9 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
     }
 
     /// <summary>
-    /// A leader's database may lie beside the old one, when etcd ended between writing down that it has it and putting it in place.
-    /// etcd: storage/backend.go RecoverSnapshotBackend
+    /// Picks the database file. If etcd stopped between logging a leader's snapshot and installing it, that snapshot's file is used.
     /// </summary>
+    /// <remarks>etcd: server/storage/backend.go RecoverSnapshotBackend</remarks>
     private string Database(string usual, LogPosition snapshot, out string path)
     {
         path = usual;
@@ -121,7 +119,7 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
             throw new TakeoverException($"database file ({path} index {at}) does not match with snapshot (index {snapshot.Index})");
         }
 
-        // As etcd does: before 3.5 not everything that is written writes down the index. etcd: "consistent index was never saved"
+        // Before 3.5 not every write saves the index. etcd accepts that too ("consistent index was never saved").
         _remarks.Add($"the database does not say how far it is: it counts as of the snapshot at entry {snapshot.Index}");
         return snapshot.Index.Value;
     }
@@ -140,7 +138,7 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
             throw new TakeoverException($"{log} holds an entry of term {lastTerm}, but this member never was beyond term {said.Term}");
         }
 
-        // Applied entries were committed. etcd writes the commit index down a little later.
+        // Applied entries are committed, even if etcd had not yet saved that commit index.
         return new HardState(new Term(said.Term), new MemberId(said.Vote), new LogIndex(Math.Max(said.Commit, applied)));
     }
 
@@ -173,7 +171,7 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
         return head;
     }
 
-    /// <summary>Applies an entry to the membership, judged as a replica judges.</summary>
+    /// <summary>Applies an entry to the membership, with the same validation as a replica.</summary>
     private ConfState Take(Entry entry, ConfState conf, MemberRegistry members)
     {
         if (entry.Kind == EntryKind.Normal)

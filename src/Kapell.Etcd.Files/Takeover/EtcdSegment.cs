@@ -3,9 +3,9 @@ using Kapell.Etcd.Rpc;
 namespace Kapell.Etcd.Files.Takeover;
 
 /// <summary>
-/// A file of etcd's write-ahead log by its name: its number and the index of the first entry that it may begin with, in hexadecimal.
-/// etcd: storage/wal/util.go walName
+/// One segment of etcd's write-ahead log. Its file name holds the sequence number and the first entry index, in hexadecimal.
 /// </summary>
+/// <remarks>etcd: server/storage/wal/util.go walName</remarks>
 internal sealed record EtcdSegment(ulong Number, ulong FirstIndex, string Path)
 {
     private const string Extension = ".wal";

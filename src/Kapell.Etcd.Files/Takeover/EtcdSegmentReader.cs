@@ -5,23 +5,23 @@ using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>The kind of data at a place of a segment.</summary>
+/// <summary>The result of reading one frame of a WAL segment.</summary>
 internal enum FrameKind
 {
     Record,
 
-    /// <summary>The end of the file, or space that was prepared for more.</summary>
+    /// <summary>The end of the file, or the start of its preallocated space.</summary>
     End,
 
-    /// <summary>In the newest segment: a write that a crash stopped. All that was promised stands before it.</summary>
+    /// <summary>A torn write at the end of the newest segment. All acknowledged data precedes it.</summary>
     Torn,
 }
 
 /// <summary>
-/// Reads the records of one segment of etcd's log. A frame: length (8, little-endian; its highest byte holds, with the highest bit set,
-/// how many bytes of padding follow), the record, the padding. Each record's checksum covers its data and that of all before it.
-/// etcd: storage/wal/decoder.go
+/// Reads the records of one segment of etcd's log. A frame is an 8-byte little-endian length, the record and padding; if the length's top
+/// bit is set, its top byte holds the padding size. Each record's CRC is chained over its data and all earlier data.
 /// </summary>
+/// <remarks>etcd: server/storage/wal/decoder.go</remarks>
 internal sealed class EtcdSegmentReader(IDiskFile file, string path, bool isNewest)
 {
     public const long CrcType = 4;
@@ -29,7 +29,7 @@ internal sealed class EtcdSegmentReader(IDiskFile file, string path, bool isNewe
     private const int SectorBytes = 512;
     private const int WindowBytes = 1 << 20;
 
-    // etcd bounds requests (1.5 MiB by default). A larger record has a damaged length; it is not a write cut off.
+    // etcd limits requests (1.5 MiB by default), so a larger record has a corrupt length and is not a torn write.
     private const long RecordBytesMax = 256L << 20;
 
     private readonly long _length = file.Length;
@@ -37,10 +37,10 @@ internal sealed class EtcdSegmentReader(IDiskFile file, string path, bool isNewe
     private long _windowAt;
     private int _windowBytes;
 
-    /// <summary>Where the next frame begins.</summary>
+    /// <summary>The file offset of the next frame.</summary>
     public long Offset { get; private set; }
 
-    /// <param name="crc">The checksum of all before; becomes that of all up to here.</param>
+    /// <param name="crc">The running CRC, updated to include this record.</param>
     /// <exception cref="TakeoverException">The segment is damaged.</exception>
     public FrameKind Next(ref uint crc, out EtcdLogRecord record)
     {
@@ -85,7 +85,8 @@ internal sealed class EtcdSegmentReader(IDiskFile file, string path, bool isNewe
         return FrameKind.Record;
     }
 
-    // Only of the newest is it known that nothing was promised of what is cut off. etcd: wal/repair.go looks at the last file alone.
+    // Only the newest segment may be truncated without losing acknowledged data; etcd also repairs only that one.
+    // etcd: server/storage/wal/repair.go
     private FrameKind CutOff(string reason) =>
         isNewest ? FrameKind.Torn : throw new TakeoverException(path, Offset, "unexpected EOF: " + reason);
 
@@ -102,7 +103,8 @@ internal sealed class EtcdSegmentReader(IDiskFile file, string path, bool isNewe
 
         if (record.Type == CrcType)
         {
-            // The first record of a segment says what the checksum was before it; the first segment that is read has nothing to compare.
+            // A segment's first record holds the running CRC of the segments before it. For the first segment read there is nothing to
+            // compare.
             bool fits = crc == 0 || crc == record.Crc;
             crc = record.Crc;
             return fits ? null : "walpb: crc mismatch: the segment does not go on where the one before it ends";
@@ -118,7 +120,8 @@ internal sealed class EtcdSegmentReader(IDiskFile file, string path, bool isNewe
         return null;
     }
 
-    // A sector that holds nothing but zeros was never written. etcd: decoder.go isTornEntry
+    // An all-zero sector was never written, which indicates a torn write.
+    // etcd: server/storage/wal/decoder.go isTornEntry
     private static bool HasEmptySector(ReadOnlySpan<byte> frame, long offset)
     {
         while (!frame.IsEmpty)

@@ -8,25 +8,27 @@ using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>The content of a .snap file: the members after all entries up to its position.</summary>
-/// <param name="HasUserKeys">It holds keys of the v2 API, which nothing here can serve.</param>
+/// <summary>The content of a .snap file: the membership at its log position.</summary>
+/// <param name="HasUserKeys">True if the snapshot holds v2 API keys, which Kapell does not serve.</param>
 internal sealed record EtcdMembership(LogPosition Position, ConfState Conf, MemberRegistry Members, bool HasUserKeys)
 {
-    /// <summary>Before the first entry.</summary>
+    /// <summary>The empty membership before the first log entry.</summary>
     public static EtcdMembership None() => new(default, ConfState.Empty, new MemberRegistry(), false);
 }
 
 /// <summary>
-/// The .snap files of a member. Each holds a checksum, the configuration of Raft, and the store of version 2 as JSON, in which all versions
-/// up to 3.6 keep the members. etcd: api/snap/snapshotter.go, api/membership/storev2.go
+/// Reads an etcd member's .snap files. Each holds a checksum, the Raft configuration and the v2 store as JSON, where etcd up to 3.6 keeps
+/// the members.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/api/snap/snapshotter.go, server/etcdserver/api/membership/storev2.go</remarks>
 internal static class EtcdSnapshotFiles
 {
     private const string Extension = ".snap";
     private const int DepthMax = 1024;
 
     /// <summary>
-    /// The newest that is whole and that the log knows; a damaged one is named to <paramref name="skipped"/>, as etcd passes over it.
+    /// Reads the newest intact snapshot that the log records. As in etcd, damaged ones are skipped; they are reported to
+    /// <paramref name="skipped"/>.
     /// </summary>
     public static EtcdMembership ReadNewest(IDisk disk, string directory, IReadOnlySet<(ulong Index, ulong Term)> known,
         Action<string> skipped)

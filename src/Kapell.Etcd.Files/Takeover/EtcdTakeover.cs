@@ -7,14 +7,15 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Files.Takeover;
 
 /// <summary>
-/// A data directory that etcd wrote becomes one of ours at the start: a checkpoint of what etcd had applied, and a log with all its entries
-/// after that under their terms, with its vote. From there on it is an ordinary start.
+/// Converts an etcd data directory at startup: the applied state becomes a checkpoint, and the later entries, terms and vote become the
+/// log. Startup then continues as usual.
 /// </summary>
 internal static class EtcdTakeover
 {
-    /// <summary>Does nothing where there is nothing of etcd.</summary>
-    /// <exception cref="IOException">It cannot be taken over; the message says which file and
-    /// why, and the directory is as it was.</exception>
+    /// <summary>Runs or resumes the takeover; does nothing if the directory has no etcd files.</summary>
+    /// <exception cref="IOException">
+    /// The takeover failed and left the directory unchanged; the message names the file and the reason.
+    /// </exception>
     public static void Run(IDisk disk, ReplicaSettings settings, ILogger logger)
     {
         TakeoverPlaces places = new(disk, settings);
@@ -60,7 +61,7 @@ internal static class EtcdTakeover
         places.Complete();
         if (!Platform.IsLinux)
         {
-            held.Dispose(); // Windows gives no folder another name while a file in it is open.
+            held.Dispose(); // Windows cannot rename a folder while a file in it is open.
         }
 
         TakeoverLog.Done(logger, string.Join(", ", places.Finish()));

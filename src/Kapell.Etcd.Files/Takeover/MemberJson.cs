@@ -3,12 +3,13 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>Reads etcd's JSON about a member, whole or in part. etcd: api/membership/member.go, cluster.go ConfigChangeContext</summary>
+/// <summary>Reads etcd's JSON about a member, whole or in part.</summary>
+/// <remarks>etcd: server/etcdserver/api/membership/member.go, cluster.go ConfigChangeContext</remarks>
 internal static class MemberJson
 {
-    /// <summary>Adds what the text says; true when it is a promotion of a learner.</summary>
-    /// <exception cref="JsonException">It is no JSON.</exception>
-    /// <exception cref="FormatException">It is JSON of another shape.</exception>
+    /// <summary>Copies the fields of the JSON into the member. Returns true if it describes a learner's promotion.</summary>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
+    /// <exception cref="FormatException">The JSON has an unexpected shape.</exception>
     public static bool Read(string text, Member member)
     {
         using JsonDocument document = JsonDocument.Parse(text);

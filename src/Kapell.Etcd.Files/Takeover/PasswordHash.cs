@@ -5,9 +5,8 @@ using System.Text;
 namespace Kapell.Etcd.Files.Takeover;
 
 /// <summary>
-/// Up to 3.4 the log holds passwords as they were typed, and each member hashed them with its own salt. Members that are taken over must
-/// hold the same hash. So the salt follows from the cluster and the place in the log: another one for each password, the same at each
-/// member. A salt is not secret.
+/// Deterministic bcrypt for the plaintext passwords that etcd up to 3.4 keeps in its log. All converted members must hold the same hash, so
+/// the salt, which is not secret, is derived from the cluster ID and the log index.
 /// </summary>
 internal static class PasswordHash
 {
@@ -17,7 +16,7 @@ internal static class PasswordHash
     private const string Base64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     private const string BcryptBase64 = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
-    /// <summary>In base64, as requests carry it.</summary>
+    /// <summary>Returns the bcrypt hash in base64, as requests carry it.</summary>
     public static string Of(string password, ulong cluster, ulong index)
     {
         byte[] place = new byte[16];

@@ -1,6 +1,6 @@
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>A directory that etcd wrote cannot be taken over: which file, where in it (bytes from its beginning) and why.</summary>
+/// <summary>An etcd data directory cannot be taken over. The message gives the file, the byte offset and the reason.</summary>
 internal sealed class TakeoverException : IOException
 {
     public TakeoverException(string file, long offset, string reason)

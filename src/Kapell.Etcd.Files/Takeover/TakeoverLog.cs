@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>Messages of a takeover.</summary>
+/// <summary>The log messages of a takeover.</summary>
 internal static partial class TakeoverLog
 {
     [LoggerMessage(EventId = 1090, Level = LogLevel.Information,

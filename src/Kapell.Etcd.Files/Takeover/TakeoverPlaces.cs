@@ -5,10 +5,9 @@ using Kapell.Storage;
 namespace Kapell.Etcd.Files.Takeover;
 
 /// <summary>
-/// Knows where the old and the new files lie, and how they change places. The new member is made beside the old one, in
-/// <c>member.takeover</c>, and its log below a dedicated log directory if there is one. The file <c>complete</c> in it is the point of no
-/// return. Without it the next start throws an interrupted takeover away and begins again. With it the next start finishes the renaming.
-/// The old files keep their bytes under another name.
+/// The directory layout of a takeover and its crash-safe switch. The new member is staged in <c>member.takeover</c>, and its log under the
+/// dedicated WAL directory if there is one. The file <c>complete</c> is the commit point: without it the next start discards the staged
+/// files and begins again, with it the next start finishes the renames. etcd's files are kept unchanged under another name.
 /// </summary>
 internal sealed class TakeoverPlaces
 {
@@ -36,7 +35,7 @@ internal sealed class TakeoverPlaces
 
     private string Marker => Path.Combine(_data, Staging, "complete");
 
-    /// <summary>A takeover was made, and not all of it has its name yet.</summary>
+    /// <summary>True if a takeover is committed but its renames are unfinished.</summary>
     public bool IsComplete => File.Exists(Marker);
 
     public bool HasEtcdLog => Directory.Exists(Log) && EtcdLogReader.Find(_disk, Log).Any();
@@ -46,7 +45,7 @@ internal sealed class TakeoverPlaces
 
     public bool HasDatabase => File.Exists(Database);
 
-    /// <summary>Throws away what an interrupted takeover left.</summary>
+    /// <summary>Deletes the staged files of an interrupted takeover.</summary>
     public void Discard()
     {
         foreach (string left in new[] { Path.Combine(_data, Staging), NewLog }.Where(Directory.Exists))
@@ -55,7 +54,7 @@ internal sealed class TakeoverPlaces
         }
     }
 
-    /// <summary>The new member is whole and on the disk: from here on it is the one that counts.</summary>
+    /// <summary>Commits the takeover by writing the marker file, once the new member is complete on disk.</summary>
     public void Complete()
     {
         string names = $"{FreeName(_data, Old)}\n{(_log is null ? "" : FreeName(_log, OldLog))}\n";
@@ -77,7 +76,9 @@ internal sealed class TakeoverPlaces
         _disk.SyncDirectory(_data);
     }
 
-    /// <summary>Gives everything its name; may be done again after a crash at any place of it. Where the old files are now.</summary>
+    /// <summary>
+    /// Renames the old and the new files into place, and returns where the old ones are. Safe to repeat after a crash at any step.
+    /// </summary>
     public IReadOnlyList<string> Finish()
     {
         string[] names = File.ReadAllLines(Marker);
@@ -110,7 +111,7 @@ internal sealed class TakeoverPlaces
             return;
         }
 
-        // Ours have other names than etcd's, so what was moved by an earlier try is not moved again.
+        // Kapell's segment names differ from etcd's, so a retry does not move away the new segments.
         foreach (string name in _disk.List(log)
             .Where(n => EtcdSegment.Parse(log, n) is not null || !n.EndsWith(".wal", StringComparison.Ordinal)))
         {
