@@ -24,8 +24,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server;
 
 /// <summary>
-/// The component <c>etcd</c>: one member of the store. Exit codes: 0 stopped when asked, 1 it cannot run (the line says why and what to
-/// do), 2 the command line cannot be read. etcd: flags that can be read and contradict each other are a 1, and so are variables and files.
+/// The <c>etcd</c> component: one member of the store. Exit codes: 0 after a requested stop, 1 if it cannot run, 2 if the command line
+/// cannot be parsed. As in etcd, contradictory flags and invalid variables or files give 1.
 /// </summary>
 public static class EtcdCommand
 {
@@ -35,12 +35,12 @@ public static class EtcdCommand
     private const int PeerSilenceElections = 2;
     private static readonly TimeSpan JoinPatience = TimeSpan.FromSeconds(5);
 
-    /// <summary>A member beside other components: it logs where they do.</summary>
+    /// <summary>Runs a member in a process with other components, using their logger factory. Returns the exit code.</summary>
     public static Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
         RunAsync(args, null, time, new Prng(seed), _ => logs, (output, output), stopping);
 
-    /// <summary>A member, or one of the proxies, that is the whole process: it logs as the flags say.</summary>
+    /// <summary>Runs a member, gateway or gRPC proxy as the whole process, logging as its flags specify. Returns the exit code.</summary>
     public static async Task<int> RunAloneAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, TextWriter stdout, TextWriter stderr, CancellationToken stopping)
     {
@@ -81,7 +81,7 @@ public static class EtcdCommand
                 return 0;
             }
 
-            // Everything that is wrong with the settings is found before the data directory is touched.
+            // Validate all settings before touching the data directory.
             options = flags.ToOptions();
             TlsSettings.Load(options.Tls);
             logs = logging(flags.Logs());
@@ -258,9 +258,10 @@ public static class EtcdCommand
     }
 
     /// <summary>
-    /// Tools and upstream's tests wait for these lines: the cluster knows the member, there is a leader, and clients are served. They come
-    /// late on purpose: right after its start a member may know less than it has said before. etcd: embed/serve.go ReadyNotify
+    /// Publishes the member's attributes, opens the client port and logs the readiness lines that tools and etcd's tests wait for. The
+    /// delay is deliberate: just after a start, a member's state may be older than what it served before.
     /// </summary>
+    /// <remarks>etcd: server/embed/serve.go ReadyNotify</remarks>
     private static async Task AnnounceAsync(ReplicaHost host, EtcdOptions options, TaskCompletionSource opened, ILogger logger,
         CancellationToken stopping)
     {
@@ -268,7 +269,7 @@ public static class EtcdCommand
         Task late = Task.Delay(JoinPatience, host.Shared.Time, stopping);
         if (await Task.WhenAny(publishing, late) == late && !stopping.IsCancellationRequested && MemberAttributes.AreKnown(host.Shared))
         {
-            // Unlike etcd: a member that is cut off still serves serializable reads.
+            // Unlike in etcd, a partitioned member still serves serializable reads.
             ServerLog.ServesAlone(logger, JoinPatience.TotalSeconds);
             opened.TrySetResult();
         }
@@ -276,7 +277,7 @@ public static class EtcdCommand
         if (!await publishing)
         {
             opened.TrySetException(EtcdError.Stopped.ToException());
-            _ = opened.Task.Exception; // Seen, though nobody may have waited.
+            _ = opened.Task.Exception; // Marks the exception as observed, in case the task is never awaited.
         }
         else
         {
@@ -290,7 +291,7 @@ public static class EtcdCommand
     }
 
     /// <summary>
-    /// The log that was read is garbage by now, and may be hundreds of megabytes. Collected later, it would hold up clients.
+    /// Collects the garbage from replaying the log, up to hundreds of megabytes, before the collection could stall clients.
     /// </summary>
     private static void CollectWhatTheStartLeft()
     {
@@ -300,7 +301,7 @@ public static class EtcdCommand
         }
     }
 
-    // etcd: embed/config.go InferLocalAddr
+    // etcd: server/embed/config.go InferLocalAddr
     private static IPAddress? LocalAddress(EtcdOptions options, ILogger logger)
     {
         if (!options.CallsFromAdvertised)
@@ -321,7 +322,7 @@ public static class EtcdCommand
         return address;
     }
 
-    // etcd: embed/config.go ClientSelfCert, PeerSelfCert
+    // etcd: server/embed/config.go ClientSelfCert, PeerSelfCert
     private static EtcdOptions WithOwnCertificates(EtcdOptions options, TimeProvider time)
     {
         string fixtures = Path.Combine(options.DataDirectory, "fixtures");
@@ -335,7 +336,7 @@ public static class EtcdCommand
         };
     }
 
-    /// <summary>With the founders, where they are to be found somewhere.</summary>
+    /// <summary>Returns the options with the initial cluster from the discovery service or DNS, if either is configured.</summary>
     private static async Task<EtcdOptions> DiscoverAsync(
         EtcdOptions options, TimeProvider time, Prng prng, ILogger logger, CancellationToken stopping)
     {
@@ -374,7 +375,8 @@ public static class EtcdCommand
         return founding;
     }
 
-    // etcd: etcdmain/etcd.go prints these four lines.
+    // The same four lines that etcd prints.
+    // etcd: server/etcdmain/etcd.go
     private static string VersionText() =>
         $"etcd Version: {EtcdVersion.Server}\nGit SHA: Kapell\nGo Version: none ({RuntimeInformation.FrameworkDescription})\n"
         + $"Go OS/Arch: {Platform.GoName}/{RuntimeInformation.ProcessArchitecture.ToString().ToLowerInvariant()}";

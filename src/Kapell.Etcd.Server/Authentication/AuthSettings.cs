@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Authentication;
 
-/// <summary>How callers prove their identity.</summary>
+/// <summary>The authentication settings: token type and lifetime, bcrypt cost and client certificates.</summary>
 internal sealed record AuthSettings
 {
     public const int BcryptCostDefault = 10;
@@ -11,18 +11,19 @@ internal sealed record AuthSettings
 
     public TokenKind Tokens { get; init; } = TokenKind.Simple;
 
-    /// <summary>Set when <see cref="Tokens"/> says so.</summary>
+    /// <summary>The JWT signer and verifier; set only when <see cref="Tokens"/> selects JWT.</summary>
     public JwtTokens? Jwt { get; init; }
 
     public TimeSpan SimpleTokenLifetime { get; init; } = TimeSpan.FromSeconds(300);
 
     public int BcryptCost { get; init; } = BcryptCostDefault;
 
-    /// <summary>A client's certificate names its user when it sends no token.</summary>
+    /// <summary>True if a client certificate's common name identifies the user when no token is sent.</summary>
     public bool UsesCertificates { get; init; }
 
-    /// <summary>Reads <c>--auth-token</c>: a kind, then <c>,name=value</c>. etcd: auth/store.go NewTokenProvider</summary>
-    /// <exception cref="FlagException">The option is wrong, in upstream's words.</exception>
+    /// <summary>Reads <c>--auth-token</c>: a kind, then <c>,name=value</c>.</summary>
+    /// <remarks>etcd: server/auth/store.go NewTokenProvider</remarks>
+    /// <exception cref="FlagException">The option is invalid; the message matches etcd's.</exception>
     public static AuthSettings Parse(string tokenOption, TimeSpan lifetime, int bcryptCost, bool usesCertificates)
     {
         string[] parts = tokenOption.Split(',');
@@ -40,7 +41,8 @@ internal sealed record AuthSettings
         {
             SimpleTokenLifetime = lifetime > TimeSpan.Zero ? lifetime : TimeSpan.FromSeconds(300),
 
-            // etcd: NewAuthStore: a cost that bcrypt does not have becomes the usual one.
+            // A cost outside bcrypt's range falls back to the default.
+            // etcd: server/auth/store.go NewAuthStore
             BcryptCost = bcryptCost is >= BcryptCostMin and <= BcryptCostMax ? bcryptCost : BcryptCostDefault,
             UsesCertificates = usesCertificates,
         };
@@ -57,7 +59,7 @@ internal sealed record AuthSettings
 /// <summary>The kind of token that a client gets for its password.</summary>
 internal enum TokenKind
 {
-    /// <summary>Nothing: passwords are of no use.</summary>
+    /// <summary>No tokens are issued, so password authentication is unusable.</summary>
     None,
     Simple,
     Jwt,

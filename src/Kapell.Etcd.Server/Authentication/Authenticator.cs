@@ -10,9 +10,10 @@ using Kapell.Mvcc.Auth;
 namespace Kapell.Etcd.Server.Authentication;
 
 /// <summary>
-/// Identifies callers by token or certificate. It also judges what needs no look at the keys: whether the caller is a user, or an
-/// administrator. All of it costs nothing while users are not enabled. etcd: auth/store.go AuthInfoFromCtx, v3_server.go requireAuthInfo
+/// Identifies callers by token or certificate, and makes the checks that need no key permissions: is the caller a user, is it an
+/// administrator. Costs nothing while authentication is disabled.
 /// </summary>
+/// <remarks>etcd: server/auth/store.go AuthInfoFromCtx, server/etcdserver/v3_server.go requireAuthInfo</remarks>
 public sealed class Authenticator
 {
     private readonly ReplicaClient _replica;
@@ -23,13 +24,14 @@ public sealed class Authenticator
 
     internal AuthSettings Settings { get; }
 
+    /// <summary>True if authentication is enabled in the cluster.</summary>
     public bool Enabled => _shared.Replica.Applier.Auth.Enabled;
 
-    /// <summary>Nobody, when users are not enabled or the call carries no credentials.</summary>
-    /// <exception cref="RpcException">It carries a token that is not good.</exception>
+    /// <summary>Returns the call's user; an anonymous caller if authentication is disabled or the call has no credentials.</summary>
+    /// <exception cref="RpcException">The call's token is invalid.</exception>
     public ValueTask<Caller> IdentifyAsync(ServerCallContext context) => Enabled ? new ValueTask<Caller>(FindAsync(context)) : default;
 
-    /// <summary>Refuses callers without a user.</summary>
+    /// <summary>Throws unless the call has a user or authentication is disabled.</summary>
     public async Task RequireCallerAsync(ServerCallContext context)
     {
         if (Enabled && (await FindAsync(context)).IsNobody)
@@ -38,7 +40,7 @@ public sealed class Authenticator
         }
     }
 
-    /// <summary>Refuses callers without the role root.</summary>
+    /// <summary>Throws unless the caller has the root role or authentication is disabled.</summary>
     public async Task RequireAdministratorAsync(ServerCallContext context)
     {
         if (!Enabled)
@@ -67,14 +69,16 @@ public sealed class Authenticator
             } ?? throw EtcdError.InvalidAuthToken.ToException();
         }
 
-        // Behind the gateway the certificate would be the gateway's.
+        // Ignore the certificate of a call through the JSON gateway: it would be the gateway's own.
         bool gateway = context.RequestHeaders.Get("grpcgateway-accept") is not null;
         return Settings.UsesCertificates && !gateway && (context as ICallerCertificate)?.ClientCertificate is { } certificate
             ? new Caller(CertificateSubject.Of(certificate).CommonName, _shared.Replica.Applier.Auth.Revision)
             : default;
     }
 
-    /// <summary>The token ends in the index of the entry that made it: this member may not have applied that yet.</summary>
+    /// <summary>
+    /// Looks up a simple token. It ends with the index of the entry that granted it, which this member may first have to apply.
+    /// </summary>
     private async Task<Caller?> FindSimpleAsync(string token, CancellationToken cancellation)
     {
         int dot = token.IndexOf('.', StringComparison.Ordinal);

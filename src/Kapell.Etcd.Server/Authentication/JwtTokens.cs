@@ -9,8 +9,10 @@ using Kapell.Mvcc.Auth;
 namespace Kapell.Etcd.Server.Authentication;
 
 /// <summary>
-/// Signed tokens that carry user, revision and end. Any member with the key believes them, also after a restart. etcd: auth/jwt.go
+/// Signs and verifies JWTs that carry the user, the auth revision and the expiry. Any member with the key accepts them, also after a
+/// restart.
 /// </summary>
+/// <remarks>etcd: server/auth/jwt.go</remarks>
 internal sealed class JwtTokens
 {
     private static readonly TimeSpan AlmostASecond = TimeSpan.FromTicks(TimeSpan.TicksPerSecond - 1);
@@ -18,7 +20,7 @@ internal sealed class JwtTokens
     private static readonly JsonWriterOptions Compact =
         new() { Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    private readonly Lock _lock = new(); // The keys' objects are not for several threads.
+    private readonly Lock _lock = new(); // RSA and ECDsa instances are not thread-safe.
     private readonly string _method;
     private readonly HashAlgorithmName _hash;
     private readonly TimeSpan _lifetime;
@@ -34,7 +36,7 @@ internal sealed class JwtTokens
         _curve = key as ECDsa;
     }
 
-    /// <exception cref="FlagException">Keys and method do not go together, in upstream's words.</exception>
+    /// <exception cref="FlagException">The keys or the signing method are invalid; the message matches etcd's.</exception>
     public static JwtTokens Load(IReadOnlyDictionary<string, string> options)
     {
         string method = options.GetValueOrDefault("sign-method", "");
@@ -59,7 +61,7 @@ internal sealed class JwtTokens
         }
     }
 
-    /// <summary>Null when this member can only verify.</summary>
+    /// <summary>Signs a token for the user; null if this member has only the public key.</summary>
     public string? Sign(string user, ulong revision, DateTimeOffset now)
     {
         if (_verifyOnly)
@@ -74,7 +76,7 @@ internal sealed class JwtTokens
         });
         string claims = Encode(json =>
         {
-            // Whole seconds, rounded up: else a token of one second could end at once.
+            // Round up to whole seconds; otherwise a one-second token could expire at once.
             json.WriteNumber("exp", (now + _lifetime + AlmostASecond).ToUnixTimeSeconds());
             json.WriteNumber("revision", revision);
             json.WriteString("username", user);
@@ -83,7 +85,7 @@ internal sealed class JwtTokens
         return $"{signed}.{Base64Url.EncodeToString(SignBytes(Encoding.ASCII.GetBytes(signed)))}";
     }
 
-    /// <summary>The user that the token speaks for; null when it is not good.</summary>
+    /// <summary>Returns the token's user; null if the token is invalid or expired.</summary>
     public Caller? Verify(string token, DateTimeOffset now)
     {
         string[] parts = token.Split('.');
@@ -102,7 +104,7 @@ internal sealed class JwtTokens
         catch (Exception e) when (e is FormatException or JsonException or KeyNotFoundException or InvalidOperationException
             or CryptographicException)
         {
-            // Hostile or broken: no token of ours.
+            // A malformed token is simply invalid.
             return null;
         }
     }
@@ -151,7 +153,7 @@ internal sealed class JwtTokens
         }
     }
 
-    // A certificate stands for the key in it, as in golang-jwt.
+    // A certificate is accepted in place of its public key, as in golang-jwt.
     private static AsymmetricAlgorithm Import(string method, byte[] pem)
     {
         string text = Encoding.ASCII.GetString(pem);

@@ -3,10 +3,12 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Server.Authentication;
 
-/// <summary>Hashes of passwords as etcd has them: bcrypt, in a thread of the pool for they cost tens of milliseconds.</summary>
+/// <summary>
+/// Hashes and verifies passwords with bcrypt, as etcd does. Runs on the thread pool, because each takes tens of milliseconds.
+/// </summary>
 internal static class Passwords
 {
-    // golang.org/x/crypto/bcrypt refuses longer ones rather than cut them.
+    // golang.org/x/crypto/bcrypt refuses longer passwords instead of truncating them.
     private const int BytesMax = 72;
 
     public static Task<string> HashAsync(string password, int cost, CancellationToken cancellation)
@@ -20,7 +22,9 @@ internal static class Passwords
             () => Convert.ToBase64String(Encoding.ASCII.GetBytes(BCrypt.Net.BCrypt.HashPassword(password, cost))), cancellation);
     }
 
-    /// <summary>False also when the hash is not of bcrypt: no password lets in an imported user without one.</summary>
+    /// <summary>
+    /// Verifies a password. An empty or non-bcrypt hash never matches, so an imported user without a password cannot log in.
+    /// </summary>
     public static Task<bool> MatchesAsync(string password, byte[] hash, CancellationToken cancellation) => Task.Run(
         () =>
         {

@@ -10,8 +10,7 @@ using Kapell.Storage;
 namespace Kapell.Etcd.Server.Commands;
 
 /// <summary>
-/// The tool <c>etcdutl</c> for files of a store that is not running.
-/// Exit codes are upstream's: 0, 1 it failed, 128 a wrong argument.
+/// The <c>etcdutl</c> tool, which works on the files of a stopped member. Exit codes match etcd's: 0 success, 1 failure, 128 bad arguments.
 /// </summary>
 public sealed class EtcdutlCommand
 {
@@ -37,9 +36,11 @@ public sealed class EtcdutlCommand
     private readonly TextWriter _output;
     private readonly TextWriter _errors;
 
-    /// <param name="output">For results.</param>
+    /// <summary>Creates the command with its output streams.</summary>
+    /// <param name="output">Receives the results.</param>
     public EtcdutlCommand(TextWriter output, TextWriter errors) => (_output, _errors) = (output, errors);
 
+    /// <summary>Runs the subcommand that the arguments name and returns its exit code.</summary>
     public async Task<int> RunAsync(IReadOnlyList<string> given)
     {
         IReadOnlyList<string> args = CommandFirst(given);
@@ -105,10 +106,10 @@ public sealed class EtcdutlCommand
         }
     }
 
-    /// <summary>The unknown word: of a group, the second one.</summary>
+    /// <summary>Returns the unknown command's name, including the subcommand after "snapshot".</summary>
     private static string Unknown(IReadOnlyList<string> all) => all is ["snapshot", [not '-', ..], ..] ? $"snapshot {all[1]}" : all[0];
 
-    /// <summary>The flag that all commands share may stand before the command, as in cobra's programs.</summary>
+    /// <summary>Moves a leading --write-out flag behind the command, because cobra allows global flags before it.</summary>
     private static IReadOnlyList<string> CommandFirst(IReadOnlyList<string> args)
     {
         int flags = 0;
@@ -120,7 +121,7 @@ public sealed class EtcdutlCommand
         return flags == 0 || flags >= args.Count ? args : [.. args.Skip(flags), .. args.Take(flags)];
     }
 
-    /// <summary>For scripts that were written for etcd. Kapell has no file that needs it.</summary>
+    /// <summary>A no-op for scripts written for etcd; Kapell's files need no defragmentation.</summary>
     private async Task<int> DefragAsync(IReadOnlyList<string> args)
     {
         FlagSet flags = new("etcdutl defrag",
@@ -186,20 +187,20 @@ public sealed class EtcdutlCommand
         }));
         foreach (string member in cluster.Value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
-            await _errors.WriteLineAsync($"added member {member}"); // As etcd's log says it.
+            await _errors.WriteLineAsync($"added member {member}"); // Matches etcd's log line.
         }
 
         return 0;
     }
 
-    /// <summary>Flags of the commands that restore.</summary>
+    /// <summary>Defines --bump-revision and --mark-compacted for the restore commands.</summary>
     internal static FlagValue<long> BumpFlag(FlagSet flags, out FlagValue<bool> compacted)
     {
         compacted = flags.Bool("mark-compacted", false, "Mark the latest revision as compacted (required if --bump-revision > 0).");
         return flags.Long("bump-revision", 0, "How much to increase the latest revision after restore.");
     }
 
-    /// <exception cref="FlagException">They go together only, or it leaves too few revisions for what is to come.</exception>
+    /// <exception cref="FlagException">Only one of the two flags is set, or the bump is out of range.</exception>
     internal static long BumpOf(FlagValue<long> bump, FlagValue<bool> compacted) => bump.Value is < 0 or > SnapshotRestore.RevisionBumpMax
         ? throw new FlagException($"--bump-revision must be between 0 and {SnapshotRestore.RevisionBumpMax}, it is {bump.Value}")
         : (bump.Value > 0) == compacted.Value ? bump.Value : throw new FlagException("--mark-compacted required if --revision-bump > 0");
@@ -264,7 +265,7 @@ public sealed class EtcdutlCommand
         return format;
     }
 
-    /// <summary>The file; null when the help was wanted and is printed.</summary>
+    /// <summary>Parses the flags and returns the file argument; null if the help was printed instead.</summary>
     private string? Parse(FlagSet flags, IReadOnlyList<string> args)
     {
         flags.Parse(args);
@@ -284,7 +285,7 @@ public sealed class EtcdutlCommand
             : throw new InvalidDataException($"stat {flags.Arguments[0]}: no such file or directory");
     }
 
-    /// <summary>"name=url,name=url": a name may stand several times.</summary>
+    /// <summary>Parses "name=url,name=url"; a name may occur several times.</summary>
     internal static List<(string Name, IReadOnlyList<string> Urls)> ParseCluster(string text)
     {
         List<(string Name, string Url)> pairs = [];
@@ -340,7 +341,7 @@ public sealed class EtcdutlCommand
         _output.WriteLine(line);
     }
 
-    /// <summary>As upstream's table: powers of 1000, one digit behind the point below ten.</summary>
+    /// <summary>Formats a size as etcd does: powers of 1000, with one decimal below ten.</summary>
     private static string Humanize(long bytes)
     {
         string[] units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];

@@ -1,6 +1,7 @@
 namespace Kapell.Etcd.Server.Commands;
 
-/// <summary>Scripts with which a shell completes the words of <c>etcdutl</c>. etcd: etcdutl/completion_commmand.go</summary>
+/// <summary>The shell completion scripts of <c>etcdutl</c>.</summary>
+/// <remarks>etcd: etcdutl/completion_commmand.go</remarks>
 internal static class EtcdutlCompletion
 {
     private const string Commands = "completion defrag hashkv help log restore snapshot verify version";
@@ -50,7 +51,7 @@ internal static class EtcdutlCompletion
         }
         """;
 
-    /// <summary>The script for a shell, or null: it is not one of the four.</summary>
+    /// <summary>Returns the script for bash, zsh, fish or powershell; null for any other shell.</summary>
     public static string? For(string shell) => shell switch
     {
         "bash" => Bash,

@@ -9,9 +9,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Commands;
 
-/// <summary>
-/// <c>etcd gateway start</c>: one local address for the members of a cluster, by passing on bytes. etcd: etcdmain/gateway.go
-/// </summary>
+/// <summary><c>etcd gateway start</c>: a TCP proxy that gives the members of a cluster one local address.</summary>
+/// <remarks>etcd: server/etcdmain/gateway.go</remarks>
 internal static class GatewayCommand
 {
     private const string EndpointForm = "error parsing endpoint";
@@ -61,8 +60,8 @@ internal static class GatewayCommand
         }
     }
 
-    /// <summary><c>host:port</c>, or a URL with them.</summary>
-    /// <exception cref="FlagException">It is neither.</exception>
+    /// <summary>Parses <c>host:port</c>, with or without a scheme.</summary>
+    /// <exception cref="FlagException">The endpoint has no host or no valid port.</exception>
     public static Remote ParseRemote(string endpoint)
     {
         int scheme = endpoint.IndexOf("://", StringComparison.Ordinal);
@@ -92,7 +91,7 @@ internal static class GatewayCommand
         return [.. found.Select(a => new IPEndPoint(a, port))];
     }
 
-    // A gateway that passes on to itself would use up all connections.
+    // A gateway that forwards to itself would loop until it runs out of connections.
     private static async Task RefuseLoopAsync(IReadOnlyList<Remote> remotes, IPEndPoint[] own, string listen, CancellationToken stopping)
     {
         foreach (Remote remote in remotes)

@@ -27,9 +27,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Commands;
 
 /// <summary>
-/// <c>etcd grpc-proxy start</c>: serves the whole API on one address by asking the members. Calls and streams are passed on unchanged, so
-/// clients see what members say. Watches of the same range are one at the member. etcd: etcdmain/grpc_proxy.go
+/// <c>etcd grpc-proxy start</c>: serves the whole API on one address by forwarding calls and streams unchanged to the members. Watches on
+/// the same range are coalesced.
 /// </summary>
+/// <remarks>etcd: server/etcdmain/grpc_proxy.go</remarks>
 internal static class GrpcProxyCommand
 {
     public static async Task<int> RunAsync(
@@ -107,7 +108,7 @@ internal static class GrpcProxyCommand
         return 0;
     }
 
-    /// <summary>Has calls of keys answered by what is leased, before they reach the views that there are.</summary>
+    /// <summary>Installs the leasing handlers in front of the existing views, and returns the session that holds their lease.</summary>
     private static LeasingSession AnswerLeased(
         GrpcProxyOptions options, Upstreams upstreams, UpstreamCalls calls, Dictionary<string, MessageView> views, TimeProvider time,
         ILogger logger)

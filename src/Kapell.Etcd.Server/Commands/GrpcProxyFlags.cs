@@ -5,7 +5,8 @@ using Kapell.Etcd.Server.Flags;
 
 namespace Kapell.Etcd.Server.Commands;
 
-/// <summary>The flags of <c>etcd grpc-proxy start</c>. etcd: etcdmain/grpc_proxy.go</summary>
+/// <summary>The flags of <c>etcd grpc-proxy start</c>.</summary>
+/// <remarks>etcd: server/etcdmain/grpc_proxy.go</remarks>
 internal sealed class GrpcProxyFlags
 {
     private const string NoKeepAlive = "Taken without effect: clients may ping as often as they like.";
@@ -100,7 +101,7 @@ internal sealed class GrpcProxyFlags
 
     public string Help() => _flags.Help();
 
-    /// <exception cref="FlagException">The line is wrong; the message says how.</exception>
+    /// <exception cref="FlagException">The command line is invalid; the message says why.</exception>
     public GrpcProxyOptions Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);

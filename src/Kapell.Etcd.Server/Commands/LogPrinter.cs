@@ -14,9 +14,9 @@ using Kapell.Storage.Wal;
 namespace Kapell.Etcd.Server.Commands;
 
 /// <summary>
-/// Prints a member's write-ahead log, a line for each record, as it was written. A later entry with the same index replaces the earlier one
-/// and all behind it (Raft §5.3). It only reads, and may run beside the member, whose last records may then be missing. Passwords are not
-/// shown.
+/// Prints a member's write-ahead log, one line per record in written order. A later entry with the same index supersedes the earlier one
+/// and all after it (Raft §5.3). Read-only, so it may run while the member does, though the last records may then be missing. Passwords are
+/// hidden.
 /// </summary>
 internal sealed class LogPrinter(TextWriter output, bool json, ulong from)
 {
@@ -188,7 +188,7 @@ internal sealed class LogPrinter(TextWriter output, bool json, ulong from)
         return request;
     }
 
-    /// <summary>The fields that are set, by name; long bytes cut.</summary>
+    /// <summary>Formats the fields that are set as name=value, truncating long byte strings.</summary>
     private static string Text(IMessage message)
     {
         List<string> parts = [];

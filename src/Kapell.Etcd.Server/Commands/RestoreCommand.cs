@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Server.Commands;
 internal static class RestoreCommand
 {
     /// <exception cref="FlagException">A flag is wrong.</exception>
-    /// <exception cref="InvalidDataException">It cannot be restored; the message says why.</exception>
+    /// <exception cref="InvalidDataException">The restore failed; the message says why.</exception>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, TextWriter errors)
     {
         FlagSet flags = new("etcdutl restore",

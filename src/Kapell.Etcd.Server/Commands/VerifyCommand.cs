@@ -15,8 +15,8 @@ internal static class VerifyCommand
     private const int Failed = 1;
 
     /// <exception cref="FlagException">A flag is wrong.</exception>
-    /// <exception cref="InvalidDataException">It is no directory of a member; the message says what it is.</exception>
-    /// <exception cref="DirectoryLockedException">A member uses it.</exception>
+    /// <exception cref="InvalidDataException">The path is not a Kapell member's directory; the message says what it holds.</exception>
+    /// <exception cref="DirectoryLockedException">A running member uses the directory.</exception>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, TextWriter errors)
     {
         FlagSet flags = new(
@@ -71,7 +71,9 @@ internal static class VerifyCommand
         return found.Faults.Count == 0 ? 0 : Failed;
     }
 
-    /// <summary>Writes nothing, not even the reader's identity: it only holds a lock that exists. Null: no member ever ran here.</summary>
+    /// <summary>
+    /// Locks the directory without writing to it. Returns null without a lock file, which means that no member ever ran here.
+    /// </summary>
     private static DirectoryLock? Hold(string directory)
     {
         string file = Path.Combine(directory, "lock");

@@ -10,10 +10,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Server.Comparison;
 
-/// <summary>The peer port's answers about this member's content.</summary>
+/// <summary>The peer endpoints for corruption checks, which return hashes of this member's content.</summary>
 internal static class ComparisonEndpoints
 {
-    private const int BodyBytesMax = 2 << 20; // A request has two keys in it, and a key may be as long as a request.
+    private const int BodyBytesMax = 2 << 20; // A request holds two keys, each of which may be very long.
 
     public static async Task CompareAsync(HttpContext context, SharedStore shared)
     {
@@ -33,7 +33,8 @@ internal static class ComparisonEndpoints
         await context.Response.Body.WriteAsync(answer.ToByteArray(), context.RequestAborted);
     }
 
-    /// <summary>The hash at a revision as JSON. etcd: corrupt.go hashKVHandler</summary>
+    /// <summary>Serves the HashKV hash at a revision as JSON.</summary>
+    /// <remarks>etcd: server/etcdserver/corrupt.go hashKVHandler</remarks>
     public static async Task HashAsync(HttpContext context, SharedStore shared, StoreHashes hashes, MemberTimes times)
     {
         if (!HttpMethods.IsGet(context.Request.Method))

@@ -9,13 +9,14 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Etcd.Server.Comparison;
 
 /// <summary>
-/// The leader compares all keys with the other members, again and again, at a hundredth of one core at most. It raises the alarm for
-/// members that differ. etcd: server/etcdserver/corrupt.go, which hashes the whole store at a time and names neither key nor revision.
+/// The periodic corruption check: the leader compares all keys with the other members, using at most 1% of a core, and raises the CORRUPT
+/// alarm for members that differ. etcd instead hashes the whole store at once and reports neither key nor revision.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/corrupt.go</remarks>
 internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, PeerComparison members, ComparisonState state,
     TimeSpan interval, ILogger logger)
 {
-    // Pauses between stretches, as a multiple of the time that the last one took here; a follower's share is alike.
+    // The pause after each key range, as a multiple of the time that hashing it took here. Followers spend about the same time.
     private const int Idleness = 100;
     private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan LookAgain = TimeSpan.FromSeconds(1);
@@ -95,7 +96,7 @@ internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, 
             ApplyOutcome outcome = await replica.ProposeAsync(CommandKind.Alarm, alarm, cancellation, shared.Replica.Self);
             if (outcome.Error is { } error)
             {
-                // Comes up again with the next round.
+                // The next round finds the difference again and retries.
                 ServerLog.AlarmNotRaised(logger, member.ToString("x", System.Globalization.CultureInfo.InvariantCulture), error.Text);
             }
         }

@@ -1,6 +1,6 @@
 namespace Kapell.Etcd.Server.Comparison;
 
-/// <summary>The results of comparing since this process started, for metrics and status. From any thread.</summary>
+/// <summary>The results of corruption checks since the process started, for metrics and status. Thread-safe.</summary>
 public sealed class ComparisonState
 {
     private const int DifferencesKept = 16;
@@ -11,16 +11,16 @@ public sealed class ComparisonState
     private long _rounds;
     private long _lastRound;
 
-    /// <summary>Stretches compared with at least one other member.</summary>
+    /// <summary>The number of key ranges compared with at least one other member.</summary>
     public long Stretches => Interlocked.Read(ref _stretches);
 
-    /// <summary>Stretches for which nobody else answered.</summary>
+    /// <summary>The number of key ranges for which no other member responded.</summary>
     public long Alone => Interlocked.Read(ref _alone);
 
-    /// <summary>Rounds over all keys with all members.</summary>
+    /// <summary>The number of complete rounds over all keys with all members.</summary>
     public long Rounds => Interlocked.Read(ref _rounds);
 
-    /// <summary>When the last of them ended, in seconds since 1970; 0 for none.</summary>
+    /// <summary>When the last complete round ended, in Unix seconds; 0 if none has.</summary>
     public long LastRoundSeconds => Interlocked.Read(ref _lastRound);
 
     /// <summary>The differences found, the newest last; only a few are kept.</summary>
@@ -43,7 +43,7 @@ public sealed class ComparisonState
         Interlocked.Exchange(ref _lastRound, now.ToUnixTimeSeconds());
     }
 
-    /// <summary>False when this was known.</summary>
+    /// <summary>Records a difference; returns false if it was already recorded.</summary>
     internal bool Found(Difference difference)
     {
         lock (_lock)
@@ -63,7 +63,7 @@ public sealed class ComparisonState
         }
     }
 
-    /// <summary>No alarm of corruption is active: somebody has dealt with what was found.</summary>
+    /// <summary>Clears the recorded differences, once no CORRUPT alarm is active.</summary>
     internal void Forget()
     {
         lock (_lock)

@@ -3,9 +3,8 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Comparison;
 
-/// <summary>Says where members differ first, and which ones.</summary>
-/// <param name="Key">The first key that differs; the beginning of the stretch when the history that differed was compacted while it was
-/// looked for.</param>
+/// <summary>The first difference between members, and the members that have it.</summary>
+/// <param name="Key">The first key that differs; the start of the key range if the history was compacted during the search.</param>
 /// <param name="Revision">The first change of that key that differs; 0 when it is not known.</param>
 /// <param name="Differing">The members outside the majority of all members; empty without a majority.</param>
 /// <param name="Asked">The members that were compared.</param>
@@ -13,7 +12,9 @@ internal sealed record Difference(byte[] Key, long Revision, IReadOnlyList<ulong
 {
     private const int KeyBytesShown = 256;
 
-    /// <summary>The members that the alarm names; 0 is the whole cluster, as upstream has it without a majority.</summary>
+    /// <summary>
+    /// The member IDs to raise the alarm for. If no majority agrees, the single ID 0 stands for the whole cluster, as in etcd.
+    /// </summary>
     public IReadOnlyList<ulong> Accused => Differing.Count > 0 ? Differing : [0];
 
     public string Place => Revision > 0
@@ -25,7 +26,7 @@ internal sealed record Difference(byte[] Key, long Revision, IReadOnlyList<ulong
             ? $"members {Ids(Asked)} have different content and no majority is alike"
             : $"member {Ids(Differing)} differs from the majority") + ", " + Place;
 
-    /// <summary>A key for people; long ones are cut.</summary>
+    /// <summary>Formats a key for display, truncating a long one.</summary>
     public static string Show(ReadOnlySpan<byte> key) => ByteText.Show(key, KeyBytesShown);
 
     private static string Ids(IEnumerable<ulong> ids) =>

@@ -7,11 +7,13 @@ internal interface IComparedMembers
 {
     ulong Self { get; }
 
-    /// <summary>All members of the cluster, with learners: of them a majority decides.</summary>
+    /// <summary>The number of members including learners; a majority of them decides which content is correct.</summary>
     int Count { get; }
 
     CompareAnswer Own(CompareRequest request);
 
-    /// <summary>Those that answered in time. One that lags may be waited for.</summary>
+    /// <summary>
+    /// Sends the request to the other members and returns the responses that arrive in time. May wait for a lagging member.
+    /// </summary>
     Task<IReadOnlyDictionary<ulong, CompareAnswer>> OthersAsync(CompareRequest request, CancellationToken cancellation);
 }

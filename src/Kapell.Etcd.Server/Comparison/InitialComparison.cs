@@ -7,9 +7,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Comparison;
 
 /// <summary>
-/// Before clients are served, compares this member's committed content with the other members that answer. Members that do not answer, or
-/// have compacted our revision, cannot accuse us. etcd: corrupt.go InitialCheck
+/// The initial corruption check: before serving clients, compares this member's committed content with the others'. Members that do not
+/// respond, or have compacted this member's revision, are skipped.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/corrupt.go InitialCheck</remarks>
 internal static class InitialComparison
 {
     private static readonly TimeSpan ApplyPause = TimeSpan.FromMilliseconds(10);

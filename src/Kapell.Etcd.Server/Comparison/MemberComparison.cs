@@ -3,15 +3,15 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Server.Comparison;
 
-/// <summary>The result for one stretch.</summary>
-/// <param name="Next">Where the next one begins; null at the end of the keys.</param>
-/// <param name="Compared">Members that were compared, this one counted; 1 when nobody else could be.</param>
+/// <summary>The result of comparing one key range.</summary>
+/// <param name="Next">The start of the next range; null after the last key.</param>
+/// <param name="Compared">The number of members compared, including this one.</param>
 internal readonly record struct PieceOutcome(ByteString? Next, int Compared, Difference? Difference);
 
 /// <summary>
-/// Compares the members' content, stretch by stretch, each at a revision that all of them have. Content is a function of the log, so a
-/// difference is damage, or a mistake of ours. Halving then finds the first key and change that differ, and the members outside the
-/// majority. History counts too, as far as it is not compacted, because watches read it.
+/// Compares the members' content range by range, each at a revision that all of them have. Content is a function of the log, so a
+/// difference means corruption or a bug. A binary search then finds the first differing key and change, and the members outside the
+/// majority. Uncompacted history is compared too, because watches read it.
 /// </summary>
 internal sealed class MemberComparison(IComparedMembers members)
 {
@@ -19,7 +19,7 @@ internal sealed class MemberComparison(IComparedMembers members)
     private const int ListKeys = 4;
     private const int HalvingsMax = 64;
 
-    /// <summary>One stretch from a key on: as much as a member may look at in one go.</summary>
+    /// <summary>Compares one key range from the start key, as large as a member may scan in one request.</summary>
     public async Task<PieceOutcome> PieceAsync(ByteString start, CancellationToken cancellation)
     {
         for (int attempt = 0; attempt < Attempts; attempt++)
@@ -52,12 +52,14 @@ internal sealed class MemberComparison(IComparedMembers members)
             return new PieceOutcome(own.Next.IsEmpty ? null : own.Next, good.Count, difference);
         }
 
-        // Compaction outran us each time; the keys come up again in the next round.
+        // Compaction overtook every attempt. Skip this range until the next round.
         CompareAnswer skipped = members.Own(new CompareRequest { Start = start, KeysMax = StoreAnswers.KeysMax });
         return new PieceOutcome(skipped.Next.IsEmpty ? null : skipped.Next, 1, null);
     }
 
-    /// <summary>Our own answer at our newest revision, which the request then names.</summary>
+    /// <summary>
+    /// Sets the request to this member's current revisions and returns the local answer; null if a compaction intervened.
+    /// </summary>
     private CompareAnswer? Refresh(CompareRequest request)
     {
         CompareAnswer now = members.Own(new CompareRequest { Revision = long.MaxValue });
@@ -66,7 +68,9 @@ internal sealed class MemberComparison(IComparedMembers members)
         return own.Status == CompareAnswer.Types.Status.Ok ? own : null;
     }
 
-    /// <summary>When somebody has compacted further, but not beyond the revision, all can be looked at from there.</summary>
+    /// <summary>
+    /// Returns another member's higher compacted revision, if it does not exceed the request's revision, so that all can retry from there.
+    /// </summary>
     private static long? AdoptCompaction(CompareRequest request, IReadOnlyDictionary<ulong, CompareAnswer> others)
     {
         long furthest = others.Values.Where(static a => a.Status == CompareAnswer.Types.Status.Compacted)
@@ -85,7 +89,7 @@ internal sealed class MemberComparison(IComparedMembers members)
     private static bool AreAlike(IEnumerable<CompareAnswer> answers) =>
         answers.Select(static a => (a.Keys, a.Records, a.Bytes, a.Crc)).Distinct().Count() == 1;
 
-    /// <summary>Halves the stretch until few keys are left of it, then has them named.</summary>
+    /// <summary>Bisects the key range until few keys are left, then lists their changes to find the difference.</summary>
     private async Task<Difference> LocateAsync(CompareRequest found, CompareAnswer own, CancellationToken cancellation)
     {
         CompareRequest range = found.Clone();
@@ -121,8 +125,8 @@ internal sealed class MemberComparison(IComparedMembers members)
     }
 
     /// <summary>
-    /// The first revision at which the stretch differs, by halves: what differs once differs at every later revision too. Of a key that is
-    /// changed often, the one change is then left.
+    /// Bisects for the first revision at which the range differs; a difference persists in all later revisions. This isolates one change of
+    /// a frequently written key.
     /// </summary>
     private async Task NarrowRevisionsAsync(CompareRequest range, CancellationToken cancellation)
     {
@@ -171,7 +175,7 @@ internal sealed class MemberComparison(IComparedMembers members)
 
     private Difference Judge(ILookup<ComparedChange?, ulong> sides, IEnumerable<ulong> asked)
     {
-        // Where one has a change that another lacks, the earlier of the two is where they part.
+        // If one member has a change that another lacks, the histories diverge at the earlier of the two changes.
         ComparedChange first = sides.Select(static s => s.Key).OfType<ComparedChange>().Aggregate(static (a, b) => IsBefore(b, a) ? b : a);
         IGrouping<ComparedChange?, ulong> largest = sides.MaxBy(static s => s.Count())!;
         bool decided = largest.Count() > members.Count / 2;

@@ -8,10 +8,9 @@ using Kapell.Raft;
 namespace Kapell.Etcd.Server.Comparison;
 
 /// <summary>
-/// Compares the members of this cluster over the peer port. Our own store is only read while nobody changes it, a piece at a time.
+/// Asks the cluster's members for hashes over the peer port. The local store is read under its lock, one key range at a time.
 /// </summary>
-/// <param name="connected">Ask only members with an open stream. Otherwise ask everybody, and leave out members that could not be reached
-/// once.</param>
+/// <param name="connected">True to ask only members with an open stream. False to ask all, skipping those that failed once.</param>
 internal sealed class PeerComparison(SharedStore shared, PeerTransport transport, bool connected) : IComparedMembers
 {
     private const int LagTries = 20;
@@ -23,7 +22,7 @@ internal sealed class PeerComparison(SharedStore shared, PeerTransport transport
 
     public int Count => shared.Reading(() => shared.Replica.Applier.Members.All.Count);
 
-    /// <summary>How long our own looks at the store took, to pace the work by.</summary>
+    /// <summary>The total time spent scanning the local store, used to pace the check.</summary>
     public TimeSpan OwnTime { get; private set; }
 
     public CompareAnswer Own(CompareRequest request)
@@ -85,7 +84,7 @@ internal sealed class PeerComparison(SharedStore shared, PeerTransport transport
             catch (Exception e) when (e is HttpRequestException or InvalidProtocolBufferException
                 || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
             {
-                // It does not take part in this stretch; the next address, or the next round.
+                // Try the member's next URL; if none works, it is skipped for this key range.
                 continue;
             }
         }

@@ -4,14 +4,14 @@ using Kapell.Mvcc;
 
 namespace Kapell.Etcd.Server.Comparison;
 
-/// <summary>A store's answers about a stretch of its keys. One answer takes a millisecond at most.</summary>
+/// <summary>Computes a store's hash or change list for a key range. One answer takes at most a millisecond.</summary>
 internal static class StoreAnswers
 {
     public const int KeysMax = 1000;
     public const int ListMax = 64;
     private const long BytesMax = 512 * 1024;
 
-    // A member that has more than the asking one is cut off later, so a cut always means a difference.
+    // A responder scans this many times the requester's limits, so a truncated answer always means a difference.
     private const int Generosity = 4;
 
     public static CompareAnswer Answer(MvccStore store, CompareRequest request)

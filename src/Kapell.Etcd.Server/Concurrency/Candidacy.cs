@@ -8,25 +8,26 @@ using Kapell.Etcd.Server.Services;
 namespace Kapell.Etcd.Server.Concurrency;
 
 /// <summary>
-/// The base of locks and elections. Each candidate puts a key of its lease under a common prefix. The oldest holds, and the others wait
-/// until those before them are gone. etcd: client/v3/concurrency
+/// The building blocks of locks and elections. Each candidate creates a key with its lease under a common prefix. The oldest key holds the
+/// lock; the others wait until all older keys are deleted.
 /// </summary>
+/// <remarks>etcd: client/v3/concurrency</remarks>
 internal sealed class Candidacy(KvService kv, LeaseService leases, WatchService watch)
 {
-    // etcd: concurrency/session.go defaultSessionTTL
+    // etcd: client/v3/concurrency/session.go defaultSessionTTL
     private const long LeaseTtlSeconds = 60;
 
     internal Standing Standing { get; } = new();
 
-    /// <summary>The lease that was given, or a new one.</summary>
+    /// <summary>Returns the given lease ID, or grants a new lease if it is 0.</summary>
     public async Task<long> LeaseAsync(long lease, ServerCallContext context) =>
         lease != 0 ? lease : (await leases.LeaseGrant(new LeaseGrantRequest { TTL = LeaseTtlSeconds }, context)).ID;
 
-    /// <summary>The key under a prefix that belongs to a lease.</summary>
+    /// <summary>Returns a candidate's key: the prefix and the lease ID in hexadecimal.</summary>
     public static ByteString KeyOf(ByteString prefix, long lease) =>
         ByteString.CopyFrom([.. prefix.Span, .. Encoding.ASCII.GetBytes(Hex(lease))]);
 
-    /// <summary>Keys of one lock or election lie under its name and a slash.</summary>
+    /// <summary>Returns the key prefix of a lock or election: its name and a slash.</summary>
     public static ByteString PrefixOf(ByteString name) => ByteString.CopyFrom([.. name.Span, (byte)'/']);
 
     public async Task<TxnResponse> TxnAsync(TxnRequest request, ServerCallContext context) =>
@@ -40,7 +41,7 @@ internal sealed class Candidacy(KvService kv, LeaseService leases, WatchService 
 
     internal StoreWatch Watch(WatchCreateRequest request, ServerCallContext context) => new(watch, request, context);
 
-    /// <summary>The oldest key under a prefix.</summary>
+    /// <summary>Builds the request for the oldest key under a prefix.</summary>
     public static RangeRequest First(ByteString prefix) => new()
     {
         Key = prefix,
@@ -58,7 +59,7 @@ internal sealed class Candidacy(KvService kv, LeaseService leases, WatchService 
         CreateRevision = revision,
     };
 
-    /// <summary>Ends when no key under the prefix is left that was made at or before a revision.</summary>
+    /// <summary>Waits until all keys under the prefix that were created at or before the revision are deleted.</summary>
     public async Task WaitForThoseBeforeAsync(ByteString prefix, long revision, ServerCallContext context)
     {
         RangeRequest last = First(prefix);
@@ -82,7 +83,7 @@ internal sealed class Candidacy(KvService kv, LeaseService leases, WatchService 
         }
     }
 
-    /// <summary>The first key after all that begin with the prefix.</summary>
+    /// <summary>Returns the range end for a prefix: the first key after all that begin with it.</summary>
     public static ByteString End(ByteString prefix)
     {
         byte[] end = prefix.ToByteArray();
@@ -98,7 +99,7 @@ internal sealed class Candidacy(KvService kv, LeaseService leases, WatchService 
         return ByteString.CopyFrom(0);
     }
 
-    // As Go prints a signed number with %x.
+    // Matches Go's %x, which prints a negative number with a minus sign.
     private static string Hex(long value) =>
         value < 0 ? "-" + ((UInt128)(-(Int128)value)).ToString("x", CultureInfo.InvariantCulture)
             : value.ToString("x", CultureInfo.InvariantCulture);

@@ -6,7 +6,8 @@ using Kapell.Etcd.Rpc.Calls;
 
 namespace Kapell.Etcd.Server.Concurrency;
 
-/// <summary>Elections. etcd: api/v3election/election.go, concurrency/election.go</summary>
+/// <summary>The v3election gRPC service: leader election on top of keys and leases.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3election/election.go, client/v3/concurrency/election.go</remarks>
 internal sealed class ElectionService(Candidacy candidacy) : Election.ElectionBase
 {
     private const string NoLeader = "election: no leader";
@@ -35,7 +36,7 @@ internal sealed class ElectionService(Candidacy candidacy) : Election.ElectionBa
         return new ResignResponse { Header = (await ResignAsync(leader, context)).Header };
     });
 
-    /// <summary>The leader's value now, each later one, and that of each later leader.</summary>
+    /// <summary>Streams the current leader's value, each update of it, and the values of later leaders.</summary>
     public override async Task Observe(LeaderRequest request, IServerStreamWriter<LeaderResponse> responseStream, ServerCallContext context)
     {
         ByteString prefix = Candidacy.PrefixOf(request.Name);

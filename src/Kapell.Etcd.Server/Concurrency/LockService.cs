@@ -6,7 +6,8 @@ using Kapell.Etcd.Rpc.Calls;
 
 namespace Kapell.Etcd.Server.Concurrency;
 
-/// <summary>Locks. etcd: api/v3lock/lock.go, concurrency/mutex.go</summary>
+/// <summary>The v3lock gRPC service: distributed locks on top of keys and leases.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3lock/lock.go, client/v3/concurrency/mutex.go</remarks>
 internal sealed class LockService(Candidacy candidacy) : Protocol.Locks.Lock.LockBase
 {
     public override async Task<LockResponse> Lock(LockRequest request, ServerCallContext context)
@@ -62,7 +63,7 @@ internal sealed class LockService(Candidacy candidacy) : Protocol.Locks.Lock.Loc
         }
         catch (Exception e) when (e is RpcException or OperationCanceledException)
         {
-            // A caller that gives up must not block those behind it.
+            // Delete the key of a failed or cancelled call, so that it does not block the waiters behind it.
             await candidate.GiveUpAsync(() => candidacy.DeleteAsync(key, new InnerCall(context, CancellationToken.None)));
             throw;
         }
@@ -78,8 +79,8 @@ internal sealed class LockService(Candidacy candidacy) : Protocol.Locks.Lock.Loc
 }
 
 /// <summary>
-/// When the store refuses a lock or an election, the client gets the text without the code. Upstream returns the error of its own client,
-/// which is not a status of gRPC.
+/// Converts a store error inside a lock or election call to status Unknown with the same text. etcd does the same, because it returns its
+/// internal client's error, which is not a gRPC status.
 /// </summary>
 internal static class InnerRefusal
 {

@@ -3,16 +3,16 @@ using Google.Protobuf;
 namespace Kapell.Etcd.Server.Concurrency;
 
 /// <summary>
-/// Counts the calls of this member that stand for a key of a lock or an election. All calls with the same lease share one key. Only the
-/// last one that gives up removes the key, and new ones wait until it is gone. Else a client that asks again after its time limit would
-/// find the key of its first call, be told that it holds, and then lose it. (In etcd that happens.)
+/// Reference-counts the calls on this member that use a lock or election key; calls with the same lease share one key. Only the last call
+/// to abandon it deletes the key, and new calls wait for that deletion. Otherwise a client that retries after a timeout could acquire the
+/// lock through its first call's key and then lose it, as happens in etcd.
 /// </summary>
 internal sealed class Standing
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<ByteString, Key> _keys = [];
 
-    /// <summary>Before the key is looked for or put.</summary>
+    /// <summary>Registers a call for the key, after any pending deletion. Call before reading or creating the key.</summary>
     public async Task<Candidate> BeginAsync(ByteString name, CancellationToken cancellation)
     {
         while (true)
@@ -87,15 +87,15 @@ internal sealed class Standing
         }
     }
 
-    /// <summary>One call that stands for a key.</summary>
+    /// <summary>One call's reference to a key.</summary>
     internal sealed class Candidate(Standing standing, Key key) : IDisposable
     {
         private bool _over;
 
-        /// <summary>The call is answered: the key is its client's, and no other call takes it away.</summary>
+        /// <summary>Marks the key as held by the client, so that no other call deletes it.</summary>
         public void Won() => standing.Hold(key);
 
-        /// <summary>Removes the key, if nobody else here stands for it.</summary>
+        /// <summary>Releases the reference, and deletes the key unless it is held or another call on this member uses it.</summary>
         public Task GiveUpAsync(Func<Task> remove)
         {
             _over = true;

@@ -7,7 +7,7 @@ using Kapell.Etcd.Server.Services;
 
 namespace Kapell.Etcd.Server.Concurrency;
 
-/// <summary>One watch from within, with the rights of the call it is made for. Ends when it is disposed.</summary>
+/// <summary>An in-process watch with the permissions of the call that it serves. Disposing cancels it.</summary>
 internal sealed class StoreWatch : IAsyncStreamReader<WatchRequest>, IServerStreamWriter<Reply>, IAsyncDisposable
 {
     private const int WaitingMax = 16;
@@ -28,7 +28,7 @@ internal sealed class StoreWatch : IAsyncStreamReader<WatchRequest>, IServerStre
 
     public WriteOptions? WriteOptions { get; set; }
 
-    /// <summary>The next events.</summary>
+    /// <summary>Waits for the next response that has events.</summary>
     /// <exception cref="RpcException">The watch was refused or canceled by the store.</exception>
     public async Task<WatchResponse> NextAsync(CancellationToken cancellation)
     {
@@ -84,7 +84,7 @@ internal sealed class StoreWatch : IAsyncStreamReader<WatchRequest>, IServerStre
         }
         catch (Exception e) when (e is RpcException or OperationCanceledException)
         {
-            // The reader learns why there are no more events.
+            // Pass the error on to NextAsync.
             _responses.Writer.TryComplete(e);
         }
     }

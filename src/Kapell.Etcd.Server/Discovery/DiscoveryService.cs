@@ -13,9 +13,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Discovery;
 
 /// <summary>
-/// Each founder writes itself under the token, and waits until as many have come as the size says. Later ones are refused. Keys:
-/// <c>/_etcd/registry/TOKEN/_config/size</c> and <c>/_etcd/registry/TOKEN/members/ID</c>. etcd: api/v3discovery/discovery.go
+/// Bootstraps through a v3 discovery service: each initial member registers under the token and waits until the configured size is reached.
+/// Later members are refused. Keys: <c>/_etcd/registry/TOKEN/_config/size</c> and <c>/_etcd/registry/TOKEN/members/ID</c>.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/api/v3discovery/discovery.go</remarks>
 internal sealed class DiscoveryService(DiscoverySettings settings, TimeProvider time, ILogger logger)
 {
     private const int BackOffDoublingsMax = 8;
@@ -25,7 +26,7 @@ internal sealed class DiscoveryService(DiscoverySettings settings, TimeProvider 
 
     private string MembersPrefix => $"/_etcd/registry/{settings.Token}/members/";
 
-    /// <summary>The founders, in the order in which they came; this one is among them.</summary>
+    /// <summary>Registers this member and returns all initial members in registration order.</summary>
     /// <exception cref="InvalidDataException">The token has no size, or the cluster is full.</exception>
     public async Task<IReadOnlyList<InitialMember>> JoinAsync(string name, IReadOnlyList<string> peerUrls, CancellationToken cancellation)
     {
@@ -76,7 +77,7 @@ internal sealed class DiscoveryService(DiscoverySettings settings, TimeProvider 
             : throw new InvalidDataException("discovery: size key is bad");
     }
 
-    /// <summary>Those that make sense, the first first.</summary>
+    /// <summary>Reads the well-formed registrations, oldest first.</summary>
     private async Task<IReadOnlyList<KeyValue>> ReadMembersAsync(KV.KVClient client, CallOptions options)
     {
         RangeResponse found = await client.RangeAsync(
@@ -87,7 +88,7 @@ internal sealed class DiscoveryService(DiscoverySettings settings, TimeProvider 
             .OrderBy(static m => m.CreateRevision)];
     }
 
-    // The service may come up later than its clients.
+    // Retries forever with exponential back-off, because the discovery service may start after its clients.
     private async Task<T> RetryAsync<T>(GrpcChannelSet channels, Func<KV.KVClient, CallOptions, Task<T>> call,
         CancellationToken cancellation)
     {
@@ -118,7 +119,7 @@ internal sealed class DiscoveryService(DiscoverySettings settings, TimeProvider 
         }
     }
 
-    /// <summary>One channel an endpoint, one after the other.</summary>
+    /// <summary>One gRPC channel per endpoint, used round-robin.</summary>
     private sealed class GrpcChannelSet : IDisposable
     {
         private readonly GrpcChannel[] _all;

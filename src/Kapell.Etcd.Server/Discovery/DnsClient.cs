@@ -7,10 +7,9 @@ using Kapell.Base;
 namespace Kapell.Etcd.Server.Discovery;
 
 /// <summary>
-/// Asks the machine's name servers (/etc/resolv.conf, or those of its networks) for records of services, which the platform's resolver
-/// cannot. By UDP; by TCP when the answer was cut off.
+/// Queries the system's name servers for SRV records, which .NET's resolver cannot do. Uses UDP, and TCP if the response is truncated.
 /// </summary>
-/// <param name="servers">In the order in which they are asked.</param>
+/// <param name="servers">The name servers, in the order in which they are tried.</param>
 internal sealed class DnsClient(IReadOnlyList<IPEndPoint> servers, Prng prng, TimeProvider time)
 {
     private const int Port = 53;
@@ -24,7 +23,7 @@ internal sealed class DnsClient(IReadOnlyList<IPEndPoint> servers, Prng prng, Ti
         return new DnsClient(File.Exists(path) ? ServersOf(File.ReadAllLines(path)) : ServersOfNetworks(), prng, time);
     }
 
-    /// <summary>The <c>nameserver</c> lines; without any, this machine. An address may end in a port after <c>#</c>.</summary>
+    /// <summary>Parses the <c>nameserver</c> lines of resolv.conf; without any, returns the loopback address.</summary>
     public static IReadOnlyList<IPEndPoint> ServersOf(IEnumerable<string> lines)
     {
         List<IPEndPoint> found = [];
@@ -39,13 +38,13 @@ internal sealed class DnsClient(IReadOnlyList<IPEndPoint> servers, Prng prng, Ti
         return found.Count > 0 ? found : [new IPEndPoint(IPAddress.Loopback, Port)];
     }
 
-    // Windows has no such file.
+    // Windows has no /etc/resolv.conf, so ask the network interfaces.
     private static List<IPEndPoint> ServersOfNetworks() =>
         [.. NetworkInterface.GetAllNetworkInterfaces().Where(static n => n.OperationalStatus == OperationalStatus.Up)
             .SelectMany(static n => n.GetIPProperties().DnsAddresses).Distinct().Select(static a => new IPEndPoint(a, Port))];
 
-    /// <summary>In no order.</summary>
-    /// <exception cref="IOException">No server answered, or there is no such name.</exception>
+    /// <summary>Looks up the SRV records of a name, in no particular order.</summary>
+    /// <exception cref="IOException">No server answered, or the name does not exist.</exception>
     public async Task<IReadOnlyList<SrvRecord>> SrvAsync(string name, CancellationToken cancellation)
     {
         byte[] question = DnsMessage.Question((ushort)prng.NextBelow(ushort.MaxValue), name);

@@ -3,11 +3,11 @@ using System.Text;
 
 namespace Kapell.Etcd.Server.Discovery;
 
-/// <summary>One record of a service. RFC 2782</summary>
-/// <param name="Target">Without the last dot.</param>
+/// <summary>A DNS SRV record (RFC 2782).</summary>
+/// <param name="Target">The host name, without the trailing dot.</param>
 internal readonly record struct SrvRecord(int Priority, int Weight, int Port, string Target);
 
-/// <summary>Questions and answers of DNS, as far as SRV needs. RFC 1035</summary>
+/// <summary>Encodes SRV queries and parses their responses (RFC 1035).</summary>
 internal static class DnsMessage
 {
     private const int HeaderBytes = 12;
@@ -17,7 +17,7 @@ internal static class DnsMessage
     private const ushort ClassInternet = 1;
     private const int JumpsMax = 32;
 
-    /// <exception cref="FormatException">It is not a name of DNS.</exception>
+    /// <exception cref="FormatException">The name is not a valid domain name.</exception>
     public static byte[] Question(ushort id, string name)
     {
         List<byte> message = [(byte)(id >> 8), (byte)id, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0]; // Recursion is desired; one question.
@@ -39,17 +39,17 @@ internal static class DnsMessage
             : throw new FormatException($"\"{name}\" is no domain name");
     }
 
-    /// <summary>Whether the server cut the answer off: ask again by TCP.</summary>
+    /// <summary>True if the response has the TC flag, so the query must be repeated over TCP.</summary>
     public static bool IsTruncated(ReadOnlySpan<byte> message) => message.Length >= HeaderBytes && (message[2] & 2) != 0;
 
-    /// <summary>Whether it is the answer to this question and not somebody else's.</summary>
+    /// <summary>True if the message is a response with this query's ID and question.</summary>
     public static bool Answers(ReadOnlySpan<byte> message, ReadOnlySpan<byte> question) =>
         message.Length >= question.Length && message[..2].SequenceEqual(question[..2]) && (message[2] & 0x80) != 0
         && message[HeaderBytes..question.Length].SequenceEqual(question[HeaderBytes..]);
 
-    /// <exception cref="FormatException">The message is broken.</exception>
-    /// <exception cref="NoSuchNameException">There is no such name.</exception>
-    /// <exception cref="FormatException">The server refuses, or what it says is no answer: another may know.</exception>
+    /// <summary>Parses the SRV records of a response.</summary>
+    /// <exception cref="FormatException">The message is malformed, or the server reported an error; another server may succeed.</exception>
+    /// <exception cref="NoSuchNameException">The name does not exist.</exception>
     public static IReadOnlyList<SrvRecord> ReadSrv(ReadOnlySpan<byte> message, string name)
     {
         int code = message[3] & 15;
@@ -128,5 +128,5 @@ internal static class DnsMessage
     }
 }
 
-/// <summary>A name server that should know says that there is no such name.</summary>
+/// <summary>The name server answered NXDOMAIN: the name does not exist.</summary>
 internal sealed class NoSuchNameException(string name) : IOException($"lookup {name}: no such host");

@@ -8,19 +8,18 @@ using Kapell.Etcd.Server.Flags;
 
 namespace Kapell.Etcd.Server.Discovery;
 
-/// <summary>
-/// Finds the members of a cluster in DNS (--discovery-srv). etcd: client/pkg/srv/srv.go, embed/config.go GetDNSClusterNames
-/// </summary>
+/// <summary>Finds the members of a cluster in DNS (--discovery-srv).</summary>
+/// <remarks>etcd: client/pkg/srv/srv.go, server/embed/config.go GetDNSClusterNames</remarks>
 internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
 {
     private static readonly TimeSpan DialTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The founders, from <c>_etcd-server-ssl._tcp</c> and <c>_etcd-server._tcp</c>: the one whose address is this member's own has its
-    /// name, the others are numbered.
+    /// Looks up the initial members in <c>_etcd-server-ssl._tcp</c> and <c>_etcd-server._tcp</c>. The record with this member's address
+    /// gets its name; the others are numbered.
     /// </summary>
-    /// <exception cref="IOException">Neither has records.</exception>
-    /// <exception cref="FlagException">This member is there with the other scheme.</exception>
+    /// <exception cref="IOException">Neither name has records.</exception>
+    /// <exception cref="FlagException">This member's record implies another scheme than its peer URL.</exception>
     public async Task<IReadOnlyList<InitialMember>> FoundersAsync(
         string domain, string service, string ownName, IReadOnlyList<string> ownUrls, CancellationToken cancellation)
     {
@@ -57,10 +56,10 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
     }
 
     /// <summary>The client addresses, from <c>_etcd-client-ssl._tcp</c> and <c>_etcd-client._tcp</c>.</summary>
-    /// <param name="domain">Of the records.</param>
+    /// <param name="domain">The DNS domain of the records.</param>
     /// <param name="service">Appended to the names of the records after a dash; empty for nothing.</param>
-    /// <param name="insecure">Otherwise only addresses that show a certificate for the domain.</param>
-    /// <param name="authorityFile">The authority that must have signed it; empty: those that the machine trusts.</param>
+    /// <param name="insecure">True to accept all addresses; false to require a TLS certificate for the domain.</param>
+    /// <param name="authorityFile">The CA that must have signed that certificate; empty for the system's trust store.</param>
     /// <param name="cancellation">Ends the search.</param>
     /// <exception cref="IOException">No address is left.</exception>
     public async Task<IReadOnlyList<ServiceAddress>> ClientsAsync(
@@ -128,7 +127,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
         }
         catch (SocketException)
         {
-            // A name that leads nowhere is not this member's.
+            // A target that does not resolve cannot be this member.
             return null;
         }
 
@@ -168,7 +167,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
     }
 }
 
-/// <summary>Where clients are served.</summary>
+/// <summary>A client endpoint found by SRV discovery.</summary>
 internal sealed record ServiceAddress(string Scheme, Remote Remote)
 {
     public override string ToString() => $"{Scheme}://{Remote}";

@@ -3,7 +3,7 @@ using Kapell.Etcd.Files.Backups;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Where backups are kept, and for how long. Not flags of etcd.</summary>
+/// <summary>The flags for the backup directory, interval and retention. etcd does not have them.</summary>
 internal sealed class BackupFlags
 {
     private readonly FlagValue<string> _backupDir;
@@ -20,9 +20,9 @@ internal sealed class BackupFlags
             "How far back a point in time can be restored; older backups are deleted.");
     }
 
-    /// <summary>Null when no backups are kept.</summary>
-    /// <param name="dataDirectory">Of the member.</param>
-    /// <exception cref="FlagException">They would help nobody, or never be made.</exception>
+    /// <summary>Returns the backup settings; null if backups are disabled.</summary>
+    /// <param name="dataDirectory">The member's data directory.</param>
+    /// <exception cref="FlagException">The backup directory is inside the data directory, or a duration is out of range.</exception>
     public BackupSettings? Settings(string dataDirectory)
     {
         if (_backupDir.Value.Length == 0)

@@ -3,10 +3,10 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>How much of the past a member keeps by itself.</summary>
+/// <summary>The flags for automatic compaction of the key history.</summary>
 internal sealed class CompactionFlags
 {
-    private const long HoursMax = 2_562_047; // Go's longest.
+    private const long HoursMax = 2_562_047; // The maximum of Go's time.Duration.
     private readonly FlagValue<string> _compactionMode;
     private readonly FlagValue<string> _compactionRetention;
 
@@ -18,8 +18,10 @@ internal sealed class CompactionFlags
             "Auto compaction retention length. 0 means disable auto compaction.");
     }
 
-    /// <summary>One of the two is zero, or both when nothing is compacted.</summary>
-    /// <exception cref="FlagException">The mode or the length is wrong.</exception>
+    /// <summary>
+    /// Returns the retention as a period or as a revision count. The unused one is zero; both are zero if auto-compaction is off.
+    /// </summary>
+    /// <exception cref="FlagException">The mode or the retention is invalid.</exception>
     public (TimeSpan Period, long Revisions) Settings()
     {
         string retention = _compactionRetention.Value;
@@ -29,7 +31,8 @@ internal sealed class CompactionFlags
             case "revision":
                 return isNumber ? (default, number) : throw new FlagException($"invalid --auto-compaction-retention \"{retention}\"");
             case "periodic":
-                // etcd: embed/config.go: a bare number is hours.
+                // A bare number means hours.
+                // etcd: server/embed/config.go
                 return isNumber ? (TimeSpan.FromHours(Math.Min(number, HoursMax)), 0) : (ParseDuration(retention), 0);
             case "":
                 throw new FlagException("undefined auto-compaction-mode");

@@ -3,7 +3,8 @@ using Kapell.Etcd.Proxy.Forwarding;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>The flags by which founders find each other. etcd: etcdmain/config.go</summary>
+/// <summary>The flags for discovering the initial members.</summary>
+/// <remarks>etcd: server/etcdmain/config.go</remarks>
 internal sealed class DiscoveryFlags
 {
     private readonly FlagValue<string> _domain;
@@ -43,9 +44,9 @@ internal sealed class DiscoveryFlags
 
     public string ServiceName => _service.Value;
 
-    /// <summary>Whether the founders are to be found somewhere.</summary>
-    /// <param name="named">They are named, too.</param>
-    /// <exception cref="FlagException">There are two ways to them.</exception>
+    /// <summary>True if the initial members must be discovered.</summary>
+    /// <param name="named">True if --initial-cluster is set.</param>
+    /// <exception cref="FlagException">Several bootstrap methods are set, or the discovery flags are incomplete.</exception>
     public bool IsWanted(bool named)
     {
         bool service = _endpoints.Value.Count > 0 || _token.Value.Length > 0;

@@ -2,7 +2,10 @@ using Kapell.Etcd.Proxy.Forwarding;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Another cluster in which the founders of this one find each other (--discovery-endpoints, --discovery-token).</summary>
+/// <summary>
+/// The connection to the v3 discovery service, another cluster in which the initial members register (--discovery-endpoints,
+/// --discovery-token).
+/// </summary>
 internal sealed record DiscoverySettings
 {
     public required IReadOnlyList<string> Endpoints { get; init; }
@@ -11,7 +14,7 @@ internal sealed record DiscoverySettings
 
     public required UpstreamTls Tls { get; init; }
 
-    /// <summary>Without TLS, where an endpoint does not say which.</summary>
+    /// <summary>True to connect without TLS to endpoints that have no scheme.</summary>
     public required bool Plain { get; init; }
 
     public required string User { get; init; }

@@ -6,10 +6,10 @@ using YamlDotNet.RepresentationModel;
 namespace Kapell.Etcd.Server.Flags;
 
 /// <summary>
-/// Settings from a YAML or JSON file, under the names of the flags. Those of TLS, sockets and discovery have sections of their own. Types
-/// count: a text is not a number, and a number is not a text. With a file, flags and variables are ignored. etcd: embed/config.go
-/// ConfigFromFile
+/// Reads --config-file: YAML or JSON with the flags' names as keys, and sections for TLS, sockets and discovery. Types are strict, so
+/// strings and numbers are not interchangeable. With a file, flags and environment variables are ignored.
 /// </summary>
+/// <remarks>etcd: server/embed/config.go ConfigFromFile</remarks>
 internal static class EtcdConfigFile
 {
     private const long BytesMax = 1 << 20;
@@ -62,18 +62,17 @@ internal static class EtcdConfigFile
         ["discovery-config/client/auth/password"] = "discovery-password",
     };
 
-    // For clients there is nothing to skip, here and with etcd: the address that one calls from is
-    // compared with its certificate for peers alone.
+    // Accepted without effect, as in etcd: only peer certificates are checked against the caller's address.
     private const string WithoutEffect = "client-transport-security/skip-client-san-verification";
 
-    // The other lists are one text with commas.
+    // The list flags that are YAML sequences; all other lists are comma-separated strings.
     private static readonly HashSet<string> Sequences = new(StringComparer.Ordinal)
     {
         "log-outputs", "cipher-suites", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "client-cert-allowed-cn",
         "client-cert-allowed-hostname", "discovery-endpoints",
     };
 
-    // Durations of flags that etcd does not have may be written as on the command line.
+    // Kapell's own duration settings, which also accept strings such as "1h" instead of nanoseconds.
     private static readonly HashSet<string> OwnDurations = new(StringComparer.Ordinal) { "backup-interval", "backup-retention",
         "auto-promote-after", "replace-voter-after" };
 
@@ -108,7 +107,7 @@ internal static class EtcdConfigFile
         }
         catch (Exception e) when (e is InvalidOperationException or ArgumentException)
         {
-            // The library throws this for some invalid YAML; its message does not say so.
+            // YamlDotNet throws these for some invalid YAML, with an unhelpful message.
             throw new FlagException($"error loading the configuration file {path}: it is not valid YAML");
         }
     }
@@ -143,7 +142,7 @@ internal static class EtcdConfigFile
             string flag = Renamed.GetValueOrDefault(setting, setting);
             if (!known.Contains(flag) || flag is "config-file" or "version")
             {
-                // etcd: unknown fields of the file are an error only in strict mode, which it does not use. A typo should not be silent.
+                // etcd ignores unknown fields. Kapell refuses them, so that a typo is noticed.
                 throw new FlagException($"the configuration file has the unknown setting \"{setting}\"");
             }
 
@@ -154,7 +153,7 @@ internal static class EtcdConfigFile
         }
     }
 
-    /// <summary>As on the command line; null: as if it were not there.</summary>
+    /// <summary>Converts a YAML value to the flag's command-line text; null to leave the flag unset.</summary>
     private static string? TextOf(string setting, string flag, FlagKind kind, YamlNode value)
     {
         YamlScalar? scalar = value is YamlScalarNode node ? YamlScalar.Of(node) : null;

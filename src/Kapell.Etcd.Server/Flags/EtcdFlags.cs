@@ -8,7 +8,9 @@ using Kapell.Etcd.Server.Logging;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Reads the flags, in upstream's groups; what upstream knows and we do not is in <see cref="EtcdUnusedFlags"/>.</summary>
+/// <summary>
+/// Defines and validates the flags of <c>etcd</c>, grouped as in etcd's help. Flags without an effect are in <see cref="EtcdUnusedFlags"/>.
+/// </summary>
 internal sealed class EtcdFlags
 {
     private const int HeartbeatDefault = 100;
@@ -211,20 +213,20 @@ internal sealed class EtcdFlags
 
     private string DataDirectory => _dataDir.Value.Length > 0 ? _dataDir.Value : _name.Value + ".etcd";
 
-    /// <summary>
-    /// All flags of the command line are known and have valid values. Later errors lie in their combination, in a file or in a variable.
-    /// </summary>
+    /// <summary>True once the command line has been parsed. Later errors come from a combination of flags, a file or a variable.</summary>
     public bool LineIsRead { get; private set; }
 
     public string Help() => _flags.Help();
 
-    /// <exception cref="FlagException">A flag of the log is wrong.</exception>
+    /// <exception cref="FlagException">A logging flag is invalid.</exception>
     public LogSettings Logs() => _logs.Settings();
 
-    /// <summary>Reads the command line, and what it leaves to a file or to the environment.</summary>
+    /// <summary>Parses the command line, then the configuration file or the environment variables.</summary>
     /// <param name="args">The command line.</param>
-    /// <param name="environment">The value of a variable.</param>
-    /// <param name="variables">The names of all that are set; null: flags pass over them in silence, as beside other components.</param>
+    /// <param name="environment">Looks up an environment variable.</param>
+    /// <param name="variables">
+    /// The names of all variables that are set; null skips the checks for unknown and shadowed ones, as when running with other components.
+    /// </param>
     /// <exception cref="FlagException">A flag is wrong or not supported; the message says which and why.</exception>
     public void Parse(IReadOnlyList<string> args, Func<string, string?> environment, IEnumerable<string>? variables = null)
     {
@@ -250,7 +252,7 @@ internal sealed class EtcdFlags
         _notices = EtcdVariables.Read(_flags, environment, variables);
     }
 
-    // etcd: with a file, nothing else counts: what flags and variables set is put back.
+    // A configuration file overrides all flags and variables, as in etcd, so reset them.
     private void ReadFile(string path)
     {
         _flags.Reset();
@@ -337,7 +339,7 @@ internal sealed class EtcdFlags
         };
     }
 
-    // etcd: embed/config.go Validate
+    // etcd: server/embed/config.go Validate
     private void CheckNumbers()
     {
         string? wrong = _heartbeat.Value == 0 ? $"--heartbeat-interval must be >0 (set to {_heartbeat.Value}ms)"
@@ -353,7 +355,7 @@ internal sealed class EtcdFlags
         }
     }
 
-    // More is as good as this.
+    // Clamps to int.MaxValue; larger values behave the same.
     private static int Bounded(FlagValue<ulong> flag) => (int)Math.Min(flag.Value, int.MaxValue);
 
     private TimeSpan WatchProgressInterval()
@@ -362,7 +364,7 @@ internal sealed class EtcdFlags
         return asked > TimeSpan.Zero ? asked : ProgressDefault;
     }
 
-    // The older name counts where it was used, whatever it says.
+    // If the old experimental- flag was given, its value wins, even if it is the default.
     private TimeSpan Renamed(string name, FlagValue<TimeSpan> flag, FlagValue<TimeSpan> old)
     {
         bool isOld = _flags.WasNamed(Experimental + name);
@@ -371,7 +373,7 @@ internal sealed class EtcdFlags
             : throw new FlagException($"--{(isOld ? Experimental : "")}{name} must not be negative (set to {GoDuration.Format(asked)})");
     }
 
-    // etcd: embed/etcd.go configureClientListeners
+    // etcd: server/embed/etcd.go configureClientListeners
     private void CheckShared()
     {
         HashSet<string> both = [.. _listenClient.Value];
@@ -407,7 +409,7 @@ internal sealed class EtcdFlags
                 bool bare = listens && ListenAddress.Parse(url).IsTls && !_tls.ServesClients;
                 if (bare && name is ("listen-client-urls" or "listen-metrics-urls"))
                 {
-                    // etcd: embed/etcd.go ErrMissingClientTLSInfoForMetricsURL
+                    // etcd: server/embed/etcd.go ErrMissingClientTLSInfoForMetricsURL
                     throw new FlagException(
                         name == "listen-client-urls"
                             ? $"TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
@@ -424,7 +426,7 @@ internal sealed class EtcdFlags
             : _compare.Value ? ComparisonIntervalDefault : TimeSpan.Zero;
     }
 
-    // etcd: etcdmain/config.go parseWarningUnaryRequestDuration
+    // etcd: server/etcdmain/config.go parseWarningUnaryRequestDuration
     private TimeSpan SlowCallAfter() =>
         _slowCall.Value != TimeSpan.Zero && _oldSlowCall.Value != TimeSpan.Zero
             ? throw new FlagException(
@@ -450,7 +452,7 @@ internal sealed class EtcdFlags
         return gates;
     }
 
-    // etcd: embed/config.go Validate, SetFeatureGatesFromExperimentalFlags
+    // etcd: server/embed/config.go Validate, SetFeatureGatesFromExperimentalFlags
     private void RefuseTwice()
     {
         foreach ((string flag, string gate) in FeatureGates.OlderFlags)

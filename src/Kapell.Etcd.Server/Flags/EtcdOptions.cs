@@ -18,7 +18,7 @@ internal sealed record EtcdOptions
 
     public required string DataDirectory { get; init; }
 
-    /// <summary>For the log: flags that were set and have no effect.</summary>
+    /// <summary>Warnings to log at startup, mostly about flags that have no effect.</summary>
     public IReadOnlyList<string> Notices { get; init; } = [];
 
     public required IReadOnlyList<string> ListenClientUrls { get; init; }
@@ -29,7 +29,7 @@ internal sealed record EtcdOptions
 
     public required IReadOnlyList<string> ListenMetricsUrls { get; init; }
 
-    /// <summary>Addresses for HTTP without gRPC; without any, the client addresses serve both.</summary>
+    /// <summary>The URLs for HTTP without gRPC; if empty, the client URLs serve both.</summary>
     public IReadOnlyList<string> ListenClientHttpUrls { get; init; } = [];
 
     public required string ClusterToken { get; init; }
@@ -39,13 +39,13 @@ internal sealed record EtcdOptions
     /// <summary>Each member's name with one of its peer addresses; a name may come several times.</summary>
     public required IReadOnlyList<InitialMember> InitialCluster { get; init; }
 
-    /// <summary>Join a cluster that runs, instead of founding one with the members of <see cref="InitialCluster"/>.</summary>
+    /// <summary>True to join a running cluster instead of bootstrapping one from <see cref="InitialCluster"/>.</summary>
     public required bool JoinsExisting { get; init; }
 
-    /// <summary>Where the founders find each other; null: they are named, or in <see cref="DiscoveryDomain"/>.</summary>
+    /// <summary>The v3 discovery service; null if the initial members are listed or come from <see cref="DiscoveryDomain"/>.</summary>
     public DiscoverySettings? Discovery { get; init; }
 
-    /// <summary>Of DNS; empty for none.</summary>
+    /// <summary>The DNS domain for SRV discovery; empty for none.</summary>
     public string DiscoveryDomain { get; init; } = "";
 
     public string DiscoveryServiceName { get; init; } = "";
@@ -58,28 +58,30 @@ internal sealed record EtcdOptions
 
     public required EtcdLimits Limits { get; init; }
 
-    /// <summary>The member makes its own certificates where no files are named.</summary>
+    /// <summary>True to generate a self-signed certificate for the client port when no files are configured.</summary>
     public bool AutoTls { get; init; }
 
     public bool PeerAutoTls { get; init; }
 
-    /// <summary>Other members are called from an address at which this one is advertised.</summary>
+    /// <summary>
+    /// True to use an advertised peer address as the source address of connections to other members (SetMemberLocalAddr).
+    /// </summary>
     public bool CallsFromAdvertised { get; init; }
 
     public int SelfSignedYears { get; init; } = 1;
 
-    /// <summary>Null: in the data directory.</summary>
+    /// <summary>The WAL directory; null to keep the log in the data directory.</summary>
     public string? WalDirectory { get; init; }
 
-    /// <summary>Of one HTTP/2 connection.</summary>
+    /// <summary>The maximum number of concurrent streams per HTTP/2 connection.</summary>
     public int ConcurrentStreamsMax { get; init; } = int.MaxValue;
 
-    /// <summary>Null: a client that says nothing is never asked whether it is there.</summary>
+    /// <summary>The policy for keepalive pings to idle clients; null disables them.</summary>
     public KeepAlivePolicy? KeepAlive { get; init; }
 
     public MembershipSettings Membership { get; init; } = new();
 
-    /// <summary>Nothing is ever flushed to the disk.</summary>
+    /// <summary>True to skip every fsync (--unsafe-no-fsync).</summary>
     public bool UnsafeNoFsync { get; init; }
 
     public required ulong SnapshotCount { get; init; }
@@ -91,53 +93,54 @@ internal sealed record EtcdOptions
 
     public required int ElectionMilliseconds { get; init; }
 
-    /// <summary>Periodic, or revisions to keep; zero for none.</summary>
+    /// <summary>The history that periodic auto-compaction keeps; zero in revision mode or when it is off.</summary>
     public TimeSpan CompactionPeriod { get; init; }
 
     public long CompactionRevisions { get; init; }
 
-    /// <summary>Become the only member of the cluster.</summary>
+    /// <summary>True to restart as the only member of the cluster (--force-new-cluster).</summary>
     public bool ForceNewCluster { get; init; }
 
-    /// <summary>The leader tells the others how much time is left of leases.</summary>
+    /// <summary>True if the leader replicates the remaining TTL of leases, so that a leader change does not reset it.</summary>
     public bool LeaseCheckpoints { get; init; }
 
-    /// <summary>Null: no backups.</summary>
+    /// <summary>The backup settings; null disables backups.</summary>
     public BackupSettings? Backups { get; init; }
 
-    /// <summary>Between the beginnings of two rounds that compare the members' content; zero for none.</summary>
+    /// <summary>The time between the starts of two corruption check rounds; zero disables the check.</summary>
     public TimeSpan ComparisonInterval { get; init; }
 
-    /// <summary>A call that takes longer is named in the log. etcd: embed/config.go DefaultWarningUnaryRequestDuration</summary>
+    /// <summary>The duration above which a unary call is logged as slow.</summary>
+    /// <remarks>etcd: server/embed/config.go DefaultWarningUnaryRequestDuration</remarks>
     public TimeSpan SlowCallAfter { get; init; } = SlowCallDefault;
 
-    /// <summary>Batches that take longer to apply are named in the log.</summary>
+    /// <summary>The duration above which applying a batch of entries is logged as slow.</summary>
     public TimeSpan SlowApplyAfter { get; init; } = ReplicaSettings.SlowApplyDefault;
 
-    /// <summary>Null: no spans.</summary>
+    /// <summary>The tracing settings; null disables tracing.</summary>
     public TracingOptions? Tracing { get; init; }
 
-    /// <summary>Another process may listen where this one does, if it wants that too.</summary>
+    /// <summary>True to set SO_REUSEPORT on listeners, so that another process with that option can share the ports.</summary>
     public bool ReusesPorts { get; init; }
 
     public IReadOnlyList<FeatureGate> Features { get; init; } = FeatureGates.Parse("").All;
 
-    /// <summary>How long calls take is shown for each method.</summary>
+    /// <summary>True to export call duration histograms by method (--metrics=extensive).</summary>
     public bool MeasuresCalls { get; init; }
 
-    /// <summary>Compare with the others before clients are served.</summary>
+    /// <summary>True to compare the content with the other members' before serving clients.</summary>
     public bool InitialCorruptCheck { get; init; }
 
     public required ServerTls Tls { get; init; }
 
     public required AuthSettings Auth { get; init; }
 
-    /// <summary>JSON over HTTP under /v3.</summary>
+    /// <summary>True to serve the JSON gateway under /v3.</summary>
     public required bool EnableGateway { get; init; }
 
-    /// <summary>Origins of web pages that may ask; none or "*": all.</summary>
+    /// <summary>The allowed CORS origins; empty or "*" allows all.</summary>
     public required IReadOnlyList<string> Cors { get; init; }
 
-    /// <summary>Names of this host in requests without TLS; none or "*": all.</summary>
+    /// <summary>The Host header values allowed in requests without TLS; empty or "*" allows all.</summary>
     public required IReadOnlyList<string> HostWhitelist { get; init; }
 }

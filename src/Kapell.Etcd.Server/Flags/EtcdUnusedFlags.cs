@@ -3,8 +3,8 @@ using Kapell.Base;
 namespace Kapell.Etcd.Server.Flags;
 
 /// <summary>
-/// Flags of upstream's versions 3.4 to 3.6 that change nothing here: taken with the reason in the help, or, where somebody would count on
-/// an effect that is not there, refused with the reason.
+/// The flags of etcd 3.4 to 3.6 that have no effect in Kapell. They are accepted with the reason in the help, or refused if an operator
+/// would rely on the missing effect.
 /// </summary>
 internal sealed class EtcdUnusedFlags(FlagSet flags)
 {
@@ -16,7 +16,8 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     private readonly List<(string Name, string Reason)> _taken = [];
     private readonly List<Func<string?>> _checks = [];
 
-    /// <summary>Notices for flags that are set without effect. Some have upstream's words. etcd: etcdmain/config.go, bootstrap.go</summary>
+    /// <summary>The startup warnings for flags that are set but have no effect. Some match etcd's wording.</summary>
+    /// <remarks>etcd: server/etcdmain/config.go, server/etcdserver/bootstrap.go</remarks>
     public IEnumerable<string> Notices => _taken.Where(flag => flags.WasSet(flag.Name)).Select(static flag => flag.Name switch
     {
         "max-snapshots" or "max-wals" =>
@@ -108,7 +109,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
         Unused("experimental-txn-mode-write-with-shared-buffer", true, NoDatabase);
     }
 
-    /// <exception cref="FlagException">One that would have had an effect was set, or one to what it cannot be.</exception>
+    /// <exception cref="FlagException">A refused flag is set, or an ignored flag has an invalid value.</exception>
     public void Check()
     {
         if (_checks.Select(static check => check()).FirstOrDefault(static wrong => wrong is not null) is { } reason)
@@ -133,7 +134,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     private void Unused(string name, string value, string reason) => flags.String(name, value, Taken(name, reason));
 
-    /// <summary>One of a few words, the first when it is not set.</summary>
+    /// <summary>Defines an ignored flag with fixed choices, of which the first is the default.</summary>
     private void Unused(string name, string[] choices, string reason) => flags.Choice(name, choices[0], choices, Taken(name, reason));
 
     private void Unused(string name, bool value, string reason) => flags.Bool(name, value, Taken(name, reason));
@@ -142,7 +143,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     private void Unused(string name, ulong value, string reason) => flags.Unsigned(name, value, Taken(name, reason));
 
-    // etcd: embed/config.go Validate
+    // etcd: server/embed/config.go Validate
     private void CheckTime(string name, TimeSpan value, bool zero, string reason)
     {
         FlagValue<TimeSpan> time = flags.Duration(name, value, Taken(name, reason));

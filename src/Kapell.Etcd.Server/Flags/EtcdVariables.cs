@@ -2,21 +2,22 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Flags in the environment: <c>ETCD_DATA_DIR</c> is <c>--data-dir</c>.</summary>
+/// <summary>Reads flags from environment variables: <c>ETCD_DATA_DIR</c> sets <c>--data-dir</c>.</summary>
 internal static class EtcdVariables
 {
     private const string Prefix = "ETCD_";
     private const string VersionVariable = "ETCD_VERSION";
-    private const string ArchitectureVariable = "ETCD_UNSUPPORTED_ARCH"; // etcd: checkSupportArch takes it away before flags are read.
+    private const string ArchitectureVariable = "ETCD_UNSUPPORTED_ARCH"; // etcd unsets it before it reads flags.
 
     public static string VariableOf(string flag) => Prefix + flag.ToUpperInvariant().Replace('-', '_');
 
-    /// <summary>Sets the flags that the command line does not name. etcd: pkg/flags/flag.go SetFlagsFromEnv, verifyEnv</summary>
-    /// <param name="flags">After the command line was read.</param>
-    /// <param name="environment">The value of a variable.</param>
-    /// <param name="variables">The names of all that are set; null: flags pass over them in silence.</param>
-    /// <returns>What there is to say about other variables.</returns>
-    /// <exception cref="FlagException">A value is wrong, or a flag says it too.</exception>
+    /// <summary>Sets the flags that the command line does not name.</summary>
+    /// <remarks>etcd: pkg/flags/flag.go SetFlagsFromEnv, verifyEnv</remarks>
+    /// <param name="flags">The flags, after the command line was parsed.</param>
+    /// <param name="environment">Looks up an environment variable.</param>
+    /// <param name="variables">The names of all variables that are set; null skips the checks for unknown and shadowed ones.</param>
+    /// <returns>Warnings about ETCD_ variables that were ignored.</returns>
+    /// <exception cref="FlagException">A value is invalid, or a variable is shadowed by its flag.</exception>
     public static IReadOnlyList<string> Read(FlagSet flags, Func<string, string?> environment, IEnumerable<string>? variables)
     {
         List<string> notices = [];

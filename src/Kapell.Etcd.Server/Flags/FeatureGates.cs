@@ -2,10 +2,11 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>One of upstream's features that are not settled yet, and whether it is on.</summary>
+/// <summary>An etcd feature gate: its name, its stage (ALPHA or BETA) and whether it is enabled.</summary>
 public sealed record FeatureGate(string Name, string Stage, bool IsOn);
 
-/// <summary>The value of <c>--feature-gates</c>: name=true|false pairs. etcd: pkg/featuregate, server/features/etcd_features.go</summary>
+/// <summary>The value of <c>--feature-gates</c>: name=true|false pairs.</summary>
+/// <remarks>etcd: pkg/featuregate, server/features/etcd_features.go</remarks>
 internal sealed class FeatureGates
 {
     private const string Alpha = "ALPHA";
@@ -21,10 +22,11 @@ internal sealed class FeatureGates
 
     private FeatureGates(IReadOnlyList<FeatureGate> all) => All = all;
 
-    /// <summary>In rising order of their names.</summary>
+    /// <summary>All feature gates, sorted by name.</summary>
     public IReadOnlyList<FeatureGate> All { get; private init; }
 
-    /// <summary>The flags of before that say the same of one. etcd: server/features/etcd_features.go ExperimentalFlagToFeatureMap</summary>
+    /// <summary>The deprecated experimental flags and the gate that replaces each.</summary>
+    /// <remarks>etcd: server/features/etcd_features.go ExperimentalFlagToFeatureMap</remarks>
     public static IReadOnlyList<(string Flag, string Gate)> OlderFlags { get; } =
     [
         ("experimental-stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag"),
@@ -40,7 +42,7 @@ internal sealed class FeatureGates
 
     public bool this[string name] => All.Single(g => g.Name == name).IsOn;
 
-    /// <summary>The value that a list of pairs gives to one name; null without one.</summary>
+    /// <summary>Returns the last value that a --feature-gates string gives to a gate; null if it does not name the gate.</summary>
     public static string? Said(string value, string name) =>
         value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries).Select(static pair => pair.Split('=', 2))
             .LastOrDefault(parts => parts.Length == 2 && parts[0] == name)?[1];
@@ -67,7 +69,7 @@ internal sealed class FeatureGates
                     $"invalid value of {parts[0]}: {parts[1]}, err: strconv.ParseBool: parsing \"{parts[1]}\": invalid syntax");
         }
 
-        // A value for one gate counts before a value for its whole stage.
+        // A gate's own value overrides AllAlpha and AllBeta.
         bool IsOn(FeatureGate gate) => said.TryGetValue(gate.Name, out bool own) ? own
             : said.TryGetValue(gate.Stage == Alpha ? "AllAlpha" : "AllBeta", out bool all) ? all
             : gate.IsOn;
@@ -77,6 +79,6 @@ internal sealed class FeatureGates
             : gates;
     }
 
-    /// <summary>The older flags of the same features count as well.</summary>
+    /// <summary>Returns a copy with the gate also enabled if its older flag is set.</summary>
     public FeatureGates With(string name, bool isOn) => new([.. All.Select(g => g.Name == name ? g with { IsOn = g.IsOn || isOn } : g)]);
 }

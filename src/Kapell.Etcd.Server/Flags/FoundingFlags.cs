@@ -4,7 +4,7 @@ using Kapell.Etcd.Rpc;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>The members that found a cluster, or the cluster that this member joins.</summary>
+/// <summary>The --initial-* flags, for bootstrapping a cluster or joining one.</summary>
 internal sealed class FoundingFlags
 {
     public static readonly string[] DefaultPeer = ["http://localhost:2380"];
@@ -33,9 +33,10 @@ internal sealed class FoundingFlags
 
     public string Token => _token.Value;
 
-    /// <summary>Without --initial-cluster a member is alone, under its advertised peer addresses. etcd: embed/config.go</summary>
-    /// <param name="name">Of this member.</param>
-    /// <exception cref="FlagException">This member is not in it, or two have one address.</exception>
+    /// <summary>Parses --initial-cluster. Without it the member is alone, with its advertised peer URLs.</summary>
+    /// <remarks>etcd: server/embed/config.go</remarks>
+    /// <param name="name">This member's name.</param>
+    /// <exception cref="FlagException">The list is malformed or does not match this member, or two members share a URL.</exception>
     public IReadOnlyList<InitialMember> Members(string name)
     {
         if (_initialCluster.Value.Length == 0)
@@ -71,7 +72,7 @@ internal sealed class FoundingFlags
                     + $"{shared.Key}");
         }
 
-        // etcd: config.go advertiseMatchesCluster
+        // etcd: server/config/config.go advertiseMatchesCluster
         return own.SetEquals(_advertisePeer.Value)
             ? members
             : throw new FlagException(

@@ -3,9 +3,8 @@ using Kapell.Etcd.Rpc.Http2;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>
-/// When a port asks silent clients whether they are there: flags of a member and of the proxy. etcd: etcdmain/config.go, grpc_proxy.go
-/// </summary>
+/// <summary>The flags for keepalive pings to idle clients, shared by the member and the gRPC proxy.</summary>
+/// <remarks>etcd: server/etcdmain/config.go, server/etcdmain/grpc_proxy.go</remarks>
 internal sealed class KeepAliveFlags(FlagSet flags)
 {
     private readonly FlagValue<TimeSpan> _interval = flags.Duration(

@@ -3,7 +3,7 @@ using Kapell.Etcd.Server.Logging;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Where the log goes, and what it looks like.</summary>
+/// <summary>The flags for log level, format, outputs and rotation.</summary>
 internal sealed class LogFlags
 {
     private readonly FlagValue<string> _logger;
@@ -26,7 +26,7 @@ internal sealed class LogFlags
             "Configures log rotation: MaxSize in megabytes, MaxAge in days, MaxBackups, LocalTime, Compress.");
     }
 
-    /// <exception cref="FlagException">One of them is wrong.</exception>
+    /// <exception cref="FlagException">A logging flag is invalid.</exception>
     public LogSettings Settings() =>
         LogSettings.Parse(_logger.Value, _logLevel.Value, _logFormat.Value, _logOutputs.Value, _logRotates.Value, _logRotation.Value);
 }

@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Who may become a member, who votes, and where members are found. Most are not flags of etcd.</summary>
+/// <summary>The flags for learner promotion, voter count and extra peer addresses. Most do not exist in etcd.</summary>
 internal sealed class MembershipFlags
 {
     private const int VotersLimit = 7;

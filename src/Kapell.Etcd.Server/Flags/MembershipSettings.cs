@@ -1,22 +1,22 @@
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Who may become a member, who votes, and where members are found.</summary>
+/// <summary>The settings for learner promotion, voter count and extra peer addresses.</summary>
 internal sealed record MembershipSettings
 {
-    /// <summary>How long a learner must have kept up before it may vote by itself; zero: never.</summary>
+    /// <summary>How long a learner must stay caught up before it is promoted automatically; zero disables that.</summary>
     public TimeSpan PromoteLearnersAfter { get; init; }
 
-    /// <summary>The leader keeps so many voters; 0: somebody says who votes.</summary>
+    /// <summary>The number of voters that the leader maintains; 0 leaves that to the operator.</summary>
     public int Voters { get; init; }
 
     public TimeSpan ReplaceVoterAfter { get; init; } = TimeSpan.FromMinutes(10);
 
-    /// <summary>Voters below which no member is removed; 0: as etcd.</summary>
+    /// <summary>The minimum number of voters that a removal must leave; 0 for no minimum, as in etcd.</summary>
     public int VotersMin { get; init; }
 
-    /// <summary>More are not taken in at a time.</summary>
+    /// <summary>The maximum number of learners in the cluster.</summary>
     public int LearnersMax { get; init; } = 1;
 
-    /// <summary>Further peer addresses, one in each line; empty for none.</summary>
+    /// <summary>The path of a file with extra peer URLs, one per line; empty for none.</summary>
     public string PeerAddressesFile { get; init; } = "";
 }

@@ -3,7 +3,7 @@ using Kapell.Etcd.Rpc.Tls;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>Certificates and whom to believe, for clients and for other members.</summary>
+/// <summary>The TLS flags of the client and peer ports: certificates, trusted CAs and allowed names.</summary>
 internal sealed class TlsFlags
 {
     private readonly FlagValue<string> _certFile;
@@ -73,7 +73,7 @@ internal sealed class TlsFlags
 
     public bool MakesPeerCertificate => _peerAutoTls.Value && _peerCertFile.Value.Length == 0;
 
-    /// <exception cref="FlagException">There is no such version or cipher suite, or they do not go together.</exception>
+    /// <exception cref="FlagException">A TLS version or cipher suite is unknown, or the values contradict each other.</exception>
     public (ServerTls Clients, ServerTls Peers) Settings()
     {
         TlsRules rules = TlsRules.Parse(_tlsMin.Value, _tlsMax.Value, _ciphers.Value);
@@ -94,11 +94,9 @@ internal sealed class TlsFlags
         return (clients, peers);
     }
 
-    /// <summary>
-    /// How long certificates are valid that the member makes. etcd:
-    /// client/pkg/transport/listener.go SelfCert; embed/config.go configFromFile
-    /// </summary>
-    /// <exception cref="FlagException">A certificate is to be made that is valid for no time.</exception>
+    /// <summary>Returns the validity in years of self-signed certificates.</summary>
+    /// <remarks>etcd: client/pkg/transport/listener.go SelfCert; server/embed/config.go configFromFile</remarks>
+    /// <exception cref="FlagException">A certificate must be generated, but the validity flag is zero.</exception>
     public int SelfSignedYears(bool fromFile) =>
         _selfSignedYears.Value > 0 ? (int)Math.Min(_selfSignedYears.Value, int.MaxValue)
         : (MakesClientCertificate || MakesPeerCertificate) && !fromFile

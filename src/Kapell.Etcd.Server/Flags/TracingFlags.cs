@@ -33,8 +33,8 @@ internal sealed class TracingFlags
         }
     }
 
-    /// <summary>Null: no spans.</summary>
-    /// <exception cref="FlagException">A flag's value cannot be.</exception>
+    /// <summary>The tracing options; null if tracing is disabled.</summary>
+    /// <exception cref="FlagException">The sampling rate or the address is invalid.</exception>
     public TracingOptions? Value
     {
         get
@@ -44,7 +44,7 @@ internal sealed class TracingFlags
                 return null;
             }
 
-            // etcd: embed/config_tracing.go validateTracingConfig
+            // etcd: server/embed/config_tracing.go validateTracingConfig
             string? wrong = _sampling.Value < 0 ? "tracing sampling rate must be positive"
                 : _sampling.Value > SamplingMax ? $"tracing sampling rate must be less than {SamplingMax}"
                 : null;

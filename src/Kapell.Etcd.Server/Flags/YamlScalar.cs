@@ -14,11 +14,10 @@ internal enum YamlKind
     Number,
 }
 
-/// <summary>
-/// What a value of a YAML file is, by the rules of etcd's library: those of YAML 1.1, with some of 1.2. sigs.k8s.io/yaml: goyaml.v2 resolve
-/// </summary>
-/// <param name="Kind">A plain word may be no text: <c>on</c>, <c>1e9</c>, <c>~</c>.</param>
-/// <param name="Value">As a flag takes it: true or false, or digits.</param>
+/// <summary>A YAML scalar, typed by the rules of etcd's YAML library: YAML 1.1 with parts of 1.2.</summary>
+/// <remarks>sigs.k8s.io/yaml: goyaml.v2 resolve</remarks>
+/// <param name="Kind">The resolved type. Unquoted words such as <c>on</c>, <c>1e9</c> and <c>~</c> are not strings.</param>
+/// <param name="Value">The text for the flag; booleans and numbers are normalized.</param>
 internal sealed partial record YamlScalar(YamlKind Kind, string Value)
 {
     private const double WholeMax = 1e18;

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>Base64 as Go's readers of messages take it: either alphabet, padded or not, with line ends in it.</summary>
+/// <summary>Decodes base64 as Go's protojson does: standard or URL alphabet, padded or not, line breaks allowed.</summary>
 internal static class Base64Text
 {
     private static readonly SearchValues<char> Standard = SearchValues.Create(
@@ -10,7 +10,7 @@ internal static class Base64Text
     private static readonly SearchValues<char> ForUrls = SearchValues.Create(
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_=\r\n");
 
-    /// <summary>False for anything else, such as both alphabets in one text, or wrong padding.</summary>
+    /// <summary>Decodes the text; returns false if it is invalid, as with mixed alphabets or wrong padding.</summary>
     public static bool TryDecode(string text, out byte[] bytes)
     {
         bytes = [];

@@ -8,22 +8,23 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>The API as JSON over HTTP under /v3: each path is one method of gRPC. etcd: embed/serve.go registerGateway</summary>
+/// <summary>The gRPC gateway: serves the API as JSON over HTTP under /v3, one path per gRPC method.</summary>
+/// <remarks>etcd: server/embed/serve.go registerGateway</remarks>
 /// <param name="streamsMax">
-/// Of all requests here together: in etcd the gateway is one client of the server's, to which --max-concurrent-streams applies.
+/// The limit on all concurrent gateway requests, because etcd's gateway is a single client under --max-concurrent-streams.
 /// </param>
-/// <param name="stopping">The server stops: streams, which have no end of their own, end.</param>
+/// <param name="stopping">Cancelled on shutdown, which ends the endless streams.</param>
 internal sealed class Gateway(GatewayBinder methods, EtcdLimits limits, int streamsMax, TimeProvider time, Task opened,
     CancellationToken stopping)
 {
     private static readonly Status Late = new(StatusCode.DeadlineExceeded, "context deadline exceeded");
-    private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1); // Shorter than any call.
-    private static readonly TimeSpan PatienceMax = TimeSpan.FromMilliseconds(int.MaxValue); // Of a timer.
+    private static readonly TimeSpan Instant = TimeSpan.FromMilliseconds(1); // Shorter timeouts always expire.
+    private static readonly TimeSpan PatienceMax = TimeSpan.FromMilliseconds(int.MaxValue); // The longest timer delay.
 
     private const string MetadataPrefix = "Grpc-Metadata-";
     private const string OldPrefix = "/v3beta/";
 
-    // JSON is larger than what it says: bytes by a third, names, and escapes.
+    // JSON is larger than protobuf: base64 adds a third, plus field names and escapes.
     private const int JsonFactor = 2;
 
     private readonly SemaphoreSlim _streams = new(streamsMax);
@@ -52,7 +53,7 @@ internal sealed class Gateway(GatewayBinder methods, EtcdLimits limits, int stre
         }
 
         string timeout = context.Request.Headers["Grpc-Timeout"].ToString();
-        TimeSpan patience = TimeSpan.Zero; // None: as long as it takes.
+        TimeSpan patience = TimeSpan.Zero; // Zero means no timeout.
         if (timeout.Length > 0 && !GrpcHeaders.TryTimeout(Encoding.UTF8.GetBytes(timeout), out patience))
         {
             await channel.RefuseAsync(new Status(StatusCode.InvalidArgument, $"invalid grpc-timeout: {timeout}"));
@@ -102,11 +103,11 @@ internal sealed class Gateway(GatewayBinder methods, EtcdLimits limits, int stre
         catch (Exception e) when (e is ConnectionResetException
             || (e is OperationCanceledException or IOException && channel.Gone.IsCancellationRequested))
         {
-            // The client has gone: there is nobody to tell.
+            // The client has disconnected, so no error can be sent.
         }
     }
 
-    /// <summary>The headers that the gateway passes on: credentials, and those that are marked for it.</summary>
+    /// <summary>Builds the call's gRPC metadata from the credentials and the Grpc-Metadata-* headers.</summary>
     private static Metadata HeadersOf(HttpRequest request, string? authorization)
     {
         Metadata headers = new() { { "grpcgateway-accept", request.Headers.Accept.ToString() is { Length: > 0 } accept ? accept : "*/*" } };
@@ -135,7 +136,7 @@ internal sealed class Gateway(GatewayBinder methods, EtcdLimits limits, int stre
         }
         catch (ArgumentException)
         {
-            // No name that gRPC knows: nobody can ask for it.
+            // Skip a header whose name is not valid gRPC metadata.
         }
     }
 }

@@ -3,7 +3,7 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>Carries out one exchange with the method's handler.</summary>
+/// <summary>Runs a gRPC method's handler for one gateway request.</summary>
 internal delegate Task GatewayHandler(GatewayExchange exchange, ServerCallContext context);
 
 /// <summary>Collects the same handlers as the gRPC port from the generated <c>BindService</c>, for messages that come as JSON.</summary>

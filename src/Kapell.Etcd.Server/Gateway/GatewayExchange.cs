@@ -8,7 +8,7 @@ using Kapell.Etcd.Rpc.Calls;
 
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>One call: JSON values are messages in, JSON values are messages out.</summary>
+/// <summary>One gateway call: converts incoming JSON values to messages, and responses to JSON values.</summary>
 internal sealed class GatewayExchange(IGatewayChannel channel, MethodDescriptor method, int bodyBytesMax, CancellationToken ending)
 {
     private readonly PipeReader _body = channel.Requests;
@@ -16,7 +16,7 @@ internal sealed class GatewayExchange(IGatewayChannel channel, MethodDescriptor 
 
     public CancellationToken Ending => ending;
 
-    /// <summary>The next message; null at the end of the body.</summary>
+    /// <summary>Reads the next request message; null at the end of the body.</summary>
     /// <exception cref="RpcException">The input is not a message, or is too long.</exception>
     public async Task<IMessage?> ReadAsync(CancellationToken cancellation)
     {
@@ -27,7 +27,7 @@ internal sealed class GatewayExchange(IGatewayChannel channel, MethodDescriptor 
             bool mayEnd = _ends.MayEnd(read.Buffer) || read.IsCompleted;
             byte[]? json = null;
             long taken = 0;
-            SequencePosition consumed = read.Buffer.End; // Of what cannot be read nothing is kept.
+            SequencePosition consumed = read.Buffer.End; // If parsing throws, discard the whole buffer.
             try
             {
                 found = mayEnd && TryTake(read, out json, out consumed);
@@ -52,17 +52,17 @@ internal sealed class GatewayExchange(IGatewayChannel channel, MethodDescriptor 
         }
     }
 
-    /// <summary>The one answer.</summary>
+    /// <summary>Sends the response of a unary call.</summary>
     public Task AnswerAsync(object response) => channel.AnswerAsync(GatewayJson.Write(ToMessage(response), wrapped: false));
 
-    /// <summary>One of many.</summary>
+    /// <summary>Sends one response of a stream.</summary>
     public Task StreamAsync(object response, CancellationToken cancellation) =>
         channel.StreamAsync(GatewayJson.Write(ToMessage(response), wrapped: true), cancellation);
 
     private IMessage ToMessage(object response) =>
         response is Reply reply ? method.OutputType.Parser.ParseFrom(reply.Take()) : (IMessage)response;
 
-    /// <summary>A whole value, or the end of all (null); false when more must come first.</summary>
+    /// <summary>Takes one complete JSON value, or null at the end of the body. Returns false if more input is needed.</summary>
     private static bool TryTake(ReadResult read, out byte[]? json, out SequencePosition consumed)
     {
         json = null;

@@ -9,12 +9,13 @@ using Kapell.Base;
 namespace Kapell.Etcd.Server.Gateway;
 
 /// <summary>
-/// Messages as JSON, the way upstream's gateway has them: names as in the protocol's files, bytes in base64, large numbers as strings,
-/// nothing for defaults.
+/// Converts messages to and from JSON as etcd's gateway does: proto field names, bytes in base64, 64-bit numbers as strings, defaults
+/// omitted.
 /// </summary>
 internal static class GatewayJson
 {
-    /// <summary>Of brackets in one another. Source: encoding/json scanner.go</summary>
+    /// <summary>The maximum JSON nesting depth, as in Go.</summary>
+    /// <remarks>Go: encoding/json/scanner.go</remarks>
     public const int DepthMax = 10_000;
 
     private static readonly JsonFormatter Formatter =
@@ -23,7 +24,7 @@ internal static class GatewayJson
     private static readonly JsonWriterOptions AsGoWrites = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <param name="json">One value, in UTF-8.</param>
-    /// <exception cref="RpcException">It is not such a message.</exception>
+    /// <exception cref="RpcException">The JSON is not a valid message of this type.</exception>
     public static IMessage Read(ReadOnlySpan<byte> json, MessageDescriptor type)
     {
         try
@@ -40,7 +41,7 @@ internal static class GatewayJson
         }
     }
 
-    /// <summary>The words of upstream's reader for a text whose first value is wrong.</summary>
+    /// <summary>Returns the error text that Go's JSON decoder gives for an invalid first value.</summary>
     public static string WordsFor(ReadOnlySpan<byte> json, JsonException e) => GoJsonSyntax.FaultOfFirst(json) switch
     {
         GoJsonSyntax.EndOfInput => "unexpected EOF",
@@ -48,7 +49,7 @@ internal static class GatewayJson
         null => e.Message,
     };
 
-    /// <param name="wrapped">One of a stream: stands under "result" and ends its line.</param>
+    /// <param name="wrapped">True for a stream response, which is wrapped in "result" and ends with a newline.</param>
     public static byte[] Write(IMessage message, bool wrapped)
     {
         using JsonDocument document = JsonDocument.Parse(Formatter.Format(message), new JsonDocumentOptions { MaxDepth = DepthMax });
@@ -67,7 +68,7 @@ internal static class GatewayJson
         }, line: wrapped);
     }
 
-    /// <summary>With the names of both generations of the gateway.</summary>
+    /// <summary>Encodes an error response with the fields of both grpc-gateway v1 and v2.</summary>
     public static byte[] Refusal(Status status) => Write(json =>
     {
         json.WriteStartObject();
@@ -77,7 +78,7 @@ internal static class GatewayJson
         json.WriteEndObject();
     }, line: false);
 
-    /// <summary>After a stream has begun.</summary>
+    /// <summary>Encodes an error that occurs after a response stream has started.</summary>
     public static byte[] StreamRefusal(Status status) => Write(json =>
     {
         json.WriteStartObject();
@@ -91,7 +92,8 @@ internal static class GatewayJson
         json.WriteEndObject();
     }, line: true);
 
-    /// <summary>The status of HTTP for one of gRPC. Source: grpc-gateway runtime/errors.go</summary>
+    /// <summary>Maps a gRPC status code to an HTTP status.</summary>
+    /// <remarks>grpc-gateway: runtime/errors.go</remarks>
     public static int StatusOf(StatusCode code) => code switch
     {
         StatusCode.OK => 200,

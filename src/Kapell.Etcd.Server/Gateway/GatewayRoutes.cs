@@ -1,8 +1,7 @@
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>
-/// Which path stands for which method. etcd: api/etcdserverpb/rpc.proto, v3lock.proto, v3election.proto, their http options
-/// </summary>
+/// <summary>Maps the gateway's HTTP paths to gRPC methods, following the HTTP options in etcd's .proto files.</summary>
+/// <remarks>etcd: api/etcdserverpb/rpc.proto, v3lock.proto, v3election.proto</remarks>
 internal static class GatewayRoutes
 {
     public static readonly IReadOnlyDictionary<string, string> Methods = new Dictionary<string, string>(StringComparer.Ordinal)

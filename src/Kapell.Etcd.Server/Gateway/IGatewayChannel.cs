@@ -4,36 +4,36 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>Where the JSON of one exchange comes from, and where that of its answers goes. One send at a time.</summary>
+/// <summary>The transport of one gateway call: plain HTTP or a WebSocket. Allows one send at a time.</summary>
 internal interface IGatewayChannel : IAsyncDisposable
 {
-    /// <summary>JSON values, one behind the other.</summary>
+    /// <summary>The request bytes: a sequence of JSON values.</summary>
     PipeReader Requests { get; }
 
-    /// <summary>An answer has gone: what is refused now is refused in the midst of a stream.</summary>
+    /// <summary>True once a response was sent, so that an error must use the stream format.</summary>
     bool HasBegun { get; }
 
-    /// <summary>The client is not there any more.</summary>
+    /// <summary>Cancelled when the client disconnects.</summary>
     CancellationToken Gone { get; }
 
-    /// <summary>The token of a user, with or without "Bearer "; null without one.</summary>
+    /// <summary>The auth token, with or without "Bearer "; null if the client sent none.</summary>
     string? Authorization { get; }
 
-    /// <summary>The one answer.</summary>
+    /// <summary>Sends the response of a unary call.</summary>
     Task AnswerAsync(byte[] json);
 
-    /// <summary>One of many.</summary>
-    /// <param name="line">Ends with a line feed.</param>
-    /// <param name="cancellation">Of the exchange.</param>
+    /// <summary>Sends one response of a stream.</summary>
+    /// <param name="line">The JSON, ending with a line feed.</param>
+    /// <param name="cancellation">The call's cancellation token.</param>
     Task StreamAsync(byte[] line, CancellationToken cancellation);
 
     Task RefuseAsync(Status status);
 }
 
-/// <summary>A request of HTTP with its answer.</summary>
+/// <summary>The gateway channel for a plain HTTP request and its response.</summary>
 internal sealed class HttpChannel(HttpContext context) : IGatewayChannel
 {
-    private const string ContentTypeOfGrpc = "Grpc-Metadata-Content-Type"; // Of what the answer was before it became JSON.
+    private const string ContentTypeOfGrpc = "Grpc-Metadata-Content-Type"; // grpc-gateway echoes the gRPC content type here.
     private bool _streams;
 
     public PipeReader Requests => context.Request.BodyReader;

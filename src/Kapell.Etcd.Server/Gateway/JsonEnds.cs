@@ -3,12 +3,12 @@ using System.Buffers;
 namespace Kapell.Etcd.Server.Gateway;
 
 /// <summary>
-/// Says of bytes as they come whether a JSON value may end among them, each byte looked at once: to parse all that is there again with each
-/// piece would take the square of its length. Only a hint: it knows strings and brackets, not the grammar.
+/// Scans incoming bytes once for places where a JSON value may end, because reparsing the buffer after every read would be quadratic. Only
+/// a hint: it tracks strings and brackets, not the grammar.
 /// </summary>
 internal struct JsonEnds
 {
-    // So little may be parsed again each time.
+    // Buffers up to this size are simply reparsed after every read.
     private const int ShortBytes = 16 << 10;
 
     private long _looked;
@@ -17,8 +17,10 @@ internal struct JsonEnds
     private bool _inString;
     private bool _isEscaped;
 
-    /// <summary>Whether to parse what is there: a value may have ended, or what came is more than twice what was parsed last.</summary>
-    /// <param name="all">From the same place each time, until <see cref="Taken"/>.</param>
+    /// <summary>
+    /// True if the buffer is worth parsing: a value may have ended, or the buffer is short or has doubled since the last parse.
+    /// </summary>
+    /// <param name="all">The buffer, with the same start in every call until <see cref="Taken"/>.</param>
     public bool MayEnd(in ReadOnlySequence<byte> all)
     {
         bool mayEnd = HasEnd(all.Slice(_looked)) || all.Length <= ShortBytes || all.Length >= 2 * _parsed;
@@ -26,10 +28,10 @@ internal struct JsonEnds
         return mayEnd;
     }
 
-    /// <summary>A value of so many bytes from the beginning is gone.</summary>
+    /// <summary>Resets the scan after a value of this many bytes was consumed from the buffer's start.</summary>
     public void Taken(long bytes) => this = new JsonEnds { _looked = Math.Max(0, _looked - bytes) };
 
-    // The bytes behind an end are looked at when the value before it is gone.
+    // Stops at the first possible end; the bytes after it are scanned in a later call.
     private bool HasEnd(in ReadOnlySequence<byte> fresh)
     {
         foreach (ReadOnlyMemory<byte> piece in fresh)

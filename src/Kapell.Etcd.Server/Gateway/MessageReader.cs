@@ -8,14 +8,14 @@ using Google.Protobuf.Reflection;
 namespace Kapell.Etcd.Server.Gateway;
 
 /// <summary>
-/// Reads a message from one JSON value, with upstream's rules and words. Fields have either of their names; unknown ones are skipped, and
-/// none stands twice. Null means a field not given. Whole numbers may be written in any way, with or without quotes. Bytes are base64 of
-/// either alphabet, padded or not. Enumerations have names or numbers; unknown names are skipped. Source: google.golang.org/protobuf
-/// encoding/protojson decode.go, as grpc-gateway sets it.
+/// Parses a message from one JSON value with the rules and error texts of Go's protojson, as grpc-gateway configures it. Fields may use
+/// their proto or JSON name; unknown fields are skipped, duplicates are refused, and null means unset. Integers may use any notation,
+/// quoted or not. Bytes are base64 of either alphabet, padded or not. Enums are names or numbers; unknown names are skipped.
 /// </summary>
+/// <remarks>google.golang.org/protobuf: encoding/protojson/decode.go</remarks>
 internal ref struct MessageReader
 {
-    // Transactions are the only messages that hold their own kind; gRPC takes as many in one another.
+    // The message nesting limit, the same as over gRPC. Only transactions are recursive.
     private const int MessagesMax = 100;
 
     private readonly ReadOnlySpan<byte> _text;
@@ -30,20 +30,20 @@ internal ref struct MessageReader
 
     private readonly int At => (int)_json.TokenStartIndex;
 
-    /// <summary>As it was written.</summary>
+    /// <summary>The raw bytes of the current token, including quotes.</summary>
     private readonly ReadOnlySpan<byte> Token =>
         _text.Slice(At, _json.ValueSpan.Length + (_json.TokenType is JsonTokenType.String or JsonTokenType.PropertyName ? 2 : 0));
 
     private readonly string Raw => Encoding.UTF8.GetString(Token);
 
-    /// <exception cref="FormatException">It is not such a message.</exception>
-    /// <exception cref="JsonException">It is no JSON.</exception>
+    /// <exception cref="FormatException">The JSON is not a valid message of this type.</exception>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
     public static IMessage Read(ReadOnlySpan<byte> text, MessageDescriptor type)
     {
         MessageReader reader = new(text);
         reader._json.Read();
         IMessage message = reader.Message(type);
-        reader._json.Read(); // Nothing may follow.
+        reader._json.Read(); // Throws if anything follows the value.
         return message;
     }
 
@@ -115,7 +115,7 @@ internal ref struct MessageReader
         }
     }
 
-    /// <summary>Null: to be passed over.</summary>
+    /// <summary>Reads one field value; null for an unknown enum name, which is skipped.</summary>
     private object? Value(FieldDescriptor field)
     {
         JsonTokenType token = _json.TokenType;
@@ -171,7 +171,7 @@ internal ref struct MessageReader
 
     private readonly FormatException SyntaxFault(int at, string what) => new($"proto: syntax error ({Position(at)}): {what}");
 
-    /// <summary>Counted from one; a column is a code point.</summary>
+    /// <summary>Formats an offset as line and column, both counted from one; columns count code points.</summary>
     private readonly string Position(int at)
     {
         ReadOnlySpan<byte> before = _text[..at];

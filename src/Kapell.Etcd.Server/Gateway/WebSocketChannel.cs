@@ -7,10 +7,10 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.Etcd.Server.Gateway;
 
 /// <summary>
-/// A WebSocket (RFC 6455), for programs that read no body before it has ended, above all browsers. Each message of the client is JSON of
-/// the request, each answer is a message. A refusal is a message too, because the request itself was already answered. etcd:
-/// tmc/grpc-websocket-proxy, embed/serve.go createMux
+/// The gateway channel for a WebSocket (RFC 6455), for clients such as browsers that cannot stream an HTTP body. Each request and response
+/// is one JSON message. Errors are messages too, because the HTTP status was already sent.
 /// </summary>
+/// <remarks>etcd: server/embed/serve.go createMux, which uses tmc/grpc-websocket-proxy</remarks>
 internal sealed class WebSocketChannel : IGatewayChannel
 {
     private const string Bearer = "Bearer";
@@ -39,17 +39,19 @@ internal sealed class WebSocketChannel : IGatewayChannel
 
     public CancellationToken Gone { get; }
 
-    /// <summary>A browser can set no header of its own: it gives the token as a protocol, after the word Bearer, or as a cookie.</summary>
+    /// <summary>
+    /// The auth token. Browsers cannot set headers, so it may also come as a cookie or as the subprotocol after "Bearer".
+    /// </summary>
     public string? Authorization =>
         _context.Request.Cookies.TryGetValue(TokenCookie, out string? cookie) ? $"{Bearer} {cookie}"
         : _context.Request.Headers.SecWebSocketProtocol.ToString().Split(Bearer + ",", 2) is [_, { } token] ? $"{Bearer} {token.Trim(' ')}"
         : _context.Request.Headers.Authorization.ToString() is { Length: > 0 } given ? given : null;
 
-    /// <param name="context">Of a request for a WebSocket.</param>
-    /// <param name="time">For the farewell.</param>
+    /// <param name="context">The WebSocket upgrade request.</param>
+    /// <param name="time">The clock for the close handshake's timeout.</param>
     public static async Task<WebSocketChannel> AcceptAsync(HttpContext context, TimeProvider time)
     {
-        // A client that offers protocols expects one of them in the answer.
+        // A client that offers subprotocols expects the response to select one.
         bool bearer = context.Request.Headers.SecWebSocketProtocol.ToString().StartsWith(Bearer, StringComparison.Ordinal);
         return new WebSocketChannel(context, await context.WebSockets.AcceptWebSocketAsync(bearer ? Bearer : null), time);
     }
@@ -68,7 +70,7 @@ internal sealed class WebSocketChannel : IGatewayChannel
         : SendAsync(GatewayJson.Refusal(status), Gone);
 
     /// <summary>
-    /// Says that this was all, and waits a little for the client's word: what was sent last must not be lost with the connection.
+    /// Sends the close frame and waits briefly for the client's, so that the last message is not lost with the connection.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -84,7 +86,7 @@ internal sealed class WebSocketChannel : IGatewayChannel
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)
         {
-            // It is gone, or says nothing.
+            // The client has disconnected or did not answer the close frame.
         }
 
         _socket.Abort();
@@ -105,7 +107,7 @@ internal sealed class WebSocketChannel : IGatewayChannel
         }
     }
 
-    /// <summary>Until the client says that it has finished, or is gone. Never ahead of the exchange by more than the pipe holds.</summary>
+    /// <summary>Copies client messages into the pipe, with back-pressure, until the client closes or disconnects.</summary>
     private async Task ReadAllAsync()
     {
         bool isRead = true;
@@ -122,7 +124,7 @@ internal sealed class WebSocketChannel : IGatewayChannel
 
                 if (!isRead)
                 {
-                    // The exchange has ended: what comes until the farewell is for nobody.
+                    // The call has ended; discard messages until the close frame.
                     continue;
                 }
 
@@ -137,7 +139,7 @@ internal sealed class WebSocketChannel : IGatewayChannel
         }
         catch (Exception e) when (e is WebSocketException or IOException or OperationCanceledException)
         {
-            // The same as an end.
+            // Treat a broken connection like a close.
         }
 
         await _requests.Writer.CompleteAsync();

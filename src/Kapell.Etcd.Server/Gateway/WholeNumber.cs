@@ -2,12 +2,12 @@ using System.Globalization;
 
 namespace Kapell.Etcd.Server.Gateway;
 
-/// <summary>A number of JSON that is whole, in whatever way it is written: 100, 1e2, 100.0, 1000e-1.</summary>
+/// <summary>Parses an integer in any JSON number notation: 100, 1e2, 100.0, 1000e-1.</summary>
 internal static class WholeNumber
 {
-    private const int DigitsMax = 20; // The largest of 64 bits has as many.
+    private const int DigitsMax = 20; // The digits of ulong.MaxValue.
 
-    /// <summary>False when it is not a number, is not whole, or has more than twenty digits.</summary>
+    /// <summary>Parses the text; returns false if it is not an integer or has more than twenty digits.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out Int128 number)
     {
         number = 0;
@@ -37,7 +37,7 @@ internal static class WholeNumber
             return true;
         }
 
-        // Where the point is, counted from the first digit; nothing but zeros may lie behind it.
+        // The position of the decimal point, counted from the first digit. Only zeros may follow it.
         long point = (long)whole.Length + exponent;
         if (point is < 0 or > DigitsMax || fraction.Length > Math.Max(exponent, 0))
         {

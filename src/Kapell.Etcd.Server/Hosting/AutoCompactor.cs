@@ -8,7 +8,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Hosting;
 
-/// <summary>Compacts by itself when asked to: all but the newest N revisions, or what is older than a time. etcd: v3compactor</summary>
+/// <summary>Auto-compaction: keeps the newest N revisions, or the history of a retention period.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3compactor</remarks>
 internal sealed class AutoCompactor(ReplicaClient replica, SharedStore shared, EtcdOptions options, ILogger logger)
 {
     private static readonly TimeSpan RevisionInterval = TimeSpan.FromMinutes(5);
@@ -21,7 +22,8 @@ internal sealed class AutoCompactor(ReplicaClient replica, SharedStore shared, E
             return;
         }
 
-        // etcd: periodic.go: a tenth of the period, of an hour at most.
+        // Sample every tenth of the period, but at least every six minutes.
+        // etcd: server/etcdserver/api/v3compactor/periodic.go
         TimeSpan tenth = TimeSpan.FromTicks(Math.Min(options.CompactionPeriod.Ticks, TimeSpan.TicksPerHour) / 10);
         TimeSpan interval = options.CompactionRevisions > 0 ? RevisionInterval : tenth;
         try

@@ -6,14 +6,15 @@ using Kapell.Etcd.Server.Flags;
 
 namespace Kapell.Etcd.Server.Hosting;
 
-/// <summary>Tells the cluster this member's name and client addresses when they changed. etcd: server.go publishV3</summary>
+/// <summary>Publishes this member's name and client URLs through Raft when they have changed.</summary>
+/// <remarks>etcd: server/etcdserver/server.go publishV3</remarks>
 internal static class MemberAttributes
 {
-    /// <summary>Whether an earlier life of the member has told them, so far as it knows.</summary>
+    /// <summary>True if the local membership shows that an earlier run of this member published its attributes.</summary>
     public static bool AreKnown(SharedStore shared) =>
         shared.Reading(() => shared.Replica.Applier.Members.Find(shared.Header.MemberId)) is { ClientURLs.Count: > 0 };
 
-    /// <returns>False when the member stopped before it could.</returns>
+    /// <returns>False if the member stopped before its attributes were published.</returns>
     public static async Task<bool> PublishAsync(ReplicaHost host, EtcdOptions options, CancellationToken cancellation)
     {
         (ReplicaClient replica, SharedStore shared) = (host.Client, host.Shared);
@@ -22,7 +23,7 @@ internal static class MemberAttributes
             await host.Ready.WaitAsync(cancellation);
             while (await replica.ReadBarrierAsync(cancellation) is not null)
             {
-                // No leader yet: the barrier waits for one, and says so after its time.
+                // Retry until a leader exists. Each barrier waits for one until it times out, so this loop does not spin.
             }
 
             ulong self = shared.Header.MemberId;
@@ -44,7 +45,7 @@ internal static class MemberAttributes
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            // Stopped before it was said: the next start says it.
+            // The member is stopping; the next start publishes the attributes.
             return false;
         }
     }

@@ -5,9 +5,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Server.Http;
 
-/// <summary>
-/// Stands before everything that is not gRPC: which names of this host and which origins may ask. etcd: embed/serve.go accessController
-/// </summary>
+/// <summary>Middleware for all non-gRPC requests that enforces the host whitelist and CORS.</summary>
+/// <remarks>etcd: server/embed/serve.go accessController</remarks>
 internal sealed class AccessControl(IReadOnlyList<string> origins, IReadOnlyList<string> hosts, Authenticator authenticator)
 {
     private const string Any = "*";
@@ -18,7 +17,7 @@ internal sealed class AccessControl(IReadOnlyList<string> origins, IReadOnlyList
     {
         if (!context.Request.IsHttps && !IsAllowed(_hosts, context.Request.Host.Host))
         {
-            // The host name of the request decides whether another site's page speaks to us through a browser (DNS rebinding).
+            // Checking the Host header protects against DNS rebinding from another site's page.
             await RefuseAsync(context, StatusCodes.Status421MisdirectedRequest, UnknownHost(context.Request.Host.Host));
             return;
         }

@@ -5,9 +5,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Server.Http;
 
-/// <summary>
-/// /debug/vars: what Go's package expvar shows, as far as there is the same here. etcd: etcdhttp/debug.go, raft.go (raft.status)
-/// </summary>
+/// <summary>Serves /debug/vars: the subset of Go's expvar output that applies to Kapell.</summary>
+/// <remarks>etcd: server/etcdserver/api/etcdhttp/debug.go, server/etcdserver/raft.go (raft.status)</remarks>
 internal static class DebugVars
 {
     public static async Task ServeAsync(HttpContext context, SharedStore shared)
@@ -19,7 +18,7 @@ internal static class DebugVars
         await using Utf8JsonWriter json = new(context.Response.BodyWriter);
         json.WriteStartObject();
 
-        // Only the program: its arguments may carry passwords, and /debug/vars is open to every client.
+        // List only the program name: arguments may carry passwords, and /debug/vars is open to every client.
         json.WriteStartArray("cmdline");
         json.WriteStringValue("etcd");
         json.WriteEndArray();

@@ -31,10 +31,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Http;
 
-/// <summary>The ports: gRPC and plain HTTP on each client address, with or without TLS.</summary>
+/// <summary>The client-facing server: gRPC and plain HTTP on each client address, with or without TLS.</summary>
 internal sealed class EtcdServer : IAsyncDisposable
 {
-    // etcd: embed/etcd.go Close gives calls the time that one may take.
+    // On shutdown, running calls get one request timeout to finish.
+    // etcd: server/embed/etcd.go Close
     private static readonly TimeSpan StopPatience = TimeSpan.FromMilliseconds(ReplicaTurns.RequestMilliseconds);
 
     private readonly WebApplication _app;
@@ -45,7 +46,7 @@ internal sealed class EtcdServer : IAsyncDisposable
     private EtcdServer(WebApplication app, CallGate gate, CallTraces? traces, TimeProvider time) =>
         (_app, _gate, _traces, _time) = (app, gate, traces, time);
 
-    /// <param name="opened">When calls are served; pages are before.</param>
+    /// <param name="opened">Completes when API calls may be served; health and metrics are served earlier.</param>
     /// <exception cref="IOException">A port is taken, or an address cannot be listened on.</exception>
     public static async Task<EtcdServer> StartAsync(
         EtcdOptions options, ReplicaHost host, PeerMetrics peers, BackupKeeper? backups, SnapshotFiles snapshots, LeaderCalls leader,
@@ -97,9 +98,9 @@ internal sealed class EtcdServer : IAsyncDisposable
 
         builder.WebHost.UseKestrelCore();
 
-        // Each hand-over between threads costs more than what is done there: reading, taking and answering are one piece of work. And to
-        // ask a socket first whether there is something is a system call more for each request; a connection holds a block instead, of
-        // which only what was once written to is resident.
+        // Inline scheduling reads, handles and answers on one thread, because a thread switch costs more than the work. Not waiting for
+        // data before allocating saves a system call per request; each connection holds a block instead, of which only the touched pages
+        // are resident.
         builder.WebHost.UseSockets(sockets =>
         {
             (sockets.UnsafePreferInlineScheduling, sockets.WaitForDataBeforeAllocatingBuffer) = (true, false);
@@ -167,7 +168,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         return new EtcdServer(app, gate, traces, host.Shared.Time);
     }
 
-    /// <summary>Calls under way are answered first, for as long as one may take. Endless streams hear that the server stops.</summary>
+    /// <summary>Stops gracefully: running calls get one request timeout to finish, and endless streams end with "server stopped".</summary>
     public async ValueTask DisposeAsync()
     {
         using CancellationTokenSource late = new(StopPatience, _time);
@@ -177,8 +178,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         _traces?.Dispose();
     }
 
-    // A page may open a WebSocket to everybody, and the browser sends our cookies along: those
-    // of other origins than are allowed are refused.
+    // CORS does not cover WebSockets, and browsers send cookies with them, so refuse origins that --cors does not allow.
     private static WebSocketOptions WebSocketsOf(EtcdOptions options)
     {
         WebSocketOptions sockets = new();
@@ -202,7 +202,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         return binder;
     }
 
-    /// <summary>The files of the API that both ways in, gRPC and JSON, offer.</summary>
+    /// <summary>The .proto file descriptors of the API that both gRPC and the JSON gateway serve.</summary>
     internal static FileDescriptor[] ApiFiles =>
     [
         Protocol.KvReflection.Descriptor, Protocol.WatchReflection.Descriptor, Protocol.LeaseReflection.Descriptor,

@@ -10,10 +10,8 @@ using Microsoft.AspNetCore.Routing;
 
 namespace Kapell.Etcd.Server.Http;
 
-/// <summary>
-/// /health, /livez, /readyz, /version, /debug/vars, /metrics, and what is answered where there is nothing.
-/// etcd: etcdhttp/health.go, version.go, debug.go, metrics.go
-/// </summary>
+/// <summary>Serves /health, /livez, /readyz, /version, /debug/vars, /metrics and the 404 page.</summary>
+/// <remarks>etcd: server/etcdserver/api/etcdhttp/health.go, version.go, debug.go, metrics.go</remarks>
 internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared, ServerMetrics metrics)
 {
     private const string PlainText = "text/plain; charset=utf-8";
@@ -44,7 +42,7 @@ internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared,
 
     public static Task NotFoundAsync(HttpContext context) => WriteAsync(context, 404, PlainText, "404 page not found\n");
 
-    /// <summary>Other methods are refused as upstream refuses them: in words.</summary>
+    /// <summary>Maps a GET-only route. As in etcd, other methods get 405 with a text body.</summary>
     private static void MapGet(IEndpointRouteBuilder routes, string path, RequestDelegate serve) => routes.Map(path, context =>
     {
         if (HttpMethods.IsGet(context.Request.Method))
@@ -126,7 +124,8 @@ internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared,
             report.Append(failure is null ? $"[+]{name} ok\n" : $"[-]{name} failed: {failure}\n");
         }
 
-        // etcd: health.go newHealthHandler: the details only on failure or when asked for.
+        // List the individual checks only on failure or with ?verbose.
+        // etcd: server/etcdserver/api/etcdhttp/health.go newHealthHandler
         bool verbose = context.Request.Query.ContainsKey("verbose");
         string body = good && !verbose ? "ok\n" : report.ToString() + (good ? "ok\n" : "\n");
         await WriteAsync(context, good ? 200 : 503, PlainText, body);

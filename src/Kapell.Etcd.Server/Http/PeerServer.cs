@@ -28,9 +28,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Http;
 
 /// <summary>
-/// The port for other members: their message streams and checkpoints, questions of a joining member, and calls that followers pass to the
-/// leader. Callers must name this cluster and this member, and must not have been removed. etcd: etcdhttp/peer.go, rafthttp/http.go
+/// The peer port: Raft message streams, checkpoint transfers, membership queries and calls that followers forward to the leader. On the
+/// Raft paths, callers must name this cluster and this member, and must not have been removed.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/api/etcdhttp/peer.go, server/etcdserver/api/rafthttp/http.go</remarks>
 internal sealed class PeerServer : IAsyncDisposable
 {
     private const int PeerUrlsMax = 16;
@@ -62,9 +63,8 @@ internal sealed class PeerServer : IAsyncDisposable
         builder.Services.AddRouting();
         builder.WebHost.UseKestrelCore();
 
-        // Each hand-over between threads costs more than what is done there: reading, taking and answering are one piece of work.
-        // And each of the few connections may hold a block: asking the socket first whether
-        // there is something is a system call more a read.
+        // Inline scheduling reads, handles and answers on one thread, because a thread switch costs more than the work. Not waiting for
+        // data before allocating saves a system call per read, at the cost of one block for each of the few connections.
         builder.WebHost.UseSockets(sockets =>
         {
             (sockets.UnsafePreferInlineScheduling, sockets.WaitForDataBeforeAllocatingBuffer) = (true, false);
@@ -136,7 +136,9 @@ internal sealed class PeerServer : IAsyncDisposable
         _app.MapGet("/version", static context => HealthEndpoints.WriteVersionAsync(context));
     }
 
-    /// <summary>Unreadable input is the caller's fault, and no reason to complain here.</summary>
+    /// <summary>
+    /// Middleware that answers malformed requests with 400 and ignores disconnects, so that neither is logged as an error.
+    /// </summary>
     private static async Task RefuseNonsenseAsync(HttpContext context, RequestDelegate next)
     {
         try
@@ -151,11 +153,11 @@ internal sealed class PeerServer : IAsyncDisposable
         catch (Exception e) when (e is ConnectionResetException
             || (e is OperationCanceledException or IOException && context.RequestAborted.IsCancellationRequested))
         {
-            // The caller has gone.
+            // The caller has disconnected.
         }
     }
 
-    /// <summary>Only a member of this cluster that means this member gets in.</summary>
+    /// <summary>Serves a request only if its headers name this cluster, this member and a sender that was not removed.</summary>
     private async Task GuardedAsync(HttpContext context, Func<HttpContext, MemberId, Task> serve)
     {
         IHeaderDictionary headers = context.Request.Headers;
@@ -194,7 +196,7 @@ internal sealed class PeerServer : IAsyncDisposable
         context.Response.Headers[PeerProtocol.TakesHeader] = PeerProtocol.TakesRenewals;
         await using Stream stream = await upgrade.UpgradeAsync();
 
-        // A stream would read from the same pipe, with a copy and three more state machines for each read.
+        // Read the connection's pipe directly: the upgraded stream would add a copy and three state machines per read.
         PeerCounts? counts = _transport.CountsOf(from);
         PipeReader reader = context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport.Input;
         try
@@ -304,7 +306,7 @@ internal sealed class PeerServer : IAsyncDisposable
         await AnswerAsync(context, async () => await _calls.PromoteHereAsync(id, context.RequestAborted));
     }
 
-    // A refusal by the leader travels as its text, by which the follower knows it.
+    // An error is sent as its text with status 409; the follower maps it back with EtcdError.FromText.
     private static async Task AnswerAsync<T>(HttpContext context, Func<Task<(EtcdError? Error, T? Reply)>> work)
         where T : class, IMessage
     {
@@ -332,7 +334,8 @@ internal sealed class PeerServer : IAsyncDisposable
         return context.Response.Body.WriteAsync(view.ToByteArray(), context.RequestAborted).AsTask();
     }
 
-    // etcd: etcdhttp/peer.go: what `etcdctl` of old and operators' scripts read.
+    // The member list in etcd's JSON format, which old etcdctl versions and operators' scripts read.
+    // etcd: server/etcdserver/api/etcdhttp/peer.go
     private async Task MembersAsync(HttpContext context)
     {
         (ulong cluster, Member[] members) = _host.Shared.Reading(

@@ -7,9 +7,10 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Logging;
 
 /// <summary>
-/// The log of a member that runs alone, as etcd writes it: one JSON object a line (level, ts, caller, msg, then what the entry speaks of),
-/// or the same in columns. etcd: client/pkg/logutil/zap.go
+/// The logger of a standalone member, in etcd's zap format: one JSON object per line (level, ts, caller, msg, then the fields), or the same
+/// in columns.
 /// </summary>
+/// <remarks>etcd: client/pkg/logutil/zap.go</remarks>
 internal sealed class EtcdLogs : ILoggerFactory
 {
     private static readonly JsonWriterOptions AsGoWrites = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -21,10 +22,10 @@ internal sealed class EtcdLogs : ILoggerFactory
     private readonly TextWriter _stderr;
     private bool _isTold;
 
-    /// <param name="settings">Chooses lines, format and places.</param>
-    /// <param name="time">For the time of each line.</param>
-    /// <param name="stdout">The place for "stdout".</param>
-    /// <param name="stderr">The place for "stderr" and "default".</param>
+    /// <param name="settings">The level, format and outputs.</param>
+    /// <param name="time">The clock for timestamps.</param>
+    /// <param name="stdout">The writer for the output "stdout".</param>
+    /// <param name="stderr">The writer for the outputs "stderr" and "default".</param>
     /// <exception cref="IOException">A file cannot be opened.</exception>
     public EtcdLogs(LogSettings settings, TimeProvider time, TextWriter stdout, TextWriter stderr)
     {
@@ -71,7 +72,7 @@ internal sealed class EtcdLogs : ILoggerFactory
     }
 
     /// <summary>
-    /// A full disk for logs does not stop the member. It says so once where it can, and tries again with the next line, as zap does.
+    /// Reports a failed log write once on stderr. As with zap, a full log disk does not stop the member, and the next line is tried again.
     /// </summary>
     private void Tell(TextWriter output, Exception trouble)
     {
@@ -87,7 +88,7 @@ internal sealed class EtcdLogs : ILoggerFactory
         }
         catch (IOException)
         {
-            // There is nobody left to tell.
+            // Writing to stderr failed too, so the error cannot be reported.
         }
     }
 
@@ -100,7 +101,7 @@ internal sealed class EtcdLogs : ILoggerFactory
         _ => "fatal",
     };
 
-    /// <summary><c>MemberId</c> is <c>member-id</c>.</summary>
+    /// <summary>Converts a field name to kebab case: <c>MemberId</c> becomes <c>member-id</c>.</summary>
     private static string Dashed(string name)
     {
         StringBuilder dashed = new();
@@ -169,7 +170,7 @@ internal sealed class EtcdLogs : ILoggerFactory
             }
         }
 
-        /// <summary>Numbers are numbers, as zap writes them, because programs that read the log compare them.</summary>
+        /// <summary>Writes numbers and booleans unquoted, as zap does, because log processors compare them.</summary>
         private static void WriteField(Utf8JsonWriter json, string name, object? value)
         {
             switch (value)

@@ -4,21 +4,22 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Logging;
 
-/// <summary>Lines, format and places of a member's log. etcd: embed/config_logging.go</summary>
+/// <summary>The level, format and outputs of a member's log.</summary>
+/// <remarks>etcd: server/embed/config_logging.go</remarks>
 internal sealed record LogSettings
 {
     public LogLevel Level { get; init; } = LogLevel.Information;
 
-    /// <summary>Objects of JSON; otherwise columns.</summary>
+    /// <summary>True for JSON lines, false for tab-separated columns.</summary>
     public bool Json { get; init; } = true;
 
-    /// <summary>"stderr", "stdout", "default", or paths of files.</summary>
+    /// <summary>The log outputs: "stderr", "stdout", "default" or file paths.</summary>
     public IReadOnlyList<string> Outputs { get; init; } = ["default"];
 
-    /// <summary>Null: files grow without end.</summary>
+    /// <summary>The rotation settings; null if log files are never rotated.</summary>
     public LogRotation? Rotation { get; init; }
 
-    /// <exception cref="FlagException">A value is unknown, or they contradict each other.</exception>
+    /// <exception cref="FlagException">A value is unknown, or the values contradict each other.</exception>
     public static LogSettings Parse(string logger, string level, string format, IReadOnlyList<string> outputs, bool rotates,
         string rotation)
     {
@@ -57,7 +58,7 @@ internal sealed record LogSettings
         };
     }
 
-    /// <summary>zap: Level.UnmarshalText: in any case; empty means info.</summary>
+    /// <summary>Parses a level as zap's Level.UnmarshalText does: case-insensitive, and empty means info.</summary>
     private static LogLevel LevelOf(string name) => name.ToLowerInvariant() switch
     {
         "debug" => LogLevel.Debug,
@@ -69,18 +70,19 @@ internal sealed record LogSettings
     };
 }
 
-/// <summary>When a log file is put aside, and how many of those stay. etcd: embed/config_logging.go setupLogRotation</summary>
-/// <param name="BytesMax">Of one file.</param>
-/// <param name="AgeMax">Older ones go; zero: never by age.</param>
-/// <param name="BackupsMax">More than this go; zero: never by number.</param>
-/// <param name="LocalTime">Names of files have the machine's time instead of UTC.</param>
-/// <param name="Compress">Files put aside are gzipped.</param>
+/// <summary>When a log file is rotated, and how many rotated files are kept.</summary>
+/// <remarks>etcd: server/embed/config_logging.go setupLogRotation</remarks>
+/// <param name="BytesMax">The size at which a file is rotated.</param>
+/// <param name="AgeMax">The age at which rotated files are deleted; zero for no limit.</param>
+/// <param name="BackupsMax">The number of rotated files to keep; zero for no limit.</param>
+/// <param name="LocalTime">True to use local time instead of UTC in file names.</param>
+/// <param name="Compress">True to gzip rotated files.</param>
 internal sealed record LogRotation(long BytesMax, TimeSpan AgeMax, int BackupsMax, bool LocalTime, bool Compress)
 {
     private const long Megabyte = 1024 * 1024;
     private const int DaysMax = 36_500;
 
-    /// <exception cref="FlagException">It is not JSON, or a number is out of range.</exception>
+    /// <exception cref="FlagException">The text is not valid JSON, or a number is out of range.</exception>
     public static LogRotation Parse(string json)
     {
         try

@@ -5,8 +5,8 @@ using System.Text;
 namespace Kapell.Etcd.Server.Logging;
 
 /// <summary>
-/// A file that lines are added to. With a rotation it is put aside under its name and the time when it is full, and old ones go:
-/// <c>etcd.log</c> becomes <c>etcd-2026-01-31T12-00-00.000.log</c>, with <c>.gz</c> when compressed. Not for several threads.
+/// An append-only log file with optional rotation: a full <c>etcd.log</c> is renamed to <c>etcd-2026-01-31T12-00-00.000.log</c> (plus
+/// <c>.gz</c> when compressed), and old files are deleted. Not thread-safe.
 /// </summary>
 internal sealed class RotatingFile : TextWriter
 {
@@ -35,7 +35,7 @@ internal sealed class RotatingFile : TextWriter
         byte[] bytes = Encoding.UTF8.GetBytes(value ?? "");
         if (!_file.CanWrite)
         {
-            // The last change of files failed half way.
+            // The last rotation failed after closing the file.
             _file = Open();
         }
 
@@ -73,7 +73,7 @@ internal sealed class RotatingFile : TextWriter
         File.Move(_path, aside, overwrite: true);
         _file = Open();
 
-        // On another thread: a hundred megabytes take a second, and loggers would wait for it.
+        // Compress on another thread: 100 MB take a second, which would block all logging.
         Task before = _settling;
         _settling = Task.Run(async () =>
         {
@@ -103,7 +103,7 @@ internal sealed class RotatingFile : TextWriter
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The file stays as it was put aside; the next one that is looks for old ones again.
+            // Leave the rotated file as it is; the next rotation retries deleting old files.
         }
     }
 

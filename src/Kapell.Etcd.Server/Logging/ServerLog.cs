@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Logging;
 
-/// <summary>All that the server says in the log. One place, so that the texts are constant and easy to find.</summary>
+/// <summary>The log messages of the server, in one place so that their texts are constant and easy to find.</summary>
 internal static partial class ServerLog
 {
     [LoggerMessage(EventId = 1000, Level = LogLevel.Information, Message = "loaded from {Directory}: {Story}")]

@@ -4,7 +4,8 @@ using Kapell.Etcd.Server.Peers;
 
 namespace Kapell.Etcd.Server.Metrics;
 
-/// <summary>Metrics of the traffic between this member and the others. etcd: rafthttp/metrics.go</summary>
+/// <summary>Metrics of the traffic between this member and the others.</summary>
+/// <remarks>etcd: server/etcdserver/api/rafthttp/metrics.go</remarks>
 internal sealed class PeerMetrics(PeerTransport transport, SnapshotReceiver snapshots)
 {
     public void Write(MetricsText text)

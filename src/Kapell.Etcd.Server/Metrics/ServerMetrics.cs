@@ -13,7 +13,7 @@ using Kapell.Etcd.Server.Services;
 
 namespace Kapell.Etcd.Server.Metrics;
 
-/// <summary>Writes /metrics, under upstream's names as far as the thing is the same.</summary>
+/// <summary>Writes /metrics, using etcd's metric names wherever the meaning is the same.</summary>
 internal sealed class ServerMetrics(
     ReplicaHost host, EtcdOptions options, CallCounter calls, WatchCounts watches, ComparisonState comparison, LeaderCalls leader,
     PeerMetrics peers,
@@ -127,7 +127,7 @@ internal sealed class ServerMetrics(
         return true;
     });
 
-    // Upstream measures its database; the same names measure checkpoints here.
+    // etcd's backend and snap metrics measure its database; in Kapell the same names measure checkpoints.
     private static void WriteDisk(MetricsText text, MemberTimes times)
     {
         text.Histogram("etcd_disk_wal_fsync_duration_seconds", "The latency distributions of fsync called by WAL.", times.LogFlushes);
@@ -138,7 +138,7 @@ internal sealed class ServerMetrics(
         text.Histogram("etcd_disk_backend_defrag_duration_seconds", "The latency distribution of backend defragmentation.",
             times.Defragmentations);
 
-        // There is nothing to defragment: no member is ever at it.
+        // Always 0, because Kapell never needs to defragment.
         text.Gauge("etcd_disk_defrag_inflight", "Whether or not defrag is active on the member. 1 means active, 0 means not.", 0);
         text.Histogram("etcd_snap_fsync_duration_seconds", "The latency distributions of fsync called by snap.", times.CheckpointFlushes);
         text.Histogram("etcd_debugging_snap_save_total_duration_seconds", "The total latency distributions of save called by snapshot.",
@@ -209,7 +209,7 @@ internal sealed class ServerMetrics(
             ($"kind=\"{k.Name}\"", (decimal)LongestPause(GC.GetGCMemoryInfo(k.Kind)).TotalSeconds)));
         if (!Platform.IsLinux)
         {
-            return; // Files are counted by Linux only.
+            return; // File descriptor metrics need Linux's /proc.
         }
 
         int used = Directory.EnumerateFileSystemEntries("/proc/self/fd").Count();
@@ -220,7 +220,7 @@ internal sealed class ServerMetrics(
         text.Gauge("os_fd_limit", "The file descriptor limit.", limit);
     }
 
-    // A collection beside the running program stands still twice.
+    // A background garbage collection pauses the process twice.
     private static TimeSpan LongestPause(GCMemoryInfo collected)
     {
         TimeSpan longest = TimeSpan.Zero;
@@ -234,7 +234,7 @@ internal sealed class ServerMetrics(
 
     private static decimal OpenFilesMax()
     {
-        // "Max open files            1024                 4096                 files"
+        // The line looks like "Max open files  1024  4096  files"; the first number is the soft limit.
         string? line = File.ReadLines("/proc/self/limits")
             .FirstOrDefault(static l => l.StartsWith("Max open files", StringComparison.Ordinal));
         string[] words = line?.Split(' ', StringSplitOptions.RemoveEmptyEntries) ?? [];

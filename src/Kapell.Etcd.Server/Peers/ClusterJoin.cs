@@ -7,18 +7,20 @@ using Kapell.Etcd.Server.Flags;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Finds out, for a directory without a member, which member it will hold: a founder of a new cluster, or one that a running cluster has
-/// been told of (member add). etcd: server/etcdserver/bootstrap.go
+/// Determines the identity of a member with an empty data directory: an initial member of a new cluster, or one that was added to a running
+/// cluster (member add).
 /// </summary>
+/// <remarks>etcd: server/etcdserver/bootstrap.go</remarks>
 internal static class ClusterJoin
 {
-    // etcd: server/etcdserver/cluster_util.go. One that is not there is found out by connecting; one that is slow may have much to do.
+    // The timeout is long because a slow member may just be busy; a missing one fails at connect.
+    // etcd: server/etcdserver/cluster_util.go
     private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(10);
 
-    // Founders mostly start together, and behind something that takes connections for them nobody may be there yet.
+    // Shorter at bootstrap: initial members start together, and a proxy may accept connections for one that is not up yet.
     private static readonly TimeSpan FounderTimeout = TimeSpan.FromSeconds(4);
 
-    /// <summary>The founders, numbered as every one of them numbers them.</summary>
+    /// <summary>Builds the initial membership, with the IDs that every initial member computes identically.</summary>
     public static Founding New(EtcdOptions options)
     {
         Member[] members = [.. options.InitialCluster.GroupBy(static m => m.Name, static m => m.Url).Select(group =>
@@ -33,10 +35,12 @@ internal static class ClusterJoin
     }
 
     /// <summary>
-    /// A founder with an empty directory that the cluster knows has lost its data. It must not vote as if it had never voted, so it is
-    /// refused. Remove it from the cluster and add it again.
+    /// Refuses to bootstrap a member that the cluster already knows. It has lost its data and could vote twice in a term, so it must be
+    /// removed and added again.
     /// </summary>
-    /// <exception cref="InvalidDataException">The cluster is there already and has seen this member.</exception>
+    /// <exception cref="InvalidDataException">
+    /// The cluster has already seen or removed this member, or a listed member is in another cluster.
+    /// </exception>
     public static async Task RefuseSecondLifeAsync(EtcdOptions options, Founding founding, HttpClient client,
         CancellationToken cancellation)
     {
@@ -68,7 +72,7 @@ internal static class ClusterJoin
         }
     }
 
-    /// <summary>Asks the running members who we are: the one whose peer addresses are ours.</summary>
+    /// <summary>Asks the running members for the membership and finds this member by its peer URLs.</summary>
     /// <exception cref="InvalidDataException">No member answers, or this one is not in the cluster.</exception>
     public static async Task<Founding> ExistingAsync(EtcdOptions options, HttpClient client, CancellationToken cancellation)
     {
@@ -111,7 +115,7 @@ internal static class ClusterJoin
         catch (Exception e) when (e is HttpRequestException or InvalidProtocolBufferException
             || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
         {
-            // Not there (yet): the others decide.
+            // The member is not reachable yet; rely on the others' responses.
             return null;
         }
     }

@@ -4,26 +4,26 @@ using Kapell.Etcd.Rpc;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Renewals of leases that clients ask of a member that follows. One request to the leader is under way at a time, and it is for all that
-/// were asked for when it began: the more clients there are, the less does a renewal cost either member. etcd: a request each.
+/// Batches the lease renewals that a follower forwards to the leader. One request is in flight at a time and carries all renewals queued
+/// before it, so the cost per renewal falls with the load. etcd sends one request each.
 /// </summary>
 /// <param name="ask">
-/// Asks the leader: the replies in the order of the leases; an error with which to try again when it does not lead, or did not answer.
-/// Must end within a bound of time.
+/// Calls the leader and returns the replies in lease order, or a retryable error if it is not the leader or does not respond. Must time
+/// out.
 /// </param>
 internal sealed class ForwardedRenewals(Func<long[], Task<(EtcdError? Error, LeaseKeepAliveResponse[] Replies)>> ask) : IDeferred
 {
-    /// <summary>Leases that one request may be for.</summary>
+    /// <summary>The maximum number of leases in one request.</summary>
     public const int Most = 4096;
 
-    /// <summary>The longest such request, or its answer with a reason.</summary>
+    /// <summary>The maximum size in bytes of a request, or of its response including an error text.</summary>
     public const int BytesMax = (Most * 10) + 512;
 
-    private readonly Lock _lock = new(); // Guards the two below.
+    private readonly Lock _lock = new(); // Guards _waiting and _asking.
     private readonly List<Waiting> _waiting = [];
     private bool _asking;
 
-    /// <summary>The reply, or the error of the request.</summary>
+    /// <summary>Queues a renewal and returns the leader's reply, or the error of its batch.</summary>
     public Task<(EtcdError? Error, LeaseKeepAliveResponse? Reply)> RenewAsync(long id, CancellationToken cancellation)
     {
         Waiting one = new(id);
@@ -42,7 +42,7 @@ internal sealed class ForwardedRenewals(Func<long[], Task<(EtcdError? Error, Lea
         return one.Task.WaitAsync(cancellation);
     }
 
-    /// <summary>By the thread that ends the batch, or one of the pool.</summary>
+    /// <summary>Sends the queued renewals. Runs on the thread that ends the work batch, or on the thread pool.</summary>
     void IDeferred.Run()
     {
         Waiting[] some = Take();
@@ -52,7 +52,7 @@ internal sealed class ForwardedRenewals(Func<long[], Task<(EtcdError? Error, Lea
         }
     }
 
-    // At the end of this thread's batch: what else it has for us comes first, and goes along.
+    // Defer to the end of this thread's work batch, so that its other renewals join the request.
     private void Begin()
     {
         if (!WorkBatch.TakesTurn(this))
@@ -70,7 +70,7 @@ internal sealed class ForwardedRenewals(Func<long[], Task<(EtcdError? Error, Lea
         }
         catch (Exception e)
         {
-            // Those that wait now are told. Later ones are asked for again.
+            // Fail only this batch; later renewals get a new request.
             Array.ForEach(some, w => w.TrySetException(e));
         }
 
@@ -89,7 +89,7 @@ internal sealed class ForwardedRenewals(Func<long[], Task<(EtcdError? Error, Lea
         }
     }
 
-    // The callers' next steps are short, and go out as one batch.
+    // Completes the callers inline: their continuations are short, and their responses are flushed as one batch.
     private static void Tell(Waiting[] some, EtcdError? error, LeaseKeepAliveResponse[] replies)
     {
         bool batch = WorkBatch.TryBegin();

@@ -11,46 +11,51 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Does what only the leader can do, because it is not in the log: keep the time of leases, and judge whether a learner has caught up. Done
-/// here when we lead, otherwise passed to the leader. etcd: lease/leasehttp, etcdhttp/peer.go
+/// The operations that need leader-only state: lease expiry times and a learner's progress. They run locally on the leader and are
+/// forwarded to it otherwise.
 /// </summary>
+/// <remarks>etcd: server/lease/leasehttp, server/etcdserver/api/etcdhttp/peer.go</remarks>
 public sealed class LeaderCalls
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
-    // Of a stream on which the answer may have been lost: then it is asked for by a request of HTTP, which hears of that.
+    // Timeout for a response on the peer stream, where it can be lost silently. The request is then repeated over HTTP, which reports
+    // failures.
     private static readonly TimeSpan StreamPatience = TimeSpan.FromSeconds(1);
 
-    // etcd: server.go readyPercentThreshold
+    // etcd: server/etcdserver/server.go readyPercentThreshold
     private const double ReadyShare = 0.9;
 
     private readonly ReplicaClient _replica;
     private readonly SharedStore _shared;
     private readonly PeerTransport? _transport;
-    private readonly ConcurrentDictionary<string, long> _failedPromotions = new(StringComparer.Ordinal); // By words of our own: few.
+    // Keyed by error text, a small set.
+    private readonly ConcurrentDictionary<string, long> _failedPromotions = new(StringComparer.Ordinal);
     private readonly ForwardedRenewals _forwarded;
-    private volatile Question? _question; // The one on a stream that waits for its answer.
+    private volatile Question? _question; // The request on the peer stream that awaits its response.
     private ulong _lastQuestion;
     private long _promotions;
 
-    /// <param name="firstQuestion">Random: a late answer to an earlier life of this member must not be taken for one to this.</param>
+    /// <param name="firstQuestion">A random first request ID, so that a late response to an earlier run matches no current request.</param>
     internal LeaderCalls(ReplicaClient replica, SharedStore shared, PeerTransport? transport, ulong firstQuestion)
     {
         (_replica, _shared, _transport, _lastQuestion) = (replica, shared, transport, firstQuestion);
         _forwarded = new ForwardedRenewals(AskToRenewAsync);
     }
 
-    /// <summary>Renews a lease for a client of this member; the header is this member's own.</summary>
+    /// <summary>Renews a lease at the leader for a client of this member. The reply carries this member's header.</summary>
     public Task<(EtcdError? Error, LeaseKeepAliveResponse? Reply)> RenewAsync(long id, CancellationToken cancellation) =>
         ByLeaderAsync(() => RenewHereAsync(id, cancellation), _ => ForwardAsync(id, cancellation), cancellation);
 
+    /// <summary>Gets a lease's granted and remaining TTL from the leader, and its keys if requested.</summary>
     public Task<(EtcdError? Error, LeaseTimeToLiveResponse? Reply)> TimesAsync(LeaseTimeToLiveRequest request,
         CancellationToken cancellation) =>
         ByLeaderAsync(
             () => TimesHereAsync(request, cancellation),
             leader => AskAsync(leader, PeerProtocol.TimeToLivePath, request, LeaseTimeToLiveResponse.Parser, cancellation), cancellation);
 
+    /// <summary>Has the leader promote a learner to voter, if the learner has caught up.</summary>
     public Task<(EtcdError? Error, MemberPromoteResponse? Reply)> PromoteAsync(ulong id, CancellationToken cancellation) => ByLeaderAsync(
         () => PromoteHereAsync(id, cancellation),
         leader => AskAsync(
@@ -58,14 +63,16 @@ public sealed class LeaderCalls
             cancellation),
         cancellation);
 
-    /// <summary>For a member that follows and is older than <see cref="PeerProtocol.RenewalsPath"/>, and for clients of this one.</summary>
+    /// <summary>
+    /// Renews one lease on the leader, for a local client or a follower that predates <see cref="PeerProtocol.RenewalsPath"/>.
+    /// </summary>
     internal async Task<(EtcdError? Error, LeaseKeepAliveResponse? Reply)> RenewHereAsync(long id, CancellationToken cancellation)
     {
         LeaseRenewal renewal = await RenewByLeaderAsync([id], cancellation);
         return renewal.Error is not null ? (renewal.Error, null) : (null, Renewed(id, renewal.Ttls[0], renewal.Revision));
     }
 
-    /// <summary>For a member that follows.</summary>
+    /// <summary>Renews a follower's batch of leases on the leader.</summary>
     internal async Task<(EtcdError? Error, LeasesRenewed? Reply)> RenewHereAsync(LeasesRenewal request, CancellationToken cancellation)
     {
         LeaseRenewal renewal = await RenewByLeaderAsync([.. request.Ids], cancellation);
@@ -76,9 +83,9 @@ public sealed class LeaderCalls
     {
         LeaseRenewal renewal = await _replica.RenewLeasesAsync(ids, cancellation);
 
-        // A leader that was deposed without knowing, perhaps after a pause, must not promise what the next leader does not know of. The
-        // next leader gives every lease its whole time from its election on, which is later (etcd: v3_server.go ensureLeadership). A
-        // follower passes the barrier too, through the next leader.
+        // A leader that was deposed without noticing, perhaps after a pause, must not confirm a renewal. A renewal before the next election
+        // is safe, because the new leader restarts every TTL. The barrier also succeeds on a follower, so check role and term afterwards.
+        // etcd: server/etcdserver/v3_server.go ensureLeadership
         bool deposed = renewal is { Error: null, Proven: false }
             && (await _replica.ReadBarrierAsync(cancellation, prompt: true) is not null
                 || _shared.Reading(() => _shared.Replica.Raft.Role != Role.Leader || _shared.Replica.Raft.Term != renewal.Term));
@@ -95,7 +102,7 @@ public sealed class LeaderCalls
         return (error, reply, HttpStatusCode.OK);
     }
 
-    // NotLeader: to be tried again.
+    // Returns NotLeader for every failure that the caller should retry.
     private async Task<(EtcdError? Error, LeaseKeepAliveResponse[] Replies)> AskToRenewAsync(long[] ids)
     {
         MemberId leader = _shared.Replica.Raft.Leader;
@@ -104,7 +111,8 @@ public sealed class LeaderCalls
             return (EtcdError.NotLeader, []);
         }
 
-        // etcd: api/v3rpc/lease.go leaseKeepAlive: the revision is this member's, of before the renewal.
+        // The header carries this member's revision from before the renewal.
+        // etcd: server/etcdserver/api/v3rpc/lease.go leaseKeepAlive
         long revision = _shared.Reading(() => _shared.Store.Revision);
         LeasesRenewal request = new() { Ids = { ids } };
         LeasesRenewed? reply = await AskOnStreamAsync(leader, request);
@@ -120,12 +128,12 @@ public sealed class LeaderCalls
             HttpStatusCode.OK when reply?.Ttls.Count == ids.Length => (null,
                 [.. ids.Zip(reply.Ttls, (id, ttl) => Renewed(id, ttl, revision))]),
             HttpStatusCode.Conflict => (error, []),
-            HttpStatusCode.NotFound => await AskToRenewEachAsync(leader, ids, revision), // It is older than this path.
+            HttpStatusCode.NotFound => await AskToRenewEachAsync(leader, ids, revision), // The leader predates batched renewals.
             _ => (EtcdError.NotLeader, []),
         };
     }
 
-    /// <summary>The answer of the leader to what <see cref="PeerTransport.TryAsk"/> sent it.</summary>
+    /// <summary>Handles the leader's response to a request sent with <see cref="PeerTransport.TryAsk"/>.</summary>
     internal void Answered(MemberId from, LeasesRenewed answer)
     {
         if (_question is { } question && question.Number == answer.Number && question.Leader == from)
@@ -134,7 +142,7 @@ public sealed class LeaderCalls
         }
     }
 
-    // Null: it must be asked in another way, or somebody else leads. One at a time.
+    // Allows one request at a time. Returns null if the stream is unusable, the request timed out or the leader changed.
     private async Task<LeasesRenewed?> AskOnStreamAsync(MemberId leader, LeasesRenewal request)
     {
         request.Number = unchecked(++_lastQuestion);
@@ -171,7 +179,7 @@ public sealed class LeaderCalls
     internal async Task<(EtcdError? Error, LeaseTimeToLiveResponse? Reply)> TimesHereAsync(LeaseTimeToLiveRequest request,
         CancellationToken cancellation)
     {
-        // A leader that was deposed without knowing must not tell the time.
+        // The read barrier keeps a deposed leader from reporting stale TTLs.
         EtcdError? error = await _replica.ReadBarrierAsync(cancellation);
         if (error is not null)
         {
@@ -198,10 +206,10 @@ public sealed class LeaderCalls
         });
     }
 
-    /// <summary>Learners that were made voters because somebody asked this member for it while it led, since the start.</summary>
+    /// <summary>The number of learners that this member promoted on request while it was leader, since its start.</summary>
     public long Promotions => Interlocked.Read(ref _promotions);
 
-    /// <summary>The reasons for refused promotions, with their numbers.</summary>
+    /// <summary>The counts of refused promotions, by reason.</summary>
     public IEnumerable<(string Reason, long Times)> FailedPromotions =>
         _failedPromotions.OrderBy(static f => f.Key, StringComparer.Ordinal).Select(static f => (f.Key, f.Value));
 
@@ -297,12 +305,12 @@ public sealed class LeaderCalls
         return (last, null);
     }
 
-    // Code: OK, the reply; Conflict, the leader's refusal; 0, nobody answered.
+    // Code is OK with a reply, Conflict with the leader's error, or 0 if there was no response.
     private async Task<(EtcdError? Error, T? Reply, HttpStatusCode Code)> AskAsync<T>(
         MemberId leader, string path, IMessage request, MessageParser<T> parser, CancellationToken cancellation)
         where T : class, IMessage<T>
     {
-        // A leader that stands still must not hold up callers when another one leads.
+        // Cancel when the leader changes, so that a hung former leader does not block callers.
         using CancellationTokenSource late = new(Patience, _shared.Time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, cancellation);
         await using ITimer watch = _shared.Time.CreateTimer(
@@ -328,7 +336,7 @@ public sealed class LeaderCalls
             }
             catch (Exception e) when (e is HttpRequestException or InvalidProtocolBufferException)
             {
-                // The next address, or the next try.
+                // Try the next URL; after the last one the caller retries.
                 continue;
             }
             catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)

@@ -6,18 +6,18 @@ using Kapell.Etcd.Rpc;
 
 namespace Kapell.Etcd.Server.Peers;
 
-/// <summary>How a member's URL is called by HTTP: a socket of the file system stands under a made-up host name.</summary>
+/// <summary>Builds HTTP requests and connections for peer URLs. A Unix domain socket gets a synthetic host name.</summary>
 internal static class PeerAddress
 {
     public const string SocketHost = "unix-socket-";
 
-    // Its kernel takes a connection at once, or it cannot be reached.
+    // The TCP connect timeout is short, because a reachable machine's kernel accepts at once.
     private static readonly TimeSpan ReachTimeout = TimeSpan.FromSeconds(2);
     private static readonly HttpRequestOptionsKey<string> Socket = new("kapell-socket");
 
-    /// <param name="method">Of HTTP.</param>
-    /// <param name="url">Where the member listens: http, https, unix or unixs.</param>
-    /// <param name="path">Begins with a slash.</param>
+    /// <param name="method">The HTTP method.</param>
+    /// <param name="url">The member's peer URL: http, https, unix or unixs.</param>
+    /// <param name="path">The request path, with a leading slash.</param>
     public static HttpRequestMessage Request(HttpMethod method, string url, string path)
     {
         if (ListenAddress.SocketPath(url) is not { } socket)
@@ -25,7 +25,7 @@ internal static class PeerAddress
             return new HttpRequestMessage(method, url.TrimEnd('/') + path);
         }
 
-        // Connections are kept by host name, so each socket needs its own.
+        // HttpClient pools connections by host name, so each socket needs its own name.
         string host = SocketHost + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(socket)).AsSpan(0, 16));
         HttpRequestMessage request = new(method,
             $"{(url.StartsWith("unixs:", StringComparison.Ordinal) ? "https" : "http")}://{host}{path}");
@@ -33,7 +33,7 @@ internal static class PeerAddress
         return request;
     }
 
-    /// <summary>The first of these addresses from which other machines can be called; null without one.</summary>
+    /// <summary>Picks a source address: the first IP address in the URLs that is neither loopback nor wildcard, or null.</summary>
     public static IPAddress? CallingAddress(IEnumerable<string> urls) => urls
         .Select(static url => Uri.TryCreate(url, UriKind.Absolute, out Uri? uri)
             && IPAddress.TryParse(uri.Host.Trim('[', ']'), out IPAddress? address) ? address : null)

@@ -9,7 +9,7 @@ internal sealed class PeerAddressFile(string path, ILogger logger)
     private const int UrlsMax = 64;
     private string? _lastTrouble;
 
-    /// <summary>What the file says now; nothing while it does not exist or cannot be read.</summary>
+    /// <summary>Reads the current URLs; empty while the file is missing or unreadable.</summary>
     public IReadOnlyList<string> Read()
     {
         try

@@ -5,23 +5,25 @@ using Kapell.Etcd.Rpc.Tls;
 
 namespace Kapell.Etcd.Server.Peers;
 
-/// <summary>Makes the HTTP client for other members: its own certificate, and theirs checked against the peers' authority.</summary>
+/// <summary>
+/// Creates the HTTP client for other members, which presents the peer certificate and verifies theirs against the peer CA.
+/// </summary>
 internal static class PeerClient
 {
-    // Includes the TLS handshake, for which a busy machine may need seconds. Giving up would only begin it again.
+    // Includes the TLS handshake, which can take seconds on a busy machine. A shorter timeout would only restart it.
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
 
-    // A socket of the file system has no name that a certificate could show.
+    // Ignores a name mismatch for Unix domain sockets, which have no host name.
     private static SslPolicyErrors OfSocket(object sender, SslPolicyErrors errors) =>
         (sender as SslStream)?.TargetHostName.StartsWith(PeerAddress.SocketHost, StringComparison.Ordinal) == true
             ? errors & ~SslPolicyErrors.RemoteCertificateNameMismatch
             : errors;
 
     /// <param name="silenceMax">
-    /// How long what was sent may stay without the other machine's word of receipt, before the connection counts as broken. Without this
-    /// bound the kernel repeats it at longer and longer intervals, and a cut of seconds goes on for as long again after it was mended.
+    /// How long sent data may stay unacknowledged before the connection fails. Without this limit, TCP's exponential back-off doubles the
+    /// length of a short partition.
     /// </param>
-    /// <param name="from">The address of this machine to call from; null: the kernel chooses.</param>
+    /// <param name="from">The local source address; null lets the kernel choose.</param>
     public static HttpClient Create(TlsSettings? tls, TimeSpan silenceMax, IPAddress? from)
     {
         if (tls is null)

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Peers;
 
-/// <summary>Shared by all ways to other members.</summary>
+/// <summary>The identity, HTTP client and callbacks that all connections to other members share.</summary>
 internal sealed class PeerContext(
     ulong clusterId, ulong self, IReadOnlyList<string> ownUrls, HttpClient client, IPeerEvents events, TimeProvider time, ILogger logger)
 {
@@ -19,7 +19,7 @@ internal sealed class PeerContext(
 
     public TimeProvider Time => time;
 
-    /// <summary>Where members may be that do not answer at their own addresses; null without such a file.</summary>
+    /// <summary>Extra URLs to try for members that are unreachable at their own; null without --peer-addresses-file.</summary>
     public PeerAddressFile? OtherAddresses { get; init; }
 
     public ILogger Logger => logger;
@@ -35,7 +35,7 @@ internal sealed class PeerContext(
         return request;
     }
 
-    /// <summary>The text of a refusal, short.</summary>
+    /// <summary>Reads the text of an error response, truncated to 200 characters.</summary>
     public async Task<string> ReasonAsync(HttpResponseMessage response, CancellationToken cancellation)
     {
         string text = await response.Content.ReadAsStringAsync(cancellation);

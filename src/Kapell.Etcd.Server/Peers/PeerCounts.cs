@@ -2,9 +2,8 @@ using Kapell.Base;
 
 namespace Kapell.Etcd.Server.Peers;
 
-/// <summary>
-/// Counts what has passed between this member and another one since the start, for the metrics. etcd: rafthttp/metrics.go
-/// </summary>
+/// <summary>Counters of the traffic between this member and one peer since the start, for the metrics.</summary>
+/// <remarks>etcd: server/etcdserver/api/rafthttp/metrics.go</remarks>
 internal sealed class PeerCounts
 {
     private long _sentBytes;
@@ -17,21 +16,21 @@ internal sealed class PeerCounts
 
     public long ReceivedBytes => Interlocked.Read(ref _receivedBytes);
 
-    /// <summary>Messages that were dropped, and streams that broke while there was something to send.</summary>
+    /// <summary>The number of dropped messages, plus streams that broke with data to send.</summary>
     public long SendFailures => Interlocked.Read(ref _sendFailures);
 
-    /// <summary>Streams that the other member sent nonsense on, or left in the middle of a message.</summary>
+    /// <summary>The number of incoming streams that were closed because of invalid data.</summary>
     public long ReceiveFailures => Interlocked.Read(ref _receiveFailures);
 
     public long Disconnects => Interlocked.Read(ref _disconnects);
 
-    /// <summary>A question and its answer on a connection that is there, in seconds.</summary>
+    /// <summary>Round-trip times in seconds of probes on an open connection.</summary>
     public Histogram RoundTrips { get; } = Histogram.Exponential(0.0001, 2, 16);
 
-    /// <summary>Checkpoints that go to the other member.</summary>
+    /// <summary>The counters of checkpoints sent to the peer.</summary>
     public SnapshotCounts Snapshots { get; } = new();
 
-    /// <summary>Checkpoints that come from it.</summary>
+    /// <summary>The counters of checkpoints received from the peer.</summary>
     public SnapshotCounts ReceivedSnapshots { get; } = new();
 
     public void Sent(int bytes) => Interlocked.Add(ref _sentBytes, bytes);
@@ -45,7 +44,7 @@ internal sealed class PeerCounts
     public void Disconnected() => Interlocked.Increment(ref _disconnects);
 }
 
-/// <summary>Checkpoints in one direction.</summary>
+/// <summary>Counts the checkpoint transfers with one peer in one direction.</summary>
 internal sealed class SnapshotCounts
 {
     private int _underWay;
@@ -55,7 +54,7 @@ internal sealed class SnapshotCounts
 
     public long Failures => Interlocked.Read(ref _failures);
 
-    /// <summary>Seconds of each that arrived whole.</summary>
+    /// <summary>The durations in seconds of successful transfers.</summary>
     public Histogram Times { get; } = Histogram.Exponential(0.1, 2, 10);
 
     public long Successes => Times.Cumulated()[^1];

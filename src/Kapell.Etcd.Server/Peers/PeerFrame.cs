@@ -9,17 +9,17 @@ using Kapell.Storage;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// A message on a stream between members: length (4, little-endian), CRC-32C of the body (4), the body. That is one of Raft's messages, or
-/// the kind (1) and the protobuf of what has nothing to do with Raft.
+/// The frame format of peer streams: body length (4 bytes, little-endian), CRC-32C of the body (4 bytes), body. The body is a Raft message,
+/// or a kind byte followed by a protobuf message.
 /// </summary>
 internal static class PeerFrame
 {
-    // Raft's own begin below this (RaftCodec).
+    // Raft messages (RaftCodec) begin with a lower byte than these kinds.
     private const byte RenewalKind = 0x81;
     private const byte RenewedKind = 0x82;
     public const int HeadBytes = 8;
 
-    /// <summary>A batch of entries may go a little over Raft's limit, by one entry of the largest request.</summary>
+    /// <summary>The maximum body size. A batch may exceed Raft's size limit by one entry of the maximum request size.</summary>
     public const int BodyBytesMax = 256 << 20;
 
     public static void Write(IBufferWriter<byte> output, Message message)
@@ -34,10 +34,10 @@ internal static class PeerFrame
 
     public static void Write(IBufferWriter<byte> output, LeasesRenewed answer) => Write(output, RenewedKind, answer);
 
-    /// <summary>Takes one message off the front of what has come; false when it is not all there.</summary>
-    /// <param name="message">One of Raft's, or null.</param>
-    /// <param name="other">Then <see cref="LeasesRenewal"/> or <see cref="LeasesRenewed"/>.</param>
-    /// <exception cref="InvalidDataException">Not a frame, a damaged one, or no message.</exception>
+    /// <summary>Consumes one frame from the buffer; returns false if it is incomplete.</summary>
+    /// <param name="message">The Raft message, or null.</param>
+    /// <param name="other">Otherwise a <see cref="LeasesRenewal"/> or <see cref="LeasesRenewed"/>.</param>
+    /// <exception cref="InvalidDataException">The frame has an invalid length, checksum or body.</exception>
     public static bool TryRead(ref ReadOnlySequence<byte> buffer, out Message? message, out IMessage? other)
     {
         (message, other) = (null, null);
@@ -59,7 +59,7 @@ internal static class PeerFrame
             return false;
         }
 
-        // A copy of its own: the entries point into it and live on in the log.
+        // Copy the body, because decoded entries reference it and live on in the log.
         byte[] body = buffer.Slice(HeadBytes, length).ToArray();
         buffer = buffer.Slice(HeadBytes + (long)length);
         if (Crc32C.Compute(body) != BinaryPrimitives.ReadUInt32LittleEndian(head[4..]))

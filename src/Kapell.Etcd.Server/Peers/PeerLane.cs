@@ -8,9 +8,9 @@ using Kapell.Raft;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// One stream to one member. It connects, and connects anew when it breaks. Senders never wait: their own thread writes a message if the
-/// stream takes it at once. Otherwise messages gather, and go out in one write. When too many wait, a message is dropped and the member is
-/// reported unreachable.
+/// One outgoing stream to one member, reconnected when it breaks. Senders never block: they write directly if the stream is free, and
+/// otherwise messages are buffered for one later write. When the buffer is full, the message is dropped and the member is reported
+/// unreachable.
 /// </summary>
 internal sealed class PeerLane : IAsyncDisposable
 {
@@ -21,12 +21,13 @@ internal sealed class PeerLane : IAsyncDisposable
     private static readonly TimeSpan RetryMin = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan RetryMax = TimeSpan.FromMilliseconds(500);
 
-    // A peer that takes nothing for so long is as good as cut off; a new connection may take another way.
+    // A write that is stalled this long fails the stream; a new connection may take another route.
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan WriteLook = TimeSpan.FromSeconds(1);
 
-    // Until the first answer, for which a busy machine may need seconds. Giving up too early begins again and again, above all with TLS.
-    // Something may accept connections for a member that is not there yet. etcd: rafthttp ConnReadTimeout
+    // Timeout until the first response, which can take seconds on a busy machine, especially with TLS; a shorter one would retry forever. A
+    // timeout is needed because a proxy may accept connections for a member that is not up yet.
+    // etcd: server/etcdserver/api/rafthttp ConnReadTimeout
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan TlsConnectTimeout = TimeSpan.FromSeconds(10);
 
@@ -47,7 +48,7 @@ internal sealed class PeerLane : IAsyncDisposable
     private long _sendingSince;
     private int _nextUrl;
     private string? _lastTrouble;
-    private long _connectedSince = NotConnected; // A timestamp.
+    private long _connectedSince = NotConnected; // The timestamp at which the stream connected.
 
     public PeerLane(PeerContext context, MemberId to, Lane lane, Func<IReadOnlyList<string>> urls, PeerCounts counts)
     {
@@ -61,19 +62,19 @@ internal sealed class PeerLane : IAsyncDisposable
     public TimeSpan? ConnectedFor =>
         Interlocked.Read(ref _connectedSince) is var since and not NotConnected ? _context.Time.GetElapsedTime(since) : null;
 
-    /// <summary>The address that the stream has reached; null without a connection.</summary>
+    /// <summary>The URL that the stream is connected to; null without a connection.</summary>
     public string? Url => IsConnected ? _url : null;
 
-    /// <summary>There is a connection, to a member that understands requests to renew leases.</summary>
+    /// <summary>True if connected to a member that accepts lease renewals on the stream.</summary>
     public bool TakesRenewals => _takesRenewals && IsConnected;
 
-    /// <summary>Takes the message for the next <see cref="Flush"/>; false when it was dropped.</summary>
+    /// <summary>Buffers a message for the next <see cref="Flush"/>; returns false if it was dropped.</summary>
     public bool Offer(Message message) => Offer(message, PeerFrame.Write);
 
-    /// <summary>As for Raft's messages. Only if <see cref="TakesRenewals"/>.</summary>
+    /// <summary>Buffers a renewal request like a Raft message. Call only if <see cref="TakesRenewals"/>.</summary>
     public bool Offer(LeasesRenewal request) => Offer(request, PeerFrame.Write);
 
-    /// <summary>As for Raft's messages. To who has asked.</summary>
+    /// <summary>Buffers a renewal response like a Raft message. Send it only to a member that made a request.</summary>
     public bool Offer(LeasesRenewed answer) => Offer(answer, PeerFrame.Write);
 
     private bool Offer<T>(T message, Action<IBufferWriter<byte>, T> write)
@@ -90,7 +91,7 @@ internal sealed class PeerLane : IAsyncDisposable
         }
     }
 
-    /// <summary>Sends what was offered, as far as the stream takes it now; the rest follows by itself.</summary>
+    /// <summary>Starts sending the buffered messages without blocking; the rest is sent asynchronously.</summary>
     public void Flush()
     {
         lock (_lock)
@@ -201,7 +202,7 @@ internal sealed class PeerLane : IAsyncDisposable
         }
     }
 
-    // A certificate that a member of ours refuses after the handshake of TLS 1.3 shows only in this: the platform sends no alert.
+    // With TLS 1.3, a peer that rejects the client certificate just closes the connection, because .NET sends no alert.
     private async Task<HttpResponseMessage> AnswerAsync(HttpRequestMessage request, CancellationToken cancellation)
     {
         try
@@ -242,7 +243,7 @@ internal sealed class PeerLane : IAsyncDisposable
             _context.Events.RemovedHere();
         }
 
-        // Etcd's members have no such path.
+        // A 404 suggests an etcd member, which does not have this path.
         string hint = response.StatusCode == HttpStatusCode.NotFound
             ? "; does it still run etcd? All members must run Kapell, the two cannot talk to each other" : "";
         string why = $"{url} answered {(int)response.StatusCode}: {await _context.ReasonAsync(response, timeout.Token)}{hint}";
@@ -250,7 +251,7 @@ internal sealed class PeerLane : IAsyncDisposable
         throw new IOException(why);
     }
 
-    /// <summary>Until the stream breaks, which it always ends with.</summary>
+    /// <summary>Sends on the stream until it breaks; always ends by throwing.</summary>
     private async Task ServeAsync(Stream stream)
     {
         using CancellationTokenSource broken = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
@@ -279,7 +280,7 @@ internal sealed class PeerLane : IAsyncDisposable
         }
         catch (OperationCanceledException)
         {
-            // Broken, or the end of this member.
+            // The stream broke, or this member is stopping.
         }
 
         lock (_lock)
@@ -299,7 +300,7 @@ internal sealed class PeerLane : IAsyncDisposable
         throw new IOException(connection.Trouble ?? "the other side closed the stream");
     }
 
-    // Nothing ever comes this way; an end or an error means that the stream is broken, and it is known at once.
+    // The peer never writes on this stream. The read only detects a close or an error immediately.
     private static async Task WatchForEndAsync(Connection connection)
     {
         try
@@ -311,7 +312,7 @@ internal sealed class PeerLane : IAsyncDisposable
         }
         catch (Exception e) when (e is IOException or OperationCanceledException or ObjectDisposedException)
         {
-            // The same as an end.
+            // Treat a read error like a close.
         }
 
         await connection.Broken.CancelAsync();
@@ -333,7 +334,7 @@ internal sealed class PeerLane : IAsyncDisposable
         }
     }
 
-    // Once for each new state, not at each try.
+    // Logs only changes of the connection state, not every retry.
     private void Say(string? trouble)
     {
         if (trouble == _lastTrouble && trouble is not null)
@@ -352,7 +353,7 @@ internal sealed class PeerLane : IAsyncDisposable
         }
     }
 
-    /// <summary>One stream, from its opening to its break.</summary>
+    /// <summary>The state of one connection of the lane.</summary>
     private sealed class Connection(Stream stream, CancellationTokenSource broken)
     {
         public Stream Stream => stream;

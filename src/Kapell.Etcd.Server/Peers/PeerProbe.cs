@@ -4,9 +4,10 @@ using Kapell.Raft;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Measures the way to another member and back: a small question now and then, beside the streams, on a connection that the client keeps.
-/// It does not care why a member does not answer. etcd: rafthttp/probing_status.go
+/// Measures the round-trip time to a member with periodic probes, on a pooled connection separate from the streams. Failed probes are
+/// ignored.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/api/rafthttp/probing_status.go</remarks>
 internal sealed class PeerProbe : IAsyncDisposable
 {
     private static readonly TimeSpan Pace = TimeSpan.FromSeconds(5);
@@ -28,7 +29,7 @@ internal sealed class PeerProbe : IAsyncDisposable
     {
         try
         {
-            // The first question opens the connection: its time says nothing.
+            // The first probe includes connection setup, so its time is not recorded.
             bool isOpen = false;
             while (true)
             {
@@ -44,7 +45,7 @@ internal sealed class PeerProbe : IAsyncDisposable
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
         {
-            // The end of this member, or of the other one.
+            // The probe was stopped by shutdown or by the peer's removal.
         }
     }
 
@@ -62,7 +63,7 @@ internal sealed class PeerProbe : IAsyncDisposable
         catch (Exception e) when (e is HttpRequestException or IOException
             || (e is OperationCanceledException && !_stopping.IsCancellationRequested))
         {
-            // The streams know whether it is there, and say so.
+            // The streams already detect and log an unreachable peer.
             return null;
         }
     }

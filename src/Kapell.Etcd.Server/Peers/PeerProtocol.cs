@@ -1,8 +1,8 @@
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Paths and headers between members. A member opens two streams to each other one by an HTTP upgrade (<see cref="UpgradeName"/>), one
-/// for small messages and one for large, so that heartbeats are never behind entries; a checkpoint goes as a request of its own.
+/// The paths and headers of the peer protocol. A member opens two streams to each peer by HTTP upgrade (<see cref="UpgradeName"/>), one for
+/// small messages and one for large, so that heartbeats never queue behind entries. A checkpoint is a separate request.
 /// </summary>
 internal static class PeerProtocol
 {
@@ -14,34 +14,37 @@ internal static class PeerProtocol
     public const string ViewPath = "/kapell/cluster";
     public const string RenewalsPath = "/kapell/leases";
 
-    /// <summary>One lease, as etcd asks for it: of members that are older than <see cref="RenewalsPath"/>.</summary>
+    /// <summary>etcd's path for renewing one lease, used with members that predate <see cref="RenewalsPath"/>.</summary>
     public const string KeepAlivePath = "/leases";
     public const string TimeToLivePath = "/leases/internal";
     public const string HashPath = "/members/hashkv";
     public const string ComparePath = "/kapell/compare";
     public const string PromotePath = "/members/promote/";
 
-    // etcd: rafthttp/http.go names these so.
+    // The header names match etcd's.
+    // etcd: server/etcdserver/api/rafthttp/http.go
     public const string ClusterHeader = "X-Etcd-Cluster-ID";
     public const string FromHeader = "X-Server-From";
     public const string ToHeader = "X-Raft-To";
 
-    /// <summary>Lists the messages beside Raft's that the taker of a stream understands. Older builds do not send it.</summary>
+    /// <summary>
+    /// The response header that lists the non-Raft messages which a stream's receiver accepts. Older versions do not send it.
+    /// </summary>
     public const string TakesHeader = "X-Kapell-Takes";
 
-    /// <summary>In <see cref="TakesHeader"/>: requests to renew leases, and their answers.</summary>
+    /// <summary>The value in <see cref="TakesHeader"/> for lease renewal requests and responses.</summary>
     public const string TakesRenewals = "renewals";
 
-    /// <summary>The caller's own addresses: a new member knows nobody yet, and learns them from its callers.</summary>
+    /// <summary>The header with the caller's peer URLs, from which a new member without a membership learns where its peers are.</summary>
     public const string UrlsHeader = "X-PeerURLs";
 }
 
 /// <summary>The two streams to a member.</summary>
 internal enum Lane
 {
-    /// <summary>Heartbeats, votes, answers, reads.</summary>
+    /// <summary>The stream for small messages: heartbeats, votes, responses and read requests.</summary>
     Urgent,
 
-    /// <summary>Entries and forwarded proposals.</summary>
+    /// <summary>The stream for log entries and forwarded proposals.</summary>
     Bulk,
 }

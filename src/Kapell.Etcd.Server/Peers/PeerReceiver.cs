@@ -8,11 +8,11 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Server.Peers;
 
-/// <summary>Takes messages from the streams of other members, and passes them on.</summary>
+/// <summary>Decodes the messages on incoming peer streams and dispatches them.</summary>
 internal sealed class PeerReceiver(ReplicaHost host, PeerTransport transport, LeaderCalls calls)
 {
-    /// <summary>Takes all complete messages; false when the host is full, and the rest must wait.</summary>
-    /// <exception cref="InvalidDataException">It is not a message, or this member may not send it.</exception>
+    /// <summary>Dispatches all complete messages. Returns false if the replica's inbox is full and the rest must wait.</summary>
+    /// <exception cref="InvalidDataException">A frame is invalid, or the sender may not send this message.</exception>
     public bool TakeAll(ref ReadOnlySequence<byte> buffer, MemberId from)
     {
         bool batch = WorkBatch.TryBegin();
@@ -36,7 +36,7 @@ internal sealed class PeerReceiver(ReplicaHost host, PeerTransport transport, Le
                         throw new InvalidDataException($"a request for {request.Ids.Count} leases");
                     }
 
-                    // If this fails, the member asks again over HTTP, fails again, and says so.
+                    // Not awaited: if this fails, the follower retries over HTTP and gets the error there.
                     _ = AnswerAsync(request, from);
                 }
                 else
@@ -78,7 +78,7 @@ internal sealed class PeerReceiver(ReplicaHost host, PeerTransport transport, Le
 
         if (message is ForwardedProposal proposal && !proposal.Entries.All(IsCommand))
         {
-            // In the log it would stop every member that comes to it, at every start.
+            // An undecodable entry in the log would stop every member that applies it, on every start.
             throw new InvalidDataException("a proposal that is no command");
         }
 

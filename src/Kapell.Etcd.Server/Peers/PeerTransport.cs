@@ -13,7 +13,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     private readonly SnapshotSender _snapshots;
     private readonly ConcurrentDictionary<ulong, Peer> _peers = new();
     private readonly ConcurrentBag<Task> _closing = [];
-    private readonly Lock _meeting = new(); // Two lanes of one member call at the same time.
+    private readonly Lock _meeting = new(); // Guards peer creation: both lanes of a member connect concurrently.
     private volatile IReadOnlySet<ulong> _removed = new HashSet<ulong>();
 
     public PeerTransport(PeerContext context, IDisk disk, string checkpointDirectory)
@@ -22,7 +22,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         _snapshots = new SnapshotSender(context, disk, checkpointDirectory);
     }
 
-    /// <summary>Members of earlier, which are told so.</summary>
+    /// <summary>The IDs of removed members, whose requests are refused with that reason.</summary>
     public IReadOnlySet<ulong> Removed => _removed;
 
     public PeerContext Context => _context;
@@ -32,14 +32,14 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     /// <summary>How long the connection to the member has lasted without a break; null without a connection.</summary>
     public TimeSpan? ConnectedFor(ulong member) => _peers.TryGetValue(member, out Peer? peer) ? peer.Urgent.ConnectedFor : null;
 
-    /// <summary>All that are spoken to.</summary>
+    /// <summary>All known peers with their connection state and counters, by ascending ID.</summary>
     public IEnumerable<(ulong Member, bool IsConnected, PeerCounts Counts)> All => _peers
         .OrderBy(static p => p.Key).Select(static p => (p.Key, p.Value.Urgent.IsConnected, p.Value.Counts));
 
-    /// <summary>Null for members that are not spoken to.</summary>
+    /// <summary>Returns a peer's counters; null for an unknown peer.</summary>
     public PeerCounts? CountsOf(MemberId member) => _peers.TryGetValue(member.Value, out Peer? peer) ? peer.Counts : null;
 
-    /// <summary>Where requests to the member go.</summary>
+    /// <summary>Returns the URLs to use for HTTP requests to a member.</summary>
     public IReadOnlyList<string> UrlsOf(ulong member) => _peers.TryGetValue(member, out Peer? peer) ? peer.Reached : [];
 
     public bool IsSendingSnapshot => _snapshots.IsRunning;
@@ -78,7 +78,9 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         }
     }
 
-    /// <summary>False without a stream to the member, or when its older build would not understand.</summary>
+    /// <summary>
+    /// Sends a renewal request on the stream. Returns false without a stream, or if the member's version does not support it.
+    /// </summary>
     public bool TryAsk(MemberId to, LeasesRenewal request)
     {
         if (!_peers.TryGetValue(to.Value, out Peer? peer) || !peer.Urgent.TakesRenewals || !peer.Urgent.Offer(request))
@@ -90,7 +92,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         return true;
     }
 
-    /// <summary>Without a way to the member nothing is sent, and it asks again.</summary>
+    /// <summary>Sends a renewal response on the stream. If it is dropped, the requester times out and retries.</summary>
     public void Answer(MemberId to, LeasesRenewed answer)
     {
         if (_peers.TryGetValue(to.Value, out Peer? peer) && peer.Urgent.Offer(answer))
@@ -108,7 +110,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             Meet(member.ID, urls).Urls = urls;
         }
 
-        // Only removed members go. While the log is read again, present members may not be known yet.
+        // Drop only peers that were explicitly removed: during log replay, current members may not be in the list yet.
         foreach (ulong id in removed)
         {
             if (_peers.TryRemove(id, out Peer? gone))
@@ -118,9 +120,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// A member of the cluster called and said where it can be reached. The addresses in the membership are tried before these.
-    /// </summary>
+    /// <summary>Records the peer URLs that a calling member reported. The URLs in the membership are tried first.</summary>
     public void Called(MemberId from, IReadOnlyList<string> urls)
     {
         if (urls.Count > 0 && !_removed.Contains(from.Value))
@@ -163,16 +163,18 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             _probe = new PeerProbe(context, id, () => Reached, Counts);
         }
 
-        /// <summary>As the membership has them.</summary>
+        /// <summary>The peer URLs in the membership.</summary>
         public IReadOnlyList<string> Urls { get; set; }
 
-        /// <summary>As the member said when it last called: newer than the membership, if it moved while there was no majority.</summary>
+        /// <summary>
+        /// The URLs that the member last reported itself; newer than the membership if it moved while there was no quorum.
+        /// </summary>
         public IReadOnlyList<string> Said { get; set; } = [];
 
-        /// <summary>The address that a stream has reached; without a stream those in the membership.</summary>
+        /// <summary>The URL that a stream is connected to; without a stream, the URLs in the membership.</summary>
         public IReadOnlyList<string> Reached => Urgent.Url is { } url && !(Urls is [var first, ..] && first == url) ? [url] : Urls;
 
-        /// <summary>All addresses at which the member may be.</summary>
+        /// <summary>All candidate URLs of the member, in the order in which they are tried.</summary>
         private IReadOnlyList<string> Places => [.. Urls.Union(Said).Union(_context.OtherAddresses?.Read() ?? [])];
 
         public PeerCounts Counts { get; } = new();

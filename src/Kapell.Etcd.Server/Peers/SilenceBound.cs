@@ -3,7 +3,7 @@ using System.Net.Sockets;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// How long what was sent may stay without a word of receipt before a connection counts as broken. Each system has an option of its own.
+/// Sets the TCP user timeout: how long sent data may stay unacknowledged before the connection fails. Each OS has its own option.
 /// </summary>
 internal static class SilenceBound
 {

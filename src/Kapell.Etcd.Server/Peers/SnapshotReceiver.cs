@@ -9,17 +9,20 @@ using Kapell.Storage.Checkpoints;
 
 namespace Kapell.Etcd.Server.Peers;
 
-/// <summary>Takes in a checkpoint of the leader: to a file of its own, verified, in place, read; only then Raft hears of it.</summary>
+/// <summary>
+/// Receives a checkpoint from the leader: writes it to a temporary file, verifies and loads it, and moves it into place. Only then is Raft
+/// notified.
+/// </summary>
 internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clusterId, MemberTimes times, TimeProvider time)
 {
     private const int PieceBytes = 256 * 1024;
     private readonly SemaphoreSlim _one = new(1);
     private long _next;
 
-    /// <summary>One is being taken in now.</summary>
+    /// <summary>True while a checkpoint is being received.</summary>
     public bool IsTaking => _one.CurrentCount == 0;
 
-    /// <summary>Deletes unfinished transfers of an earlier life.</summary>
+    /// <summary>Deletes unfinished transfers of an earlier run.</summary>
     public void CleanUp()
     {
         disk.CreateDirectory(Incoming);
@@ -31,8 +34,8 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
 
     private string Incoming => Path.Combine(directory, "incoming");
 
-    /// <exception cref="InvalidDataException">It is damaged, or of another cluster.</exception>
-    /// <exception cref="IOException">The disk refused, or the stream broke.</exception>
+    /// <exception cref="InvalidDataException">The checkpoint is damaged or belongs to another cluster.</exception>
+    /// <exception cref="IOException">A disk operation failed, or the stream broke.</exception>
     public async Task<(CheckpointHead Head, MvccStore Store, InstallSnapshot Message)> TakeAsync(
         InstallSnapshot message, Stream body, CancellationToken cancellation)
     {
@@ -79,7 +82,7 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         times.ReceivedCheckpoints.Observe(time.GetElapsedTime(began).TotalSeconds);
     }
 
-    // Read to its very end: the trailer vouches for the whole.
+    // Reads to the end of the file, because the trailer proves that the checkpoint is complete.
     private LoadedCheckpoint Read(string path)
     {
         using CheckpointReadStream reader = CheckpointFile.Open(disk, path);

@@ -9,12 +9,13 @@ using Kapell.Storage.Checkpoints;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Streams the newest checkpoint file to a member that is too far behind, at a rate that leaves room for everything else. The file checks
-/// itself block by block. One at a time for each member; the outcome is reported either way.
+/// Streams the newest checkpoint file to a member that is too far behind, rate-limited. The file has its own block checksums. One transfer
+/// runs per member, and Raft is notified of success or failure.
 /// </summary>
 internal sealed class SnapshotSender(PeerContext context, IDisk disk, string directory) : IAsyncDisposable
 {
-    // etcd: rafthttp snapshot_sender.go: no limit; a follower that loads at full speed makes the leader's disk and link slow for all.
+    // etcd has no rate limit, but a transfer at full speed slows the leader's disk and network for all clients.
+    // etcd: server/etcdserver/api/rafthttp/snapshot_sender.go
     private const long BytesPerSecond = 256L << 20;
     private const int PieceBytes = 256 * 1024;
     private static readonly TimeSpan Timeout = TimeSpan.FromHours(1);
@@ -28,7 +29,7 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
     {
         if (_running.TryGetValue(message.To, out Task? running) && !running.IsCompleted)
         {
-            // The one under way reports when it ends.
+            // A transfer is already running and will report its result.
             return;
         }
 

@@ -11,9 +11,10 @@ using Kapell.Mvcc.Auth;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
-/// Users and roles. Changes go through the log and are judged there; what is only asked is read here after a barrier, by the same
-/// rules. etcd: v3_server.go, apply/auth.go
+/// The Auth gRPC service. Changes go through the Raft log and are authorized when applied; queries are read locally after a read barrier,
+/// under the same rules.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/v3_server.go, server/etcdserver/apply/auth.go</remarks>
 public sealed class AuthService(ReplicaClient replica, SharedStore shared, Proposer proposer, Authenticator authenticator) : Auth.AuthBase
 {
     private const int TokenPrefixLength = 16;
@@ -21,16 +22,20 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
 
     private AuthTable Table => shared.Replica.Applier.Auth;
 
+    /// <inheritdoc/>
     public override async Task<AuthStatusResponse> AuthStatus(AuthStatusRequest request, ServerCallContext context) => await ReadAsync(
         context, _ => new AuthStatusResponse { Header = Header(), Enabled = Table.Enabled, AuthRevision = Table.Revision });
 
+    /// <inheritdoc/>
     public override Task<AuthEnableResponse> AuthEnable(AuthEnableRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.AuthEnable, request, AuthEnableResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override Task<AuthDisableResponse> AuthDisable(AuthDisableRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.AuthDisable, request, AuthDisableResponse.Parser, context);
 
-    /// <summary>A token for a password. The password is checked here and stands in no log. etcd: v3_server.go Authenticate</summary>
+    /// <summary>Verifies a password and issues a token. The password is checked on this member and never enters the Raft log.</summary>
+    /// <remarks>etcd: server/etcdserver/v3_server.go Authenticate</remarks>
     public override async Task<AuthenticateResponse> Authenticate(AuthenticateRequest request, ServerCallContext context)
     {
         EtcdError.ThrowIfAny(await replica.ReadBarrierAsync(context.CancellationToken));
@@ -49,10 +54,11 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
                 return response;
             }
 
-            // The tables changed meanwhile, perhaps the password: once more.
+            // The auth store changed in the meantime, possibly this password, so verify again.
         }
     }
 
+    /// <inheritdoc/>
     public override async Task<AuthUserAddResponse> UserAdd(AuthUserAddRequest request, ServerCallContext context)
     {
         AuthUserAddRequest hashed = request.Clone();
@@ -63,6 +69,7 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
         return await ChangeAsync(CommandKind.UserAdd, hashed, AuthUserAddResponse.Parser, context);
     }
 
+    /// <inheritdoc/>
     public override async Task<AuthUserGetResponse> UserGet(AuthUserGetRequest request, ServerCallContext context) => await ReadAsync(
         context,
         caller =>
@@ -75,6 +82,7 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
             return response;
         });
 
+    /// <inheritdoc/>
     public override async Task<AuthUserListResponse> UserList(AuthUserListRequest request, ServerCallContext context) => await ReadAsync(
         context,
         caller =>
@@ -85,9 +93,11 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
             return response;
         });
 
+    /// <inheritdoc/>
     public override Task<AuthUserDeleteResponse> UserDelete(AuthUserDeleteRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.UserDelete, request, AuthUserDeleteResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override async Task<AuthUserChangePasswordResponse> UserChangePassword(
         AuthUserChangePasswordRequest request, ServerCallContext context)
     {
@@ -102,15 +112,19 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
         return await ChangeAsync(CommandKind.UserChangePassword, hashed, AuthUserChangePasswordResponse.Parser, context);
     }
 
+    /// <inheritdoc/>
     public override Task<AuthUserGrantRoleResponse> UserGrantRole(AuthUserGrantRoleRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.UserGrantRole, request, AuthUserGrantRoleResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override Task<AuthUserRevokeRoleResponse> UserRevokeRole(AuthUserRevokeRoleRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.UserRevokeRole, request, AuthUserRevokeRoleResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override Task<AuthRoleAddResponse> RoleAdd(AuthRoleAddRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.RoleAdd, request, AuthRoleAddResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override async Task<AuthRoleGetResponse> RoleGet(AuthRoleGetRequest request, ServerCallContext context) => await ReadAsync(
         context,
         caller =>
@@ -126,6 +140,7 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
             return response;
         });
 
+    /// <inheritdoc/>
     public override async Task<AuthRoleListResponse> RoleList(AuthRoleListRequest request, ServerCallContext context) => await ReadAsync(
         context,
         caller =>
@@ -136,13 +151,16 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
             return response;
         });
 
+    /// <inheritdoc/>
     public override Task<AuthRoleDeleteResponse> RoleDelete(AuthRoleDeleteRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.RoleDelete, request, AuthRoleDeleteResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override Task<AuthRoleGrantPermissionResponse> RoleGrantPermission(
         AuthRoleGrantPermissionRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.RoleGrantPermission, request, AuthRoleGrantPermissionResponse.Parser, context);
 
+    /// <inheritdoc/>
     public override Task<AuthRoleRevokePermissionResponse> RoleRevokePermission(
         AuthRoleRevokePermissionRequest request, ServerCallContext context) =>
         ChangeAsync(CommandKind.RoleRevokePermission, request, AuthRoleRevokePermissionResponse.Parser, context);
@@ -162,7 +180,7 @@ public sealed class AuthService(ReplicaClient replica, SharedStore shared, Propo
         switch (authenticator.Settings.Tokens)
         {
             case TokenKind.Simple:
-                // Every member learns it, so that it is good at each of them.
+                // A simple token goes through the log, so that every member accepts it.
                 TokenGrant grant = new() { User = user, Prefix = RandomNumberGenerator.GetString(TokenLetters, TokenPrefixLength) };
                 return await ProposeAsync(CommandKind.TokenGrant, grant, AuthenticateResponse.Parser, default, context);
             case TokenKind.Jwt:

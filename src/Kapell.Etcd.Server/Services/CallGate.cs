@@ -10,23 +10,26 @@ using Kapell.Etcd.Rpc.Http2;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
-/// Judges calls before they reach their service. A learner serves next to nothing. A call with <c>hasleader: true</c> is refused after an
-/// election timeout without a leader, and such streams end after three. A call with <c>kapell-cluster-id</c> is refused by other
-/// clusters. etcd: api/v3rpc/interceptor.go
+/// Admits or refuses calls before they reach their service. A learner serves only a few methods. A call with <c>hasleader: true</c> is
+/// refused after an election timeout without a leader, and such streams end after three. A call with another cluster's
+/// <c>kapell-cluster-id</c> is refused.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/interceptor.go</remarks>
 internal sealed class CallGate(SharedStore shared, TimeSpan electionTimeout) : ICallGate, IAsyncDisposable
 {
-    /// <summary>The header in which a client says its version. etcd: rpctypes.MetadataClientAPIVersionKey</summary>
+    /// <summary>The header in which a client reports its API version.</summary>
+    /// <remarks>etcd: api/v3rpc/rpctypes/md.go MetadataClientAPIVersionKey</remarks>
     public const string ClientVersion = "client-api-version";
 
-    // How often in a row there was no leader, an election timeout apart. For calls: a follower of etcd believes for one to two timeouts in
-    // a leader that is gone, ours for milliseconds. Just then the lost leader's clients come here, and etcd's clients end their watches for
-    // good when they hear that there is no leader (clientv3: watch.go).
+    // Consecutive leaderless checks, one election timeout apart. Calls get a grace period because Kapell notices a lost leader in
+    // milliseconds, etcd after one or two timeouts. The lost leader's clients fail over just then, and etcd's client ends its watches
+    // permanently on "no leader".
+    // etcd: client/v3/watch.go
     private const int LooksThatRefuseCalls = 2;
     private const int LooksThatEndStreams = 3;
     private static readonly byte[] ClientVersionName = Encoding.ASCII.GetBytes(ClientVersion);
 
-    // Range is judged by its service: a learner answers a serializable one.
+    // Range is admitted here and checked in KvService, because a learner serves serializable reads.
     private static readonly HashSet<string> ServedByLearner =
         new(StringComparer.Ordinal) { "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot" };
 
@@ -36,7 +39,7 @@ internal sealed class CallGate(SharedStore shared, TimeSpan electionTimeout) : I
 
     public void Start() => _timer = shared.Time.CreateTimer(_ => Look(), null, electionTimeout, electionTimeout);
 
-    /// <summary>Why the call is refused, or null.</summary>
+    /// <summary>Returns the status to refuse the call with, or null to admit it.</summary>
     public Status? Judge(GrpcMethod method, Http2Stream stream) =>
         IsForAnotherCluster(stream) ? StatusOf(EtcdError.ClusterIdMismatch)
         : shared.Replica.IsLearner && !ServedByLearner.Contains(method.FullName)
@@ -44,7 +47,7 @@ internal sealed class CallGate(SharedStore shared, TimeSpan electionTimeout) : I
         : _withoutLeader >= LooksThatRefuseCalls && shared.Replica.Raft.Leader.IsNone && WantsLeader(stream) ? StatusOf(EtcdError.NoLeader)
         : null;
 
-    /// <summary>A call of a stream has begun.</summary>
+    /// <summary>Tracks a stream that requires a leader, so that it can be ended when the leader is lost.</summary>
     public void Begun(GrpcMethod method, GrpcCall call, Http2Stream stream)
     {
         if (method.IsStream && WantsLeader(stream))

@@ -9,14 +9,16 @@ using Kapell.Raft;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>Membership. etcd: api/v3rpc/member.go, server.go AddMember and its like</summary>
+/// <summary>The Cluster gRPC service: lists, adds, removes, updates and promotes members.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/member.go, server/etcdserver/server.go AddMember</remarks>
 public sealed class ClusterService(
     ReplicaClient replica, SharedStore shared, Proposer proposer, LeaderCalls leader, MembershipRules rules, Authenticator authenticator)
     : Cluster.ClusterBase
 {
-    // A header of kapell's own command: the dead voter's number, in hexadecimal.
+    // Sent by `kapell member replace`: the hexadecimal ID of the dead voter.
     private const string ReplacesHeader = "kapell-replaces";
 
+    /// <inheritdoc/>
     public override async Task<MemberListResponse> MemberList(MemberListRequest request, ServerCallContext context)
     {
         if (request.Linearizable)
@@ -27,13 +29,14 @@ public sealed class ClusterService(
         await authenticator.RequireCallerAsync(context);
         return shared.Reading(() =>
         {
-            // etcd: the header of this response has no revision.
+            // The header of this response has no revision, as in etcd.
             MemberListResponse response = new() { Header = shared.Header.ToMessage(0) };
             response.Members.AddRange(shared.Replica.Applier.Members.All);
             return response;
         });
     }
 
+    /// <inheritdoc/>
     public override async Task<MemberAddResponse> MemberAdd(MemberAddRequest request, ServerCallContext context)
     {
         string[] urls = Urls(request.PeerURLs);
@@ -49,6 +52,7 @@ public sealed class ClusterService(
         return response;
     }
 
+    /// <inheritdoc/>
     public override async Task<MemberRemoveResponse> MemberRemove(MemberRemoveRequest request, ServerCallContext context)
     {
         await authenticator.RequireAdministratorAsync(context);
@@ -60,9 +64,10 @@ public sealed class ClusterService(
         return response;
     }
 
+    /// <inheritdoc/>
     public override async Task<MemberUpdateResponse> MemberUpdate(MemberUpdateRequest request, ServerCallContext context)
     {
-        // As in etcd, the caller's rights and the member are checked first. etcd then takes any address, or none; here there must be some.
+        // Permissions and the member are checked first, as in etcd. etcd then accepts any URLs, even none; Kapell requires valid ones.
         await authenticator.RequireAdministratorAsync(context);
         EtcdError.ThrowIfAny(Members().Any(m => m.ID == request.ID) ? null : EtcdError.MemberNotFound);
         Member update = new() { ID = request.ID };
@@ -73,6 +78,7 @@ public sealed class ClusterService(
         return response;
     }
 
+    /// <inheritdoc/>
     public override async Task<MemberPromoteResponse> MemberPromote(MemberPromoteRequest request, ServerCallContext context)
     {
         await authenticator.RequireAdministratorAsync(context);

@@ -9,7 +9,8 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>KV: checks what a request alone can tell, then reads here or proposes. etcd: api/v3rpc/key.go, v3_server.go</summary>
+/// <summary>The KV gRPC service: validates a request, then reads locally or proposes it to Raft.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/key.go, server/etcdserver/v3_server.go</remarks>
 internal sealed class KvService(
     ReplicaClient replica, SharedStore shared, EtcdLimits limits, RangeReader ranges, Proposer proposer, Authenticator authenticator)
 {
@@ -27,7 +28,7 @@ internal sealed class KvService(
         }
         else if (!single)
         {
-            // Long, perhaps: not on the thread that hears all sockets.
+            // A range may be long, so move off the socket loop's thread.
             await Task.Yield();
         }
 
@@ -35,7 +36,8 @@ internal sealed class KvService(
         return await ranges.ReadAsync(request, caller, context.CancellationToken);
     }
 
-    /// <summary>Since 3.7: a range in pieces, all at the revision of the first. etcd: v3_server.go rangeStream</summary>
+    /// <summary>Streams a range in chunks, all at the revision of the first. Added in etcd 3.7.</summary>
+    /// <remarks>etcd: server/etcdserver/v3_server.go rangeStream</remarks>
     public async Task RangeStream(RangeRequest request, IServerStreamWriter<Reply> responseStream, ServerCallContext context)
     {
         EtcdError.ThrowIfAny(RequestChecks.RangeStream(request));
@@ -67,7 +69,7 @@ internal sealed class KvService(
     {
         if (RequestChecks.IsNested(request))
         {
-            // Some hundred thousand operations, perhaps: not on the thread that hears all sockets.
+            // A nested transaction may hold hundreds of thousands of operations, so move off the socket loop's thread.
             await Task.Yield();
         }
 
@@ -95,7 +97,8 @@ internal sealed class KvService(
         await authenticator.RequireAdministratorAsync(context);
         Reply reply = await proposer.ProposeAsync(CommandKind.Compact, request, growth: 0, context);
 
-        // A client that asked for it waits until the memory is freed here. Others go on meanwhile. etcd: v3_server.go Compact
+        // A physical compaction returns only when this member has freed the memory. Other requests continue meanwhile.
+        // etcd: server/etcdserver/v3_server.go Compact
         while (request.Physical && shared.Reading(() => shared.Store.IsCompacting))
         {
             await Task.Delay(CompactionLook, shared.Time, context.CancellationToken);
@@ -104,7 +107,9 @@ internal sealed class KvService(
         return reply;
     }
 
-    /// <summary>Only transactions with puts count against the quota; they may be what makes space otherwise.</summary>
+    /// <summary>
+    /// Returns the bytes to charge against the quota. Transactions without puts cost nothing, because they may free space.
+    /// </summary>
     private static int GrowthOf(TxnRequest request) =>
         request.Success.Concat(request.Failure)
             .Any(static o => o.RequestCase is RequestOp.RequestOneofCase.RequestPut or RequestOp.RequestOneofCase.RequestTxn)

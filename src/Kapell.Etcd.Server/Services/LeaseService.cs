@@ -11,10 +11,12 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>Leases. etcd: api/v3rpc/lease.go</summary>
+/// <summary>The Lease gRPC service: grants, renews, revokes and lists leases.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/lease.go</remarks>
 public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Proposer proposer, LeaderCalls leader, LeaseIds ids,
     Authenticator authenticator) : Lease.LeaseBase
 {
+    /// <inheritdoc/>
     public override async Task<LeaseGrantResponse> LeaseGrant(LeaseGrantRequest request, ServerCallContext context)
     {
         LeaseGrantRequest granted = request.Clone();
@@ -28,6 +30,7 @@ public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Prop
         return LeaseGrantResponse.Parser.ParseFrom(reply.Span);
     }
 
+    /// <inheritdoc/>
     public override async Task<LeaseRevokeResponse> LeaseRevoke(LeaseRevokeRequest request, ServerCallContext context)
     {
         await authenticator.RequireCallerAsync(context);
@@ -35,6 +38,7 @@ public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Prop
         return LeaseRevokeResponse.Parser.ParseFrom(reply.Span);
     }
 
+    /// <inheritdoc/>
     public override async Task LeaseKeepAlive(
         IAsyncStreamReader<LeaseKeepAliveRequest> requestStream,
         IServerStreamWriter<LeaseKeepAliveResponse> responseStream,
@@ -49,6 +53,7 @@ public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Prop
         }
     }
 
+    /// <inheritdoc/>
     public override async Task<LeaseTimeToLiveResponse> LeaseTimeToLive(LeaseTimeToLiveRequest request, ServerCallContext context)
     {
         if (!request.Keys)
@@ -60,13 +65,14 @@ public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Prop
         (EtcdError? error, LeaseTimeToLiveResponse? response) = await leader.TimesAsync(request, context.CancellationToken);
         if (error is null && judged is not null && judged != shared.Replica.Applier.Auth.Revision)
         {
-            // The keys may be others than those that were judged.
+            // Permissions changed during the call, so the check of the lease's keys is stale.
             error = EtcdError.AuthOldRevision;
         }
 
         return error is null ? response! : throw error.ToException();
     }
 
+    /// <inheritdoc/>
     public override async Task<LeaseLeasesResponse> LeaseLeases(LeaseLeasesRequest request, ServerCallContext context)
     {
         EtcdError.ThrowIfAny(await replica.ReadBarrierAsync(context.CancellationToken));
@@ -82,8 +88,7 @@ public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Prop
     }
 
     /// <summary>
-    /// Refuses callers without a user, and those that the gate refuses. Returns the revision of the users at which it judged, or null
-    /// without users.
+    /// Throws unless the call has a user who passes the check. Returns the auth revision of the check; null if authentication is disabled.
     /// </summary>
     private async Task<ulong?> PermitAsync(ServerCallContext context, Func<AuthGate, Caller, EtcdError?> judge)
     {
@@ -100,11 +105,12 @@ public sealed class LeaseService(ReplicaClient replica, SharedStore shared, Prop
     }
 }
 
-/// <summary>Numbers for leases when the client leaves the choice to us: positive and not guessable from one another.</summary>
+/// <summary>Generates positive random lease IDs for grant requests that do not specify one.</summary>
 public sealed class LeaseIds(Prng prng)
 {
     private readonly Lock _lock = new(); // Guards the generator.
 
+    /// <summary>Returns a new positive lease ID. Thread-safe.</summary>
     public long Next()
     {
         lock (_lock)

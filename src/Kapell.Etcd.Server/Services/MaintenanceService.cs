@@ -16,7 +16,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>Maintenance. etcd: api/v3rpc/maintenance.go</summary>
+/// <summary>The Maintenance gRPC service: alarms, status, hashes, snapshots and leader transfer.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/maintenance.go</remarks>
 internal sealed class MaintenanceService(
     SharedStore shared, StoreHashes hashes, MemberTimes times, Proposer proposer, EtcdLimits limits, SnapshotFiles files,
     Authenticator authenticator, ComparisonState comparison, ILoggerFactory logs)
@@ -55,7 +56,7 @@ internal sealed class MaintenanceService(
     {
         ReplicaMachine replica = shared.Replica;
 
-        // Everything beside the keys: a store always has a size, and JSON leaves a zero out.
+        // Add the membership's size, so that an empty store does not report zero, which JSON would omit.
         long beside = replica.Applier.Members.All.Sum(static m => (long)m.CalculateSize());
         StatusResponse response = new()
         {
@@ -77,10 +78,10 @@ internal sealed class MaintenanceService(
             response.Errors.Add(EtcdError.NoLeaderText);
         }
 
-        // As Go prints the message of an alarm.
+        // Matches Go's text format of an AlarmMember message.
         response.Errors.AddRange(replica.Applier.Alarms.Select(static a =>
             $"memberID:{a.Member} alarm:{a.Alarm.ToString().ToUpperInvariant()} "));
-        // Shows where the members part, on the member that found it.
+        // On the member that found the corruption, also report where the members diverge.
         if (replica.Applier.HasAlarm(AlarmType.Corrupt))
         {
             response.Errors.AddRange(comparison.Differences.Select(static d => d.ToString()));
@@ -89,7 +90,7 @@ internal sealed class MaintenanceService(
         return response;
     }
 
-    /// <summary>There is nothing to defragment: memory comes back by itself.</summary>
+    /// <summary>Only logs the store's size: Kapell reclaims memory continuously and needs no defragmentation.</summary>
     public override async Task<DefragmentResponse> Defragment(DefragmentRequest request, ServerCallContext context)
     {
         await authenticator.RequireAdministratorAsync(context);
@@ -121,7 +122,7 @@ internal sealed class MaintenanceService(
     }
 
     /// <summary>
-    /// The store of now as etcd's database, then its SHA-256: what the client appends to its file.
+    /// Streams the current store in etcd's database format, followed by its SHA-256, which the client appends to the file.
     /// </summary>
     public override async Task Snapshot(
         SnapshotRequest request, IServerStreamWriter<SnapshotResponse> responseStream, ServerCallContext context)
@@ -164,7 +165,8 @@ internal sealed class MaintenanceService(
         return error is null ? new MoveLeaderResponse { Header = shared.Header.ToMessage(0) } : throw error.ToException();
     }
 
-    // etcd: v3_server.go downgradeValidate: semver, of which the patch may be missing.
+    // Accepts a semantic version whose patch number is optional.
+    // etcd: server/etcdserver/v3_server.go downgradeValidate
     private static bool IsVersion(string text) =>
         text.Split('.') is { Length: 2 or 3 } parts
             && parts.All(static p => uint.TryParse(p, NumberStyles.None, CultureInfo.InvariantCulture, out _));
@@ -173,7 +175,7 @@ internal sealed class MaintenanceService(
     {
         await authenticator.RequireAdministratorAsync(context);
 
-        // No older version reads these files: every target is refused, and no job is ever under way.
+        // No older version can read Kapell's files, so every target is refused and no downgrade job ever exists.
         EtcdError refusal = request.Action switch
         {
             DowngradeRequest.Types.DowngradeAction.Cancel => EtcdError.NoDowngrade,

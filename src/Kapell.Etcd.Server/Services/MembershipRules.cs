@@ -6,24 +6,21 @@ using Kapell.Etcd.Rpc;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>
-/// Judges a change of the membership before it is proposed, so that the cluster keeps its quorum (strict-reconfig-check). etcd:
-/// membership/cluster.go IsReadyToAddVotingMember, IsReadyToRemoveVotingMember
-/// </summary>
+/// <summary>Validates a membership change before it is proposed, so that the cluster keeps its quorum (--strict-reconfig-check).</summary>
+/// <remarks>etcd: server/etcdserver/api/membership/cluster.go IsReadyToAddVotingMember, IsReadyToRemoveVotingMember</remarks>
 /// <param name="connectedFor">How long this member has been connected to another one; null without a connection.</param>
 public sealed class MembershipRules(ReplicaClient replica, SharedStore shared, bool strict, Func<ulong, TimeSpan?> connectedFor, Prng prng)
 {
-    /// <summary>How long members must have been connected to count: a quorum needs members that stay. etcd: HealthInterval</summary>
+    /// <summary>How long a member must have been connected to count towards the quorum.</summary>
+    /// <remarks>etcd: server/etcdserver/server.go HealthInterval</remarks>
     public static readonly TimeSpan HealthInterval = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new(); // Guards the generator.
 
-    /// <summary>Voters below which no member is removed; 0: no such bound.</summary>
+    /// <summary>The minimum number of voters that a removal must leave; 0 for no minimum.</summary>
     public int VotersMin { get; init; }
 
-    /// <summary>
-    /// A number that was never used: from the addresses and the present, as etcd does it, here with chance in place of time.
-    /// </summary>
+    /// <summary>Generates a new member ID from the peer URLs and a random value, where etcd uses the current time.</summary>
     public ulong NewMemberId(IEnumerable<string> urls)
     {
         lock (_lock)
@@ -32,11 +29,12 @@ public sealed class MembershipRules(ReplicaClient replica, SharedStore shared, b
         }
     }
 
+    /// <summary>Returns the error that forbids adding the member, or null if it may be added.</summary>
     /// <param name="member">The new member.</param>
-    /// <param name="replaced">The voter whose place a learner takes, as <c>kapell member replace</c> says; 0 for nobody.</param>
+    /// <param name="replaced">The voter that the new learner replaces (<c>kapell member replace</c>); 0 for none.</param>
     public EtcdError? JudgeAdd(Member member, ulong replaced = 0)
     {
-        // Whether the cluster is well comes first, as in etcd, which asks the rest when the change is applied.
+        // Check cluster health first, as etcd does; etcd makes the other checks when it applies the change.
         Member[] members = Members();
         return (strict ? JudgeHealth(members, member, replaced) : null)
             ?? (members.Any(m => m.PeerURLs.Intersect(member.PeerURLs, StringComparer.Ordinal).Any()) ? EtcdError.PeerUrlExists
@@ -50,22 +48,24 @@ public sealed class MembershipRules(ReplicaClient replica, SharedStore shared, b
         int started = voters.Count(IsStarted);
         int quorumAfter = ((voters.Length + 1) / 2) + 1;
 
-        // A single member that grows has no other choice.
+        // A single-member cluster is exempt, or it could never grow.
         if (!member.IsLearner && !(started == 1 && voters.Length == 1) && started < quorumAfter)
         {
             return EtcdError.MemberNotEnoughStarted;
         }
 
-        // The rule keeps a second loss from being the last. Where it is known which voter is lost, the learner is the way out of that.
+        // Skip the quorum check for a learner that replaces a disconnected voter, because adding it is how the cluster recovers.
         if (member.IsLearner && voters.FirstOrDefault(m => m.ID == replaced) is { } lost && !IsConnected(lost))
         {
             return null;
         }
 
-        // Counted as if the new one were not there: the others must do without it. etcd: isConnectedToQuorumAfterAddingNewMemberSince
+        // The existing voters must reach the new quorum without the new member.
+        // etcd: server/etcdserver/util.go isConnectedToQuorumAfterAddingNewMemberSince
         return voters.Length == 1 || voters.Count(IsReliable) >= quorumAfter ? null : EtcdError.Unhealthy;
     }
 
+    /// <summary>Returns the error that forbids removing the member, or null if it may be removed.</summary>
     public EtcdError? JudgeRemove(ulong id)
     {
         Member[] members = Members();
@@ -91,7 +91,7 @@ public sealed class MembershipRules(ReplicaClient replica, SharedStore shared, b
             return EtcdError.MemberNotEnoughStarted;
         }
 
-        // One that is down may always go: it only makes the quorum smaller.
+        // A disconnected member may always be removed, because that only lowers the quorum.
         if (!IsConnected(leaving))
         {
             return null;
@@ -105,7 +105,7 @@ public sealed class MembershipRules(ReplicaClient replica, SharedStore shared, b
 
     private Member[] Members() => shared.Reading(() => shared.Replica.Applier.Members.All.ToArray());
 
-    // A member names itself when it runs for the first time.
+    // A member publishes its name when it first starts.
     private static bool IsStarted(Member member) => member.Name.Length > 0;
 
     private bool IsConnected(Member member) => member.ID == shared.Header.MemberId || connectedFor(member.ID) is not null;

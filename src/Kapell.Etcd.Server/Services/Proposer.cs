@@ -12,21 +12,25 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>Sends a write through the log, within the limits of size and space.</summary>
+/// <summary>Proposes writes to the Raft log, enforcing the request size limit and the storage quota.</summary>
 public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimits limits, Authenticator authenticator,
     ILogger<Proposer> logger, DiskReserve? reserve = null)
 {
-    // etcd: storage/quota.go: what a key costs beyond its bytes.
+    // The bytes charged per key on top of its size.
+    // etcd: server/storage/quota.go
     private const int KeyOverheadBytes = 256;
 
     private int _alarming;
 
-    /// <summary>Writes without a <see cref="DiskReserve"/>.</summary>
+    /// <summary>Creates a proposer without a <see cref="DiskReserve"/>.</summary>
     public Proposer(ReplicaClient replica, SharedStore shared, EtcdLimits limits, Authenticator authenticator, ILogger<Proposer> logger)
         : this(replica, shared, limits, authenticator, logger, null)
     {
     }
 
+    /// <summary>
+    /// Proposes a client's write and returns its reply once applied. Raises the NOSPACE alarm if the quota would be exceeded.
+    /// </summary>
     /// <param name="growth">Bytes by which the store may grow; 0 when the request needs no space.</param>
     public async Task<Reply> ProposeAsync(CommandKind kind, IMessage request, int growth, ServerCallContext context)
     {
@@ -43,18 +47,20 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
 
         Caller caller = await authenticator.IdentifyAsync(context);
 
-        // After a write of keys only the answer is left to send.
+        // Key writes may resume inline, because only sending the response remains.
         bool prompt = kind is CommandKind.Put or CommandKind.DeleteRange or CommandKind.Txn;
         return Answer(await replica.ProposeAsync(kind, Checked(request), context.CancellationToken, caller, prompt));
     }
 
-    /// <summary>For a known caller, when the request needs no space.</summary>
+    /// <summary>Proposes a request that needs no quota, for a caller that is already identified.</summary>
     public async Task<Reply> ProposeAsync(CommandKind kind, IMessage request, Caller caller, CancellationToken cancellation) =>
         Answer(await replica.ProposeAsync(kind, Checked(request), cancellation, caller));
 
     private static Reply Answer(in ApplyOutcome outcome) => outcome.Error is null ? outcome.Reply! : throw outcome.Error.ToException();
 
-    /// <summary>Changes of keys that are there may be what makes room: Kubernetes deletes an object by changing it first.</summary>
+    /// <summary>
+    /// True if the request creates a key. Updates stay allowed on a full disk, because Kubernetes updates an object before deleting it.
+    /// </summary>
     private bool AddsKeys(IMessage request) => request switch
     {
         PutRequest put => !Has(put.Key.Span),

@@ -10,16 +10,17 @@ using Kapell.Mvcc.Auth;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
-/// A range in the order of its keys, in pieces. No piece is much larger than a request may be, and nobody waits for longer than one takes.
-/// Merged they are the answer of Range; header, more and count stand in the last one. etcd: v3_server.go rangeStream
+/// Reads a range in key order, in chunks of about the request size limit, locking the store for one chunk at a time. Merged, the chunks
+/// equal the Range response; header, more and count are in the last one.
 /// </summary>
+/// <remarks>etcd: server/etcdserver/v3_server.go rangeStream</remarks>
 internal sealed class RangePieces(SharedStore shared, RangeRequest request, Caller caller, int targetBytes)
 {
     private const long FirstKeys = 10;
 
     private readonly RangeResult _result = new();
 
-    // A range that is not sorted by keys has no pieces. That also holds for Range when only the target is named.
+    // A range with another sort target is sent as one chunk; as in Range, a target without an order also sorts.
     private readonly bool _whole = request.SortTarget != RangeRequest.Types.SortTarget.Key;
     private readonly long _keysMax = request.Limit <= 0 || request.CountOnly ? long.MaxValue : request.Limit;
     private ByteString _next = request.Key;
@@ -29,8 +30,8 @@ internal sealed class RangePieces(SharedStore shared, RangeRequest request, Call
     private long _sent;
     private bool _done;
 
-    /// <summary>Null when all was given.</summary>
-    /// <exception cref="Grpc.Core.RpcException">A refusal, or a compaction has overtaken the revision.</exception>
+    /// <summary>Returns the next chunk; null after the last one.</summary>
+    /// <exception cref="Grpc.Core.RpcException">The read was refused, or its revision was compacted.</exception>
     public Reply? Next()
     {
         if (_done)
@@ -46,7 +47,7 @@ internal sealed class RangePieces(SharedStore shared, RangeRequest request, Call
             EtcdError.ThrowIfAny(ReplyEncoder.ToError(shared.Store.Range(Query(keys, request.CountOnly), _result)));
             if (_header == 0)
             {
-                // Later writes do not show in later pieces.
+                // Fix the revision, so that later chunks do not see later writes.
                 _header = _result.StoreRevision;
                 _revision = _revision <= 0 ? _header : _revision;
             }
@@ -92,7 +93,7 @@ internal sealed class RangePieces(SharedStore shared, RangeRequest request, Call
         _piece = bytes < targetBytes / 2 ? keys * 2 : bytes > targetBytes * 2L ? Math.Max(1, keys / 2) : keys;
     }
 
-    /// <summary>How many keys lie behind the last one given.</summary>
+    /// <summary>Counts the keys after the last one returned.</summary>
     private long Rest()
     {
         _next = After(shared.Store.Read(_result.Records[^1]).Key);

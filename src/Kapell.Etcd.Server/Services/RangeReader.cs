@@ -12,23 +12,22 @@ using Kapell.Mvcc.Auth;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
-/// Answers ranges. A short one is read and written down at once, while nobody changes the store. A long one is read in pieces, at the
-/// revision of its beginning.
+/// Serves Range requests. A short range is read and encoded under one read lock; a long one in chunks, at the revision of its start.
 /// </summary>
 internal sealed class RangeReader(SharedStore shared, MemberTimes times)
 {
-    // Of a long range, while nobody can write.
+    // Limits for the work done under one read lock, which blocks writes.
     private const int KeysAtOnce = 2048;
     private const int BytesAtOnce = 16 << 20;
     private const int RecordsPerLook = 16;
     private static readonly TimeSpan PieceTime = TimeSpan.FromMilliseconds(0.5);
 
-    // Bytes of an answer beyond its pairs, of a pair beyond its record, and of one without its value beyond its key: at most.
+    // Upper bounds of encoding overhead in bytes: per response, per key-value pair, and per pair in a keys-only response.
     private const int EstimateMin = 64;
     private const int PairOverhead = 8;
     private const int KeyOverhead = 64;
 
-    // Of a long answer between two moves into its block, so that the writer's buffer is one of the pool's small ones.
+    // A long response is moved into its native block in steps of this size, so that the writer needs only a small pooled buffer.
     private const int MovedBytes = 32 << 10;
 
     private readonly SemaphoreSlim _longRange = new(1);
@@ -38,8 +37,8 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
             : new ValueTask<Reply>(WaitAndReadAsync(request, caller, cancellation));
 
     /// <summary>
-    /// Long ranges block compaction. While one is pending, they run one at a time, with an equal pause after each; else they could block it
-    /// for ever.
+    /// Runs long ranges one at a time while a compaction is pending, each followed by an equally long pause. They block compaction and
+    /// could otherwise starve it.
     /// </summary>
     private async Task<Reply> WaitAndReadAsync(RangeRequest request, Caller caller, CancellationToken cancellation)
     {
@@ -61,7 +60,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         _longRange.Release();
     }
 
-    /// <summary>Null when the range is long and must wait for its turn.</summary>
+    /// <summary>Reads and times a range. Returns null if it is long and must wait because a compaction is pending.</summary>
     private Reply? Read(RangeRequest request, in Caller caller, bool mayPin)
     {
         long began = shared.Time.GetTimestamp();
@@ -71,7 +70,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         {
             reply = ReadRange(request, caller, mayPin);
 
-            // One that waits for its turn is measured when it has it.
+            // A deferred range is timed when it is retried.
             ended = reply is not null;
             return reply;
         }
@@ -121,7 +120,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         }
     }
 
-    /// <summary>Null when it is more than can be written while nobody else does.</summary>
+    /// <summary>Encodes the whole response under the current read lock; null if it is too large for that.</summary>
     private Reply? WriteAtOnce(MvccStore store, RangeRequest request, RangeResult result)
     {
         int estimate = EstimateBytes(store, request, result);
@@ -142,7 +141,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         return writer.Finish();
     }
 
-    /// <summary>The rest of a long range, a little at a time, so that writes go on between.</summary>
+    /// <summary>Reads and encodes the rest of a long range in chunks, so that writes can run in between.</summary>
     private Reply ReadOn(MvccStore store, RangeRequest request, RangeResult result)
     {
         while (!result.IsWhole)
@@ -150,8 +149,8 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
             WhileUnchanged(() => store.GoOn(ReplyEncoder.ToQuery(request), result, KeysAtOnce));
         }
 
-        // Measured before it is written: memory that grows is copied, and that takes long. As an array it would wait for a collection of
-        // everything, and stay in the pool.
+        // Measure first, because growing a buffer means slow copies. Use native memory, because an array this large would need a full
+        // garbage collection and stay in the pool.
         long size = EstimateMin;
         InPieces(result, i => size += request.KeysOnly
             ? store.Read(result.Records[i]).Key.Length + KeyOverhead

@@ -4,15 +4,15 @@ using Kapell.Mvcc;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>Turns the waiting events of one watcher into responses.</summary>
+/// <summary>Encodes the pending events of one watcher into responses.</summary>
 internal static class WatchBatch
 {
-    private const int RevisionsMax = 1000; // etcd: watchable_store.go watchBatchMaxRevs
+    private const int RevisionsMax = 1000; // etcd: server/storage/mvcc/watchable_store.go watchBatchMaxRevs
     private const int BytesMax = 1 << 20;
 
     /// <summary>
-    /// While nobody changes the store, and under the lock of the stream. All events of a revision go together. Adds nothing when
-    /// nothing waits; false when the watcher's place was compacted away.
+    /// Adds responses for the watcher's pending events, keeping each revision together. Returns false if its position was compacted. Call
+    /// under the store's read lock and the session's lock.
     /// </summary>
     public static bool Take(MvccStore store, ReplyHeader header, Watcher watcher, int fragmentBytes, List<Reply> replies)
     {
@@ -89,7 +89,7 @@ internal static class WatchBatch
         writer.End(mark);
     }
 
-    /// <summary>The pair before the change; null when the change created it, or it is compacted.</summary>
+    /// <summary>Finds the key's previous value; null if the change created the key or that value is compacted.</summary>
     private static RecordAddress? Previous(MvccStore store, RecordAddress address, long revision)
     {
         KeyValueRecord record = store.Read(address);

@@ -9,9 +9,10 @@ using Kapell.Mvcc.Auth;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>Watches: each call is a stream of its own.</summary>
+/// <summary>The Watch gRPC service. Each call is one stream that carries many watches.</summary>
 public sealed class WatchService(SharedStore shared, EtcdLimits limits, WatchCounts counts, Authenticator authenticator)
 {
+    /// <summary>Serves one Watch stream until the client disconnects or the call is cancelled.</summary>
     public async Task Watch(
         IAsyncStreamReader<WatchRequest> requestStream, IServerStreamWriter<Reply> responseStream, ServerCallContext context)
     {
@@ -27,9 +28,8 @@ public sealed class WatchService(SharedStore shared, EtcdLimits limits, WatchCou
         }
     }
 
-    /// <summary>
-    /// Why the watch may not be, or null. The one key, or the whole range, must be permitted. etcd: watch.go isWatchPermitted
-    /// </summary>
+    /// <summary>Returns the cancel reason if the caller may not read the key or the whole range; otherwise null.</summary>
+    /// <remarks>etcd: server/etcdserver/api/v3rpc/watch.go isWatchPermitted</remarks>
     private async ValueTask<string?> JudgeAsync(WatchCreateRequest request, ServerCallContext context)
     {
         if (!authenticator.Enabled)
@@ -50,7 +50,7 @@ public sealed class WatchService(SharedStore shared, EtcdLimits limits, WatchCou
             refused = e;
         }
 
-        // As Go prints a status.
+        // Matches how Go formats a gRPC status error.
         return refused is null ? null : $"rpc error: code = {refused.StatusCode} desc = {refused.Status.Detail}";
     }
 }

@@ -7,8 +7,8 @@ using Kapell.Mvcc;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
-/// The watches of one call and what they have to say, without the call: requests come in, <see cref="Collect"/> gives the responses in
-/// the order in which they must be sent. <paramref name="signal"/> is called, from any thread, when there may be something to collect.
+/// The watches of one Watch call, as a state machine without I/O: requests go in, and <see cref="Collect"/> returns the responses in
+/// sending order. <paramref name="signal"/> is called, from any thread, when there may be something to collect.
 /// </summary>
 internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action signal)
 {
@@ -16,7 +16,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
 
     private readonly Dictionary<long, Watcher> _watchers = [];
 
-    /// <summary>Those that may have work, so that an event of one watch does not visit all.</summary>
+    /// <summary>The watchers that may have work, so that one event does not cause a scan of all watchers.</summary>
     private List<Watcher> _noted = [];
     private List<Watcher> _visiting = [];
     private readonly Queue<Answer> _answers = new();
@@ -24,15 +24,15 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
     private bool _progressWanted;
     private bool _progressDue;
 
-    /// <summary>Guards the fields below, and what the watchers share with the applying thread.</summary>
+    /// <summary>Guards the session's fields and the watcher state that is shared with the applying thread.</summary>
     public Lock Lock { get; } = new();
 
     public WatchCounts Counts => counts;
 
-    /// <summary>There is something to send. From any thread.</summary>
+    /// <summary>Signals that there is something to send. Callable from any thread.</summary>
     public void Signal() => signal();
 
-    /// <summary>Under the lock: the watch has something to send, or to look for.</summary>
+    /// <summary>Marks a watcher as possibly having work. Call under <see cref="Lock"/>.</summary>
     public void Note(Watcher watcher)
     {
         if (!watcher.IsNoted)
@@ -42,8 +42,10 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         }
     }
 
-    /// <summary>A new watch, to be registered; null when it was refused, which is answered.</summary>
-    /// <param name="refusal">Why it must not be, if that is known already.</param>
+    /// <summary>
+    /// Creates a watcher, which the caller must register. If the request is refused, queues that response and returns null.
+    /// </summary>
+    /// <param name="refusal">A reason for refusal that the caller already found, such as missing permission.</param>
     public Watcher? Create(WatchCreateRequest request, string? refusal = null)
     {
         lock (Lock)
@@ -68,8 +70,8 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         }
     }
 
-    /// <summary>By the owner of the store: from now on the watch hears of changes.</summary>
-    /// <param name="between">Stands between the hub and the watch; null: nothing does.</param>
+    /// <summary>Subscribes the watcher to the store's changes. Only the store's owner may call this.</summary>
+    /// <param name="between">A target to register in the watcher's place, which forwards to it; null for none.</param>
     public void Register(Watcher watcher, MvccStore store, IWatchTarget? between = null)
     {
         bool past = watcher.StartRevision > 0 && watcher.StartRevision <= store.Revision;
@@ -78,7 +80,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
             bool compacted = past && watcher.StartRevision < store.CompactRevision;
             watcher.StartAt(compacted ? -1 : past ? store.PositionOf(watcher.StartRevision) : store.LogEnd, past);
 
-            // Not before it is registered, and with the revision of now: the client counts on every event after it, and resumes behind it.
+            // Queue "created" at registration, with the current revision: the client expects every later event and resumes from there.
             _answers.Enqueue(new Answer(watcher.Id, Created: true, Revision: store.Revision));
             Note(watcher);
         }
@@ -87,7 +89,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         store.Watchers.Add(watcher.Key, watcher.End, between ?? watcher);
     }
 
-    /// <summary>Takes the watch out, to be unregistered; null without one.</summary>
+    /// <summary>Removes a watcher, which the caller must unregister; null for an unknown ID.</summary>
     public Watcher? Remove(long id)
     {
         lock (Lock)
@@ -106,7 +108,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         }
     }
 
-    /// <summary>By the owner of the store, when the watch has been removed.</summary>
+    /// <summary>Unsubscribes a removed watcher from the store. Only the store's owner may call this.</summary>
     public static void Unregister(Watcher watcher, MvccStore store)
     {
         if (watcher.Registered)
@@ -125,7 +127,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         }
     }
 
-    /// <summary>The client asks how far it is.</summary>
+    /// <summary>Records a client's progress request.</summary>
     public void WantProgress()
     {
         lock (Lock)
@@ -134,7 +136,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         }
     }
 
-    /// <summary>It is time to tell the watches that want it how far they are.</summary>
+    /// <summary>Records that the periodic progress notification is due.</summary>
     public void ProgressDue()
     {
         lock (Lock)
@@ -144,11 +146,11 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
     }
 
     /// <summary>
-    /// While nobody changes the store: answers to requests first, so that "created" precedes the events, then what the watches have.
-    /// Whether there is more to collect.
+    /// Collects the responses to requests, then the events, so that "created" precedes a watch's events. Returns true if more remain. Call
+    /// under the store's read lock.
     /// </summary>
-    /// <param name="compacted">Watches that lost their place by a compaction, to be removed.</param>
-    /// <param name="answered">How many requests are answered by this.</param>
+    /// <param name="compacted">Receives the IDs of watches whose position was compacted; the caller must remove them.</param>
+    /// <param name="answered">The number of create and cancel responses collected.</param>
     public bool Collect(MvccStore store, ReplyHeader header, List<Reply> replies, List<long> compacted, out int answered)
     {
         bool more = false;
@@ -203,8 +205,8 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
 
     private void AddProgress(MvccStore store, ReplyHeader header, List<Reply> replies, bool allSent)
     {
-        // Only when every watch is up to date may a revision be promised for all of them, and to one that begins in the future nothing
-        // that lies before its begin. etcd: watchable_store.go progressIfSync
+        // A stream-wide progress notification requires every watch to be synced, and must not precede a watch's start revision.
+        // etcd: server/storage/mvcc/watchable_store.go progressIfSync
         bool IsThere(Watcher watcher) => watcher.Registered && store.Revision >= watcher.StartRevision;
         if (_progressWanted && allSent && _watchers.Count > 0 && _watchers.Values.All(IsThere))
         {

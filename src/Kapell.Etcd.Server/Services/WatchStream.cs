@@ -7,9 +7,8 @@ using Kapell.Etcd.Rpc.Calls;
 
 namespace Kapell.Etcd.Server.Services;
 
-/// <summary>
-/// One Watch call around a <see cref="WatchSession"/>: one task takes requests, another sends. etcd: api/v3rpc/watch.go
-/// </summary>
+/// <summary>Runs a <see cref="WatchSession"/> for one Watch call: one task receives requests, another sends responses.</summary>
+/// <remarks>etcd: server/etcdserver/api/v3rpc/watch.go</remarks>
 internal sealed class WatchStream : IDisposable
 {
     private const int AnswersMax = 4096;
@@ -22,7 +21,7 @@ internal sealed class WatchStream : IDisposable
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true });
 
-    /// <param name="judge">Tells why a watch may not be, or null.</param>
+    /// <param name="judge">Returns the reason to refuse a watch, or null.</param>
     public WatchStream(SharedStore shared, EtcdLimits limits, WatchCounts counts, Func<WatchCreateRequest, ValueTask<string?>> judge)
     {
         (_shared, _limits, _judge) = (shared, limits, judge);
@@ -43,7 +42,7 @@ internal sealed class WatchStream : IDisposable
             Task receiving = ReceiveAsync(requests, ending.Token);
             if (await Task.WhenAny(receiving, sending) == sending)
             {
-                // A silent client must hear of the end too.
+                // Sending ended first, so stop the receiver; otherwise an idle client would keep the call open.
                 await ending.CancelAsync();
                 await Task.WhenAny(receiving);
                 _ = receiving.Exception;
@@ -53,7 +52,7 @@ internal sealed class WatchStream : IDisposable
                 await receiving;
             }
 
-            // A client that has said all it wanted has its watches until it leaves.
+            // A client that half-closes keeps its watches until it disconnects.
             await sending;
         }
         catch (Exception e) when (cancellation.IsCancellationRequested && e is OperationCanceledException or IOException or RpcException)
@@ -133,7 +132,7 @@ internal sealed class WatchStream : IDisposable
             cancellation);
     }
 
-    /// <summary>On the owner's thread, when the call has ended.</summary>
+    /// <summary>Unregisters all watchers after the call has ended. Runs on the store owner's thread.</summary>
     private void RemoveAll()
     {
         foreach (Watcher watcher in _session.RemoveAll())

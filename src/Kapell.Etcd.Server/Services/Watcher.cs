@@ -4,20 +4,20 @@ using Kapell.Mvcc;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>
-/// One watch of a stream: a cursor in the log of changes. While it keeps up, it is handed the places of its events (<see cref="Offer"/>).
-/// It lags when too many wait, or when it starts in the past. Then it reads the log itself, and nobody waits for it. The lock of the stream
-/// guards everything that both sides touch.
+/// One watch: a cursor in the store's change log. While synced, it is handed the positions of its events (<see cref="Offer"/>). It becomes
+/// unsynced when too many are pending or it starts in the past, and then scans the log itself without blocking writers. The session's lock
+/// guards all shared state.
 /// </summary>
 internal sealed class Watcher : IWatchTarget
 {
-    // Beyond this it costs less to read the log again.
+    // With more pending events than this, rescanning the log is cheaper than queueing.
     private const int PendingMax = 8192;
 
     private readonly WatchSession _session;
     private readonly bool _noPut;
     private readonly bool _noDelete;
 
-    /// <summary>Null while nothing waits: there may be a million watches of which nothing ever changes.</summary>
+    /// <summary>The positions of pending events. Null when empty, to save memory with a million idle watches.</summary>
     private Queue<long>? _pending;
 
     public Watcher(WatchSession session, long id, WatchCreateRequest request)
@@ -36,14 +36,14 @@ internal sealed class Watcher : IWatchTarget
 
     public long Id { get; }
 
-    /// <summary>Where the range begins: without a key, at the smallest there is.</summary>
+    /// <summary>Returns the start of the watched range; an empty key means the smallest key, "\0".</summary>
     public static byte[] KeyOf(WatchCreateRequest request) => request.Key.IsEmpty ? [0] : request.Key.ToByteArray();
 
     public byte[] Key { get; }
 
     public byte[] End { get; }
 
-    /// <summary>Zero: from now on.</summary>
+    /// <summary>The first revision to deliver; zero for changes from now on.</summary>
     public long StartRevision { get; }
 
     public bool PreviousValues { get; }
@@ -52,26 +52,26 @@ internal sealed class Watcher : IWatchTarget
 
     public bool NotifiesProgress { get; }
 
-    /// <summary>Whether something was sent since the last look of the progress timer.</summary>
+    /// <summary>True if events were sent since the last progress interval.</summary>
     public bool SentSomething { get; set; }
 
-    /// <summary>In the hub, so that changes are offered.</summary>
+    /// <summary>True while the watcher is subscribed to the store's changes.</summary>
     public bool Registered { get; set; }
 
-    /// <summary>Stands in the hub for this watch, when the watch itself does not.</summary>
+    /// <summary>The target registered with the store in this watcher's place; null if the watcher itself is registered.</summary>
     public IWatchTarget? Between { get; set; }
 
-    /// <summary>Noted by the stream as one that may have work; under the lock.</summary>
+    /// <summary>True while the watcher is in the session's list of those with work. Guarded by the session's lock.</summary>
     public bool IsNoted { get; set; }
 
-    /// <summary>Reads the log itself, from <see cref="Next"/>.</summary>
+    /// <summary>True while the watcher is unsynced and scans the log from <see cref="Next"/>.</summary>
     public bool Lags { get; private set; }
 
     public long Next { get; private set; }
 
     public bool HasWork => Registered && (Lags || _pending is not null);
 
-    /// <summary>Under the lock, when it is registered: where to begin.</summary>
+    /// <summary>Sets the start position at registration. Call under the session's lock.</summary>
     public void StartAt(long position, bool inThePast)
     {
         Next = position;
@@ -90,7 +90,7 @@ internal sealed class Watcher : IWatchTarget
         {
             if (!Lags && _pending?.Count == PendingMax)
             {
-                // Events that wait are sent before the log is read from here on.
+                // The queue is full. Its events are sent first, then the log is scanned from this position.
                 SetLags(true);
                 Next = position;
             }
@@ -116,17 +116,17 @@ internal sealed class Watcher : IWatchTarget
             SetLags(true);
             _session.Note(this);
 
-            // Changes that it did not ask for may be compacted: it loses nothing.
+            // Skip ahead to the start revision, because compaction of earlier changes loses nothing.
             revision = Math.Max(revision, StartRevision);
 
-            // Before the log's begin: the next look finds it compacted and says so.
+            // Position -1 lies before the log's start, so the next read reports the watch as compacted.
             Next = revision < store.CompactRevision ? -1 : store.PositionOf(revision);
         }
 
         _session.Signal();
     }
 
-    /// <summary>Under the lock, while nobody changes the store: the place of the next event, if there is one.</summary>
+    /// <summary>Returns the position of the next event, or null. Call under the session's lock and the store's read lock.</summary>
     public long? Peek(MvccStore store)
     {
         if (_pending is { } waiting)
@@ -138,7 +138,7 @@ internal sealed class Watcher : IWatchTarget
         {
             if (Next >= store.LogEnd)
             {
-                // Caught up, and nothing can happen between this and the next offer.
+                // The watcher is synced again. The read lock ensures that no change is missed before the next Offer.
                 SetLags(false);
                 return null;
             }
@@ -163,7 +163,9 @@ internal sealed class Watcher : IWatchTarget
         }
     }
 
-    /// <summary>The next place was compacted away. True when it lay before the start of this watch, and so loses nothing.</summary>
+    /// <summary>
+    /// Skips a compacted position if it precedes the watch's start revision. Returns false if wanted events were compacted.
+    /// </summary>
     public bool SkipUnwanted(MvccStore store)
     {
         if (StartRevision < store.CompactRevision)
@@ -179,7 +181,7 @@ internal sealed class Watcher : IWatchTarget
         return true;
     }
 
-    /// <summary>The watch has ended.</summary>
+    /// <summary>Removes an ended watch from the count of unsynced watchers.</summary>
     public void Leave() => SetLags(false);
 
     private bool TakePending()
