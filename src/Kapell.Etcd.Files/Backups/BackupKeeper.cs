@@ -159,11 +159,11 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         ulong begin = _startedAt.Index.Value;
         if (last > _startedWith)
         {
-            BeginHistory($"that goes up to entry {last}, this member only had entries up to {_startedWith}");
+            BeginHistory($"that backup goes up to entry {last}, this member only had entries up to {_startedWith}");
         }
         else if (last < begin || (last == begin && last == info.Index && info.Term != _startedAt.Term.Value))
         {
-            BeginHistory($"that ends with entry {last}, and this member begins with the content at entry {begin}");
+            BeginHistory($"that backup ends with entry {last}, and this member begins with the content at entry {begin}");
         }
         else
         {
@@ -218,14 +218,14 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         ulong last = _current!.Last;
         if (entries[0].Index.Value > last)
         {
-            BeginHistory($"that ends with entry {last}, which could not be compared");
+            BeginHistory($"that backup ends with entry {last}, which could not be compared");
         }
         else if (entries[^1].Index.Value >= last)
         {
             _unsure = false;
             if (!_current.EndsWith(entries[(int)(last - entries[0].Index.Value)], _wholeTerm))
             {
-                BeginHistory($"that ends with entry {last}, which is another here");
+                BeginHistory($"that backup ends with entry {last}, which differs from this member's");
             }
         }
     }
@@ -237,7 +237,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         _current = null;
     }
 
-    private static IOException TooSlow() => new("the place for backups is too slow for what is written: entries were left out");
+    private static IOException TooSlow() => new("the backup directory cannot keep up with the writes: entries were dropped");
 
     /// <summary>
     /// Writes time marks while idle, so that those times can be restored too. Each needs a read barrier started at that time: a
@@ -274,7 +274,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
                 return;
             }
 
-            BeginHistory($"that ends with entry {_current.Last}, which could not be compared");
+            BeginHistory($"that backup ends with entry {_current.Last}, which could not be compared");
         }
 
         if (_current is not null && _current.Last < applied)

@@ -61,12 +61,12 @@ internal static class BackupRestore
         if (all.SelectMany(static c => c.Wholes).Select(static a => a.Info.ClusterId).Distinct().Count() > 1)
         {
             throw new InvalidDataException(
-                $"{root} has backups of several clusters: give the folder of one member of the one that is meant");
+                $"{root} has backups of several clusters: give the folder of one member of the cluster to restore");
         }
 
         if (all.Count == 0)
         {
-            throw new InvalidDataException($"there is no whole backup in {root}");
+            throw new InvalidDataException($"there is no complete backup in {root}");
         }
 
         List<Chain> usable = [.. Meant(all, point).Where(c => c.Wholes.Any(w => point.IsReachableFrom(w.Info)))];
@@ -106,7 +106,7 @@ internal static class BackupRestore
 
         if (best is not null && reached && all.Any(c => c.History.Start != history!.Start))
         {
-            warn($"{root} has several histories, since the cluster was restored or founded anew: this is of the one in "
+            warn($"{root} has several histories, since the cluster was restored or founded anew: restoring the one in "
                 + $"{history!.Directory}");
         }
 
@@ -167,7 +167,7 @@ internal static class BackupRestore
         furthest?.Dispose();
         throw new InvalidDataException(
             $"{point} cannot be restored: {there}{string.Concat(troubles.Select(static t => "; " + t))}. Without --to-revision and "
-                + $"--to-time the newest that there is is restored");
+                + $"--to-time the newest available state is restored");
     }
 
     private static ReplayedBackup? Try(IDisk disk, RestorePoint point, BackupPlace place, BackupPlace[] later, List<string> troubles)

@@ -58,7 +58,7 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
                 {
                     auth.Revision = value.Length == sizeof(ulong)
                         ? BinaryPrimitives.ReadUInt64BigEndian(value)
-                        : throw new FormatException("the revision of the users is no number");
+                        : throw new FormatException("the auth revision is not an 8-byte number");
                 }
             });
             _bolt.Visit(DatabaseBuckets.AuthUsers, (_, value) => auth.Users.Add(User.Parser.ParseFrom(value)));
@@ -140,7 +140,7 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
 
     private static RevisionKey ReadRevision(ReadOnlySpan<byte> bytes) => RevisionKey.TryRead(bytes, out RevisionKey key)
         ? key
-        : throw new FormatException($"\"{Convert.ToHexString(bytes)}\" in bucket \"key\" is no revision");
+        : throw new FormatException($"\"{Convert.ToHexString(bytes)}\" in bucket \"key\" is not a revision");
 
     private long Count(HashSet<byte[]> keys, ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> value)
     {

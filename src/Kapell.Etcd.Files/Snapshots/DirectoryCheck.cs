@@ -60,7 +60,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         + "restore the newest snapshot or backup (etcdutl snapshot restore, etcdutl restore)";
 
     private const string DoWithout =
-        "a start does without it, by another checkpoint and the log, and writes the next one; check the device first (dmesg)";
+        "the member can start from another checkpoint and the log, and then writes a new one; check the device first (dmesg)";
     private const string Newer = "start the newer version of Kapell that wrote it";
 
     private readonly DirectoryFindings _found = new();
@@ -232,7 +232,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         {
             if (!ConfChange.TryDecode(entry.Data, out ConfChange change))
             {
-                throw new InvalidDataException("it is no change of membership");
+                throw new InvalidDataException("it is not a valid membership change");
             }
 
             MembershipContext context = MembershipContext.Decode(change.Context);
@@ -264,7 +264,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
         else if (_found.Members > 0 && content.Members.Find(self) is null)
         {
-            _found.Notes.Add($"member {self:x} does not know yet that it was added to its cluster: that comes from the others");
+            _found.Notes.Add($"member {self:x} does not know yet that it was added to its cluster: it learns that from the other members");
         }
     }
 

@@ -118,7 +118,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         { Txn: { } m } => (CommandKind.Txn, m),
         { Compaction: { } m } => (CommandKind.Compact, m),
         { LeaseGrant: { ID: not 0 } m } => (CommandKind.LeaseGrant, m),
-        { LeaseGrant: not null } => throw new FormatException("it grants a lease without a number"),
+        { LeaseGrant: not null } => throw new FormatException("it grants a lease without an ID"),
         { LeaseRevoke: { } m } => (CommandKind.LeaseRevoke, m),
         { LeaseCheckpoint: { } m } => (CommandKind.LeaseCheckpoint, m),
         { Alarm: { Action: not AlarmRequest.Types.AlarmAction.Get } m } => (CommandKind.Alarm, m),
@@ -189,7 +189,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         Member member = new();
         MemberJson.Read(request.Val, member);
         member.ID = HexId.TryParse(id, out ulong number)
-            ? number : throw new FormatException($"\"{id}\" is no number of a member");
+            ? number : throw new FormatException($"\"{id}\" is not a member ID");
         return new Command(0, CommandKind.MemberAttributes, member).Encode();
     }
 

@@ -38,7 +38,7 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
         EtcdLogOverview overview = reader.ReadOverview();
         if (overview.Torn is { } torn)
         {
-            _remarks.Add($"the log ends in a write that a crash stopped, in {torn}: what is before it counts");
+            _remarks.Add($"the log ends in a write that a crash stopped, in {torn}: using the records before it");
         }
 
         EtcdMembership membership = EtcdSnapshotFiles.ReadNewest(
@@ -120,7 +120,7 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
         }
 
         // Before 3.5 not every write saves the index. etcd accepts that too ("consistent index was never saved").
-        _remarks.Add($"the database does not say how far it is: it counts as of the snapshot at entry {snapshot.Index}");
+        _remarks.Add($"the database has no consistent index: assuming that of the snapshot at entry {snapshot.Index}");
         return snapshot.Index.Value;
     }
 
@@ -182,7 +182,7 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
 
         if (!ConfChange.TryDecode(entry.Data, out ConfChange change))
         {
-            throw new TakeoverException($"{log}: entry {entry.Index} is no change of membership");
+            throw new TakeoverException($"{log}: entry {entry.Index} is not a valid membership change");
         }
 
         MembershipContext context = MembershipContext.Decode(change.Context);

@@ -85,7 +85,7 @@ internal static class EtcdSnapshotFiles
         EtcdSnapshot snapshot = EtcdSnapshot.Parser.ParseFrom(whole.Data);
         if (snapshot.Metadata is not { Index: > 0, Term: > 0, ConfState: not null })
         {
-            throw new FormatException("it does not say which entry it is of");
+            throw new FormatException("its metadata has no index, term or configuration");
         }
 
         using JsonDocument store = JsonDocument.Parse(snapshot.Data.Memory, new JsonDocumentOptions { MaxDepth = DepthMax });
@@ -119,7 +119,7 @@ internal static class EtcdSnapshotFiles
     }
 
     private static ulong Id(string name) => HexId.TryParse(name, out ulong id)
-        ? id : throw new FormatException($"\"{name}\" is no number of a member");
+        ? id : throw new FormatException($"\"{name}\" is not a member ID");
 
     private static JsonElement? Child(JsonElement node, string name) =>
         Children(node).Where(c => c.Name == name).Select(static c => (JsonElement?)c.Value).FirstOrDefault();

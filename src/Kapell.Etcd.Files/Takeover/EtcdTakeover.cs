@@ -31,7 +31,7 @@ internal static class EtcdTakeover
             if (places.HasDatabase)
             {
                 throw new TakeoverException(
-                    $"{places.Database} is a database of etcd, but {places.Log} holds no log of etcd (--wal-dir?): without it nobody knows "
+                    $"{places.Database} is a database of etcd, but {places.Log} holds no log of etcd (--wal-dir?): Kapell cannot tell "
                     + $"which member this is. "
                     + "To begin a new cluster with its keys: kapell etcdutl snapshot restore --skip-hash-check");
             }

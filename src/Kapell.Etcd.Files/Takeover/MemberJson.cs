@@ -15,7 +15,7 @@ internal static class MemberJson
         using JsonDocument document = JsonDocument.Parse(text);
         if (document.RootElement.ValueKind != JsonValueKind.Object)
         {
-            throw new FormatException("what is said of a member is no object");
+            throw new FormatException("the member's JSON is not an object");
         }
 
         bool promotes = false;
@@ -50,5 +50,5 @@ internal static class MemberJson
     }
 
     private static IEnumerable<string> Strings(JsonElement array) => array.EnumerateArray().Select(static e =>
-        e.ValueKind == JsonValueKind.String ? e.GetString()! : throw new FormatException("an address of a member is no text"));
+        e.ValueKind == JsonValueKind.String ? e.GetString()! : throw new FormatException("a member's URL is not a string"));
 }

@@ -30,7 +30,7 @@ internal static partial class TakeoverLog
     public static partial void Done(ILogger logger, string places);
 
     [LoggerMessage(EventId = 1095, Level = LogLevel.Information,
-        Message = "taking over: a start before this one was interrupted and is brought to its end")]
+        Message = "taking over: finishing a takeover that was interrupted at an earlier start")]
     public static partial void Resumed(ILogger logger);
 
     [LoggerMessage(

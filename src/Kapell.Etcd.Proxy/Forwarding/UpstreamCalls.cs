@@ -70,7 +70,7 @@ internal sealed class UpstreamCalls(Upstreams upstreams)
     public static RpcException Plain(Exception e, Upstream upstream) => e is RpcException { StatusCode: not StatusCode.Cancelled } told
         ? Plain(told, upstream)
         : new RpcException(new Status(StatusCode.Unavailable,
-            $"etcd grpc-proxy: {upstream.Address} does not answer, or is no member any more"));
+            $"etcd grpc-proxy: {upstream.Address} does not respond, or is no longer a member"));
 
     private static RpcException Plain(RpcException e, Upstream upstream) => new(
         new Status(e.StatusCode, e.Status.DebugException is not { } here ? e.Status.Detail

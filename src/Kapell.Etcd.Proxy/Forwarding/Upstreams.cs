@@ -178,7 +178,7 @@ internal sealed class Upstreams : IAsyncDisposable
         string address = WithScheme(endpoint);
         if (!IsAddress(address))
         {
-            throw new FlagException($"\"{endpoint}\" is no endpoint");
+            throw new FlagException($"\"{endpoint}\" is not a valid endpoint");
         }
 
         Uri uri = new(address);

@@ -38,7 +38,7 @@ internal sealed class KeepAliveTrunk(Action<IMessage> ask) : ITrunk<KeepAliveBra
         LeaseKeepAliveResponse answer = LeaseKeepAliveResponse.Parser.ParseFrom(response);
         if (!_asked.TryPeek(out Renewal? renewal) || renewal.Lease != answer.ID || _waiting.GetValueOrDefault(renewal.Lease) == renewal)
         {
-            throw new InvalidDataException($"a member answered for lease {answer.ID:x}, of which it was not asked");
+            throw new InvalidDataException($"a member sent an unrequested keep-alive response for lease {answer.ID:x}");
         }
 
         _asked.Dequeue();

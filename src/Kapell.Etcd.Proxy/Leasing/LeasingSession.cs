@@ -189,7 +189,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
             await Task.Delay(TimeSpan.FromSeconds(TtlSeconds / RenewalsPerTtl), time, cancellation);
             if (!Volatile.Read(ref _heard))
             {
-                throw new RpcException(new Status(StatusCode.Unavailable, "the watch of the leasing keys says nothing any more"));
+                throw new RpcException(new Status(StatusCode.Unavailable, "the watch of the leasing keys has stopped responding"));
             }
         }
     }

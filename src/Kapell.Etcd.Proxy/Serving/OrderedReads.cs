@@ -120,7 +120,7 @@ internal sealed class OrderedReads(TimeProvider time)
         }
         catch (InvalidProtocolBufferException e)
         {
-            throw new RpcException(new Status(StatusCode.Internal, $"etcd grpc-proxy: a member's answer is no message: {e.Message}"));
+            throw new RpcException(new Status(StatusCode.Internal, $"etcd grpc-proxy: a member's response cannot be parsed: {e.Message}"));
         }
 
         return 0;

@@ -50,7 +50,7 @@ internal sealed class ProxyPages(Upstreams upstreams, CallCounter calls, SharedW
                 && !context.RequestAborted.IsCancellationRequested)
             {
                 upstreams.Suspect(upstream,
-                    late.IsCancellationRequested ? $"no whole answer within {HealthTimeout.TotalSeconds:F0} s" : e.Message);
+                    late.IsCancellationRequested ? $"no complete response within {HealthTimeout.TotalSeconds:F0} s" : e.Message);
                 if (context.Response.HasStarted)
                 {
                     context.Abort();

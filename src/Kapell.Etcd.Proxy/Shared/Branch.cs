@@ -25,7 +25,7 @@ internal class Branch
     {
         if (Interlocked.Add(ref _bytes, bytes) > BytesMax || !_waiting.Writer.TryWrite((response, bytes)))
         {
-            End(new RpcException(new Status(StatusCode.Unavailable, "etcd grpc-proxy: the client does not take what it is sent")));
+            End(new RpcException(new Status(StatusCode.Unavailable, "etcd grpc-proxy: the client is too slow to read its responses")));
         }
     }
 

@@ -63,7 +63,7 @@ internal sealed class WatchReceiver(WatchBranch branch, WatchFeed feed)
 
     /// <summary>The client-side watch ID of a created watch.</summary>
     /// <exception cref="InvalidOperationException">The watch has no ID yet.</exception>
-    public long Number => Id ?? throw new InvalidOperationException("a watch was told something before it was begun");
+    public long Number => Id ?? throw new InvalidOperationException("a response arrived for a watch that was not created yet");
 
     public WatchFeed Feed { get; set; } = feed;
 

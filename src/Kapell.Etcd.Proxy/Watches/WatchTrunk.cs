@@ -156,7 +156,7 @@ internal sealed class WatchTrunk(Action<IMessage> ask) : ITrunk<WatchBranch>
     {
         if (!_creating.TryDequeue(out Creation? creation) || creation.Feed is not { } feed)
         {
-            throw new InvalidDataException("a member answered to a watch that nobody asked for");
+            throw new InvalidDataException("a member sent an unrequested watch create response");
         }
 
         if (response.Canceled)

@@ -364,12 +364,12 @@ internal static partial class GrpcLog
     public static partial void HandlerFailed(ILogger logger, string method, Exception cause);
 
     [LoggerMessage(EventId = 1031, Level = LogLevel.Debug,
-        Message = "request stats: {ResponseType} of {Remote} took {TimeSpent}: {Code}, {RequestSize} bytes asked, {ResponseSize} answered")]
+        Message = "request stats: {ResponseType} of {Remote} took {TimeSpent}: {Code}, {RequestSize} bytes in, {ResponseSize} bytes out")]
     public static partial void CallEnded(
         ILogger logger, string responseType, string remote, string timeSpent, StatusCode code, long requestSize, int responseSize);
 
     [LoggerMessage(EventId = 1032, Level = LogLevel.Warning,
-        Message = "request stats: {ResponseType} of {Remote} took {TimeSpent}: {Code}, {RequestSize} bytes asked, {ResponseSize} answered")]
+        Message = "request stats: {ResponseType} of {Remote} took {TimeSpent}: {Code}, {RequestSize} bytes in, {ResponseSize} bytes out")]
     public static partial void CallWasSlow(
         ILogger logger, string responseType, string remote, string timeSpent, StatusCode code, long requestSize, int responseSize);
 }

@@ -223,7 +223,7 @@ internal sealed class StreamingMethod<TRequest, TResponse>(
             {
                 if (_waiting.Count > 0 && (_waiting.Count >= WaitingMax || _waitingBytes + payload.Length > WaitingBytesMax))
                 {
-                    Fail(new Status(StatusCode.ResourceExhausted, "too many messages wait on this stream"));
+                    Fail(new Status(StatusCode.ResourceExhausted, "too many request messages are queued on this stream"));
                     return;
                 }
 

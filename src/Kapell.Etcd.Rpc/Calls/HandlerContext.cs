@@ -19,5 +19,5 @@ internal abstract class HandlerContext : ServerCallContext
     protected override AuthContext AuthContextCore => new("", []);
 
     protected override ContextPropagationToken CreatePropagationTokenCore(ContextPropagationOptions? options) =>
-        throw new NotSupportedException("calls are not passed on");
+        throw new NotSupportedException("context propagation is not supported");
 }

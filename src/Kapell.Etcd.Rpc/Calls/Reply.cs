@@ -31,7 +31,7 @@ public sealed class Reply
     /// <summary>The encoded message without the prefix; valid until the reply is sent or taken.</summary>
     public ReadOnlySpan<byte> Span => Owner.Memory.Span.Slice(GrpcPayload.PrefixBytes, Length);
 
-    private Lent Owner => _owner ?? throw new InvalidOperationException("a reply is sent, or taken, once");
+    private Lent Owner => _owner ?? throw new InvalidOperationException("the reply was already sent or taken");
 
     /// <summary>Returns a copy of the message and releases the buffer. The reply cannot be sent afterwards.</summary>
     public byte[] Take()

@@ -44,7 +44,7 @@ internal static class FrameReader
         head = FrameHead.Read(bytes);
         if (head.Length > FrameBytesMax)
         {
-            throw new Http2Exception(Http2ErrorCode.FrameSizeError, "a frame larger than allowed");
+            throw new Http2Exception(Http2ErrorCode.FrameSizeError, "the frame exceeds the maximum frame size");
         }
 
         if (buffer.Length < FrameHead.Bytes + head.Length)

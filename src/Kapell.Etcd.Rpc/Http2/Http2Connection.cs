@@ -257,7 +257,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     {
         if (_headerBlock is null)
         {
-            throw new Http2Exception(Http2ErrorCode.ProtocolError, "a continuation of nothing");
+            throw new Http2Exception(Http2ErrorCode.ProtocolError, "a CONTINUATION frame without a header block");
         }
 
         Append(payload);
@@ -273,7 +273,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     {
         if (_headerBlock!.WrittenCount + payload.Length > HeaderBlockBytesMax || (payload.Length == 0 && ++_nuisance > NuisanceMax))
         {
-            throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "headers without end");
+            throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "the header block is too large or has too many empty frames");
         }
 
         foreach (ReadOnlyMemory<byte> segment in payload)
@@ -338,12 +338,12 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     {
         if (head.Length != 4)
         {
-            throw new Http2Exception(Http2ErrorCode.FrameSizeError, "a reset of a wrong size");
+            throw new Http2Exception(Http2ErrorCode.FrameSizeError, "RST_STREAM with an invalid length");
         }
 
         if (head.Stream == 0 || head.Stream > _lastStream)
         {
-            throw new Http2Exception(Http2ErrorCode.ProtocolError, "a reset of a stream that never was");
+            throw new Http2Exception(Http2ErrorCode.ProtocolError, "RST_STREAM on an idle stream");
         }
 
         if (_streams.TryRemove(head.Stream, out Http2Stream? stream))
@@ -403,7 +403,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         int more = BinaryPrimitives.ReadInt32BigEndian(bytes) & int.MaxValue;
         if (more == 0)
         {
-            throw new Http2Exception(Http2ErrorCode.ProtocolError, "a window update of nothing");
+            throw new Http2Exception(Http2ErrorCode.ProtocolError, "WINDOW_UPDATE with an increment of zero");
         }
 
         if (head.Stream == 0)
@@ -421,7 +421,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     {
         if (Interlocked.Increment(ref _nuisance) > NuisanceMax)
         {
-            throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "too many frames that ask for nothing");
+            throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "too many control frames without a request");
         }
     }
 

@@ -335,7 +335,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     {
         if (_frames.Waiting > BufferedBytesMax)
         {
-            throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "too much is unread");
+            throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "the client leaves too much output unread");
         }
 
         Start();

@@ -66,8 +66,8 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
 
     public override IDuplexPipe Transport
     {
-        get => throw new InvalidOperationException("what comes on this connection goes to the one who called ReadAsync");
-        set => throw new InvalidOperationException("what comes on this connection goes to the one who called ReadAsync");
+        get => throw new InvalidOperationException("this connection has no pipe; use ReadAsync");
+        set => throw new InvalidOperationException("this connection has no pipe; use ReadAsync");
     }
 
     /// <summary>Registers the socket with the loop's epoll instance.</summary>

@@ -96,7 +96,7 @@ internal sealed class TlsSettings
 
         if (files.ClientCertAuth && files.TrustedCaFile.Length == 0)
         {
-            throw new FlagException("--client-cert-auth needs --trusted-ca-file: who may sign the clients' certificates?");
+            throw new FlagException("--client-cert-auth needs --trusted-ca-file: it names the CA that signs client certificates");
         }
 
         if (files.AllowedCommonNames.Count > 0 && files.AllowedHostNames.Count > 0)
@@ -173,12 +173,12 @@ internal sealed class TlsSettings
         if (_files.AllowedCommonNames.Count > 0)
         {
             string name = CertificateSubject.Of(certificate).CommonName;
-            return Told(certificate, _files.AllowedCommonNames.Contains(name) ? null : $"CommonName \"{name}\" is none of those allowed");
+            return Told(certificate, _files.AllowedCommonNames.Contains(name) ? null : $"CommonName \"{name}\" is not in the allowed list");
         }
 
         return _files.AllowedHostNames.Count == 0
             || Told(certificate, _files.AllowedHostNames.Any(host => certificate.MatchesHostname(host)) ? null
-                : "it is good for none of the allowed host names");
+                : "it matches none of the allowed host names");
     }
 
     private bool Told(X509Certificate2 certificate, string? reason)

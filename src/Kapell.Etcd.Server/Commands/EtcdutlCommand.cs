@@ -23,11 +23,11 @@ public sealed class EtcdutlCommand
           etcdutl snapshot restore FILE [flags]   make a data directory out of a saved snapshot
           etcdutl restore --from DIR [flags]      make a data directory out of backups, as of a revision or a time
           etcdutl snapshot status FILE [flags]    hash, revision, keys and size of a saved snapshot
-          etcdutl hashkv FILE [flags]             the hash over the history in it
-          etcdutl log --data-dir DIR [flags]      what stands in a member's log
-          etcdutl verify --data-dir DIR [flags]   whether all files of a member are whole and agree
-          etcdutl defrag --data-dir DIR           has nothing to do, and says so
-          etcdutl completion SHELL                a script with which bash, zsh, fish or powershell completes its words
+          etcdutl hashkv FILE [flags]             the hash of a snapshot's key history
+          etcdutl log --data-dir DIR [flags]      print the records of a member's log
+          etcdutl verify --data-dir DIR [flags]   check that a member's files are intact and consistent
+          etcdutl defrag --data-dir DIR           does nothing: Kapell needs no defragmentation
+          etcdutl completion SHELL                print a completion script for bash, zsh, fish or powershell
           etcdutl version
 
         Every command has --help.
@@ -125,7 +125,7 @@ public sealed class EtcdutlCommand
     private async Task<int> DefragAsync(IReadOnlyList<string> args)
     {
         FlagSet flags = new("etcdutl defrag",
-            "Defragments the storage of the given data directory: there is nothing to do, space comes back by itself.");
+            "Defragments the storage of the given data directory: a no-op, because space is reclaimed automatically.");
         FlagValue<string> data = flags.String("data-dir", "", "Required. Path to the data directory of a member that is not running.");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -166,7 +166,7 @@ public sealed class EtcdutlCommand
         FlagValue<bool> skip = flags.Bool("skip-hash-check", false,
             "Ignore snapshot integrity hash value (required if copied from data directory).");
         FlagValue<long> bump = BumpFlag(flags, out FlagValue<bool> compacted);
-        flags.Long("initial-memory-map-size", 0, "Taken for compatibility: nothing is mapped.");
+        flags.Long("initial-memory-map-size", 0, "Accepted for compatibility: Kapell uses no memory map.");
         if (Parse(flags, args) is not { } file)
         {
             return 0;
@@ -207,7 +207,7 @@ public sealed class EtcdutlCommand
 
     private async Task<int> StatusAsync(IReadOnlyList<string> args)
     {
-        FlagSet flags = new("etcdutl snapshot status FILE", "Tells hash, revision, total keys and total size of a saved snapshot.");
+        FlagSet flags = new("etcdutl snapshot status FILE", "Prints hash, revision, total keys and total size of a saved snapshot.");
         FlagValue<string> format = Format(flags);
         if (Parse(flags, args) is not { } path)
         {

@@ -9,7 +9,7 @@ namespace Kapell.Etcd.Server.Commands;
 /// <remarks>etcd: server/etcdmain/grpc_proxy.go</remarks>
 internal sealed class GrpcProxyFlags
 {
-    private const string NoKeepAlive = "Taken without effect: clients may ping as often as they like.";
+    private const string NoKeepAlive = "Accepted without effect: clients may ping as often as they like.";
     private readonly FlagSet _flags = new("etcd grpc-proxy start", "start the grpc proxy");
     private readonly FlagValue<string> _listen;
     private readonly FlagValue<string> _metrics;
@@ -68,7 +68,7 @@ internal sealed class GrpcProxyFlags
             "prefix to use for registering proxy (must be shared with other grpc-proxy members)");
         _resolverTtl = _flags.Int("resolver-ttl", 0, "specify TTL, in seconds, when registering proxy endpoints");
         _namespace = _flags.String("namespace", "", "string to prefix to all keys for namespacing requests");
-        _flags.Bool("enable-pprof", false, "Taken without effect: there is no Go runtime to profile.");
+        _flags.Bool("enable-pprof", false, "Accepted without effect: there is no Go runtime to profile.");
         _dataDir = _flags.String("data-dir", "default.proxy", "Data directory for persistent data");
         _sendMax = _flags.Int("max-send-bytes", 1536 * 1024, "message send limits in bytes (default value is 1.5 MiB)");
         _receiveMax = _flags.Int("max-recv-bytes", int.MaxValue, "message receive limits in bytes (default value is math.MaxInt32)");
@@ -92,7 +92,7 @@ internal sealed class GrpcProxyFlags
         _ordering = _flags.Bool("experimental-serializable-ordering", false,
             "Ensure serializable reads have monotonically increasing store revisions across endpoints.");
         _leasing = _flags.String("experimental-leasing-prefix", "", "leasing metadata prefix for disconnected linearized reads.");
-        _flags.Bool("experimental-enable-grpc-logging", false, "Taken without effect: calls are counted, see /proxy/metrics.");
+        _flags.Bool("experimental-enable-grpc-logging", false, "Accepted without effect: calls are counted, see /proxy/metrics.");
         _debug = _flags.Bool("debug", false, "Enable debug-level logging for grpc-proxy.");
         _streams = _flags.Long("max-concurrent-streams", uint.MaxValue, "Maximum concurrent streams that each client can open at a time.");
     }

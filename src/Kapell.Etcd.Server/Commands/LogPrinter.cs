@@ -15,7 +15,7 @@ namespace Kapell.Etcd.Server.Commands;
 
 /// <summary>
 /// Prints a member's write-ahead log, one line per record in written order. A later entry with the same index supersedes the earlier one
-/// and all after it (Raft §5.3). Read-only, so it may run while the member does, though the last records may then be missing. Passwords are
+/// and all after it (Raft §5.3). Read-only, so it may run while the member does, but the last records may then be missing. Passwords are
 /// hidden.
 /// </summary>
 internal sealed class LogPrinter(TextWriter output, bool json, ulong from)
@@ -28,7 +28,7 @@ internal sealed class LogPrinter(TextWriter output, bool json, ulong from)
     {
         FlagSet flags = new(
             "etcdutl log --data-dir DIR",
-            "Prints a member's log: term and index of each entry and what it asks for, votes and commits, and who the member is.");
+            "Prints a member's log: term and index of each entry and its request, votes and commits, and the member's identity.");
         FlagValue<string> data = flags.String("data-dir", "", "Required. Path to the member's data directory.");
         FlagValue<string> wal = flags.String("wal-dir", "", "Path to the log, when it is not in the data directory.");
         FlagValue<long> from = flags.Long("from", 0, "The first index to print.");
@@ -65,7 +65,7 @@ internal sealed class LogPrinter(TextWriter output, bool json, ulong from)
         if (found.Records == 0)
         {
             string reader = new FileDisk().List(directory).Any(n => EtcdSegment.Parse(directory, n) is not null)
-                ? ": it is etcd's, for which etcd-dump-logs is" : "";
+                ? ": it is etcd's; read it with etcd-dump-logs" : "";
             throw new InvalidDataException($"{directory} holds no log of Kapell's{reader}");
         }
 

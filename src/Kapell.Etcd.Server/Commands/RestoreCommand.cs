@@ -15,7 +15,7 @@ internal static class RestoreCommand
     {
         FlagSet flags = new("etcdutl restore",
             "Makes a data directory out of what `etcd --backup-dir` kept, as the content was at a revision or a time.");
-        FlagValue<string> from = flags.String("from", "", "What --backup-dir was, or the folder of one member in it.");
+        FlagValue<string> from = flags.String("from", "", "The --backup-dir directory, or the folder of one member in it.");
         FlagValue<long> revision = flags.Long("to-revision", 0, "Restore the content as of this revision.");
         FlagValue<string> time = flags.String("to-time", "",
             "Restore the content as of this time, such as 2026-11-27T08:15:30Z; without a zone it is UTC.");
@@ -84,6 +84,6 @@ internal static class RestoreCommand
         const DateTimeStyles styles = DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal;
         return time.Length == 0 ? new RestorePoint(revision, null)
             : DateTimeOffset.TryParse(time, CultureInfo.InvariantCulture, styles, out DateTimeOffset at) ? new RestorePoint(null, at)
-            : throw new FlagException($"--to-time: \"{time}\" is no time such as 2026-11-27T08:15:30Z");
+            : throw new FlagException($"--to-time: \"{time}\" is not a time such as 2026-11-27T08:15:30Z");
     }
 }

@@ -23,7 +23,7 @@ internal sealed record Difference(byte[] Key, long Revision, IReadOnlyList<ulong
 
     public override string ToString() =>
         (Differing.Count == 0
-            ? $"members {Ids(Asked)} have different content and no majority is alike"
+            ? $"members {Ids(Asked)} have different content and no majority agrees"
             : $"member {Ids(Differing)} differs from the majority") + ", " + Place;
 
     /// <summary>Formats a key for display, truncating a long one.</summary>

@@ -143,6 +143,6 @@ internal sealed class DiscoveryService(DiscoverySettings settings, TimeProvider 
         private static GrpcChannel Open(string address, SocketsHttpHandler handler) =>
             Uri.TryCreate(address, UriKind.Absolute, out Uri? uri)
             ? GrpcChannel.ForAddress(uri, new GrpcChannelOptions { HttpHandler = handler })
-            : throw new FlagException($"--discovery-endpoints: \"{address}\" is no endpoint");
+            : throw new FlagException($"--discovery-endpoints: \"{address}\" is not a valid endpoint");
     }
 }

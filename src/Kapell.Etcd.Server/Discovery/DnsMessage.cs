@@ -26,7 +26,7 @@ internal static class DnsMessage
             byte[] bytes = Encoding.ASCII.GetBytes(label);
             if (bytes.Length is 0 or > LabelBytesMax)
             {
-                throw new FormatException($"\"{name}\" is no domain name");
+                throw new FormatException($"\"{name}\" is not a valid domain name");
             }
 
             message.Add((byte)bytes.Length);
@@ -36,7 +36,7 @@ internal static class DnsMessage
         message.Add(0);
         return message.Count - HeaderBytes <= NameBytesMax
             ? [.. message, 0, (byte)TypeSrv, 0, (byte)ClassInternet]
-            : throw new FormatException($"\"{name}\" is no domain name");
+            : throw new FormatException($"\"{name}\" is not a valid domain name");
     }
 
     /// <summary>True if the response has the TC flag, so the query must be repeated over TCP.</summary>

@@ -13,9 +13,9 @@ internal sealed class BackupFlags
     public BackupFlags(FlagSet flags)
     {
         _backupDir = flags.String("backup-dir", "",
-            "Keep backups here, best on another disk: a whole one now and then, and the log of everything since. `etcdutl restore` "
+            "Keep backups here, best on another disk: periodic full backups and a log of all changes since. `etcdutl restore` "
                 + "restores any revision or time.");
-        _backupInterval = flags.Duration("backup-interval", TimeSpan.FromHours(1), "Time between two whole backups.");
+        _backupInterval = flags.Duration("backup-interval", TimeSpan.FromHours(1), "Time between two full backups.");
         _backupRetention = flags.Duration("backup-retention", TimeSpan.FromDays(7),
             "How far back a point in time can be restored; older backups are deleted.");
     }
@@ -33,7 +33,7 @@ internal sealed class BackupFlags
         string directory = Path.GetFullPath(_backupDir.Value);
         string data = Path.GetFullPath(dataDirectory) + Path.DirectorySeparatorChar;
         string? wrong = (directory + Path.DirectorySeparatorChar).StartsWith(data, StringComparison.Ordinal)
-            ? "--backup-dir must not lie in --data-dir: what destroys the one destroys the other"
+            ? "--backup-dir must not lie in --data-dir: losing the data would lose the backups too"
             : _backupInterval.Value < TimeSpan.FromSeconds(1)
             ? $"--backup-interval must be at least 1s (set to {GoDuration.Format(_backupInterval.Value)})"
             : _backupRetention.Value < TimeSpan.Zero

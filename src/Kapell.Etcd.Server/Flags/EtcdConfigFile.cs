@@ -117,7 +117,7 @@ internal static class EtcdConfigFile
         foreach ((YamlNode key, YamlNode value) in mapping.Children)
         {
             string name = (key as YamlScalarNode)?.Value
-                ?? throw new FlagException("the configuration file has a setting whose name is no text");
+                ?? throw new FlagException("the configuration file has a setting whose name is not a string");
             string setting = section + name;
             if (Sections.Contains(setting))
             {

@@ -125,7 +125,7 @@ internal sealed class EtcdFlags
         _reusePort = _flags.Bool("socket-reuse-port", false,
             "Enable to set socket option SO_REUSEPORT on listeners allowing rebinding of a port already in use.");
         _gates = _flags.String("feature-gates", "",
-            "name=true|false pairs. All are taken: " + string.Join(", ", FeatureGates.Names)
+            "name=true|false pairs. All are accepted: " + string.Join(", ", FeatureGates.Names)
                 + ". Only InitialCorruptCheck, LeaseCheckpoint and SetMemberLocalAddr change anything here.");
         _unused.Member();
         _gateway = _flags.Bool("enable-grpc-gateway", true, "Enable GRPC gateway.");
@@ -160,11 +160,11 @@ internal sealed class EtcdFlags
         _metrics = _flags.String("metrics", "basic",
             "'basic', or 'extensive': also how long calls take, by method (grpc_server_handling_seconds).");
         _slowCall = _flags.Duration("warning-unary-request-duration", TimeSpan.Zero,
-            "A call that takes longer is named in the log. 0 means 300ms.");
+            "Log a warning for a unary call that takes longer than this. 0 means 300ms.");
         _oldSlowCall = _flags.Duration("experimental-warning-unary-request-duration", TimeSpan.Zero,
             "The name of --warning-unary-request-duration before 3.6.");
         _slowApply = _flags.Duration("warning-apply-duration", ReplicaSettings.SlowApplyDefault,
-            "What is applied together and takes longer is named in the log.");
+            "Log a warning when applying a batch of entries takes longer than this.");
         _flags.Alias("experimental-warning-apply-duration", "warning-apply-duration");
         _tracing = new TracingFlags(_flags);
         _unused.Logging();
@@ -172,7 +172,7 @@ internal sealed class EtcdFlags
             ListenAddress.WrongWith);
         _flags.Group("Features");
         _localAddress = _flags.Bool("experimental-set-member-localaddr", false,
-            "Call other members from the first address in --initial-advertise-peer-urls that is not of the loopback. As "
+            "Call other members from the first address in --initial-advertise-peer-urls that is not a loopback address. As "
                 + "--feature-gates=SetMemberLocalAddr=true.");
         _compare = _flags.Bool(
             "compare-members", true,
@@ -183,7 +183,7 @@ internal sealed class EtcdFlags
         _oldCorruptCheck = _flags.Duration("experimental-corrupt-check-time", TimeSpan.Zero,
             "The name of --corrupt-check-time before 3.6.");
         _leaseCheckpoint = _flags.Bool("enable-lease-checkpoint", false,
-            "The leader tells the others how much time is left of long leases, so that a new leader does not give all of it anew. As "
+            "The leader replicates the remaining TTL of long leases, so that a new leader does not reset it. As "
                 + "--feature-gates=LeaseCheckpoint=true.");
         _oldLeaseCheckpoint = _flags.Bool("experimental-enable-lease-checkpoint", false,
             "The name of --enable-lease-checkpoint before 3.6.");

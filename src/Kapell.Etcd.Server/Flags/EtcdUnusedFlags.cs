@@ -34,16 +34,16 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     public void Member()
     {
-        Unused("initial-election-tick-advance", true, "elections begin at their own pace");
+        Unused("initial-election-tick-advance", true, "election ticks are never fast-forwarded");
         Unused("max-snapshots", 5UL, "two checkpoints are kept");
-        Unused("max-wals", 5UL, "segments go when a checkpoint has them");
+        Unused("max-wals", 5UL, "WAL segments are deleted once a checkpoint covers them");
         Unused("memory-mlock", false, NoDatabase);
         Unused("backend-bbolt-freelist-type", "map", NoDatabase);
         Unused("experimental-backend-bbolt-freelist-type", "map", NoDatabase);
         Unused("backend-batch-interval", TimeSpan.Zero, NoDatabase);
         Unused("backend-batch-limit", 0, NoDatabase);
         Unused("grpc-keepalive-min-time", TimeSpan.FromSeconds(5), "clients may ping as often as they like");
-        Unused("socket-reuse-address", false, "the platform does so");
+        Unused("socket-reuse-address", false, "the .NET runtime handles address reuse itself");
         Unused("raft-read-timeout", TimeSpan.FromSeconds(5), NoTransport);
         Unused("raft-write-timeout", TimeSpan.FromSeconds(5), NoTransport);
         Unused("enable-v2", false, "the v2 API is gone upstream too");
@@ -55,13 +55,13 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     {
         foreach (string name in new[] { "discovery", "discovery-proxy" })
         {
-            Refused(name, "", "it asks by the v2 API, which is gone upstream too: use --discovery-endpoints and --discovery-token");
+            Refused(name, "", "it uses the v2 API, which is gone upstream too: use --discovery-endpoints and --discovery-token");
         }
 
         Unused("discovery-fallback", ["exit", "proxy"], NoProxy);
-        Unused("discovery-dial-timeout", TimeSpan.FromSeconds(2), "each request has its own time: --discovery-request-timeout");
-        Unused("discovery-keepalive-time", TimeSpan.FromSeconds(2), "the service is asked for some moments only");
-        Unused("discovery-keepalive-timeout", TimeSpan.FromSeconds(6), "the service is asked for some moments only");
+        Unused("discovery-dial-timeout", TimeSpan.FromSeconds(2), "each request has its own timeout: --discovery-request-timeout");
+        Unused("discovery-keepalive-time", TimeSpan.FromSeconds(2), "the discovery connection is short-lived");
+        Unused("discovery-keepalive-timeout", TimeSpan.FromSeconds(6), "the discovery connection is short-lived");
         Unused("proxy", ["off", "readonly", "on"], NoProxy);
         foreach (string name in new[] { "proxy-failure-wait", "proxy-refresh-interval", "proxy-dial-timeout", "proxy-write-timeout",
             "proxy-read-timeout" })
@@ -80,7 +80,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     public void Logging()
     {
-        const string ownLog = "the log is the process's";
+        const string ownLog = "use --log-level";
         Unused("enable-pprof", false, "there is no Go runtime to profile: use dotnet-counters, dotnet-trace or perf");
         Unused("log-package-levels", "", ownLog);
         Unused("debug", false, ownLog);
@@ -97,12 +97,12 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
             Unused(prefix + "bootstrap-defrag-threshold-megabytes", 0UL, "there is nothing to defragment");
             CheckTime(prefix + "downgrade-check-time", TimeSpan.FromSeconds(5), zero: true, "downgrades are not supported");
             Unused(prefix + "enable-lease-checkpoint-persist", false,
-                "what is told of the time left of leases is kept whenever it is told");
+                "lease checkpoints are always persisted");
         }
 
         foreach (string name in new[] { "memory-mlock", "stop-grpc-service-on-defrag" })
         {
-            Unused("experimental-" + name, false, "there is no such thing here");
+            Unused("experimental-" + name, false, "Kapell has no such feature");
         }
 
         Unused("experimental-compact-hash-check-enabled", false, "members are compared all the time: --corrupt-check-time");
@@ -129,7 +129,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     private string Taken(string name, string reason)
     {
         _taken.Add((name, reason));
-        return $"Taken without effect: {reason}.";
+        return $"Accepted without effect: {reason}.";
     }
 
     private void Unused(string name, string value, string reason) => flags.String(name, value, Taken(name, reason));

@@ -9,11 +9,11 @@ internal sealed class KeepAliveFlags(FlagSet flags)
 {
     private readonly FlagValue<TimeSpan> _interval = flags.Duration(
         "grpc-keepalive-interval", TimeSpan.FromHours(2),
-        "A client that has said nothing for so long is asked whether it is there (0 to disable, at least 1s).");
+        "Idle time after which the server sends a keepalive ping to a client (0 to disable, at least 1s).");
 
     private readonly FlagValue<TimeSpan> _timeout = flags.Duration(
         "grpc-keepalive-timeout", TimeSpan.FromSeconds(20),
-        "The connection of one that does not answer for so long is closed (0 to disable).");
+        "Time to wait for a response to a keepalive ping before closing the connection (0 to disable).");
 
     public KeepAlivePolicy? Policy => KeepAlivePolicy.Of(_interval.Value, _timeout.Value);
 }

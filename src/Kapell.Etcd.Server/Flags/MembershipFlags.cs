@@ -46,7 +46,7 @@ internal sealed class MembershipFlags
             ? $"--auto-promote-after must be more than 0 (set to {GoDuration.Format(_promoteAfter.Value)})"
             : _voters.Value is < 0 or > VotersLimit || (_voters.Value > 0 && _voters.Value % 2 == 0)
             ? $"--keep-voters must be an odd number of at most {VotersLimit}, or 0 (set to {_voters.Value})"
-            : _voters.Value > 0 && _promote.Value ? "--keep-voters and --auto-promote-learners both say who votes: choose one"
+            : _voters.Value > 0 && _promote.Value ? "--keep-voters and --auto-promote-learners both decide which members vote: choose one"
             : _replaceVoter.Value <= TimeSpan.Zero
             ? $"--replace-voter-after must be more than 0 (set to {GoDuration.Format(_replaceVoter.Value)})"
             : _votersMin.Value is < 0 or > VotersLimit ? $"--min-voters must be between 0 and {VotersLimit} (set to {_votersMin.Value})"

@@ -17,15 +17,15 @@ internal sealed class TracingFlags
 
     public TracingFlags(FlagSet flags)
     {
-        _enabled = flags.Bool("enable-distributed-tracing", false, "Send a span of each call to a collector, by OpenTelemetry's protocol.");
+        _enabled = flags.Bool("enable-distributed-tracing", false, "Export a span for each call to an OpenTelemetry collector (OTLP).");
         _address = flags.String("distributed-tracing-address", "localhost:4317",
             "Address of the collector (if --enable-distributed-tracing is set).");
         _service = flags.String("distributed-tracing-service-name", "etcd",
-            "Name of the service that spans are of. Must be the same for all members of a cluster.");
+            "Service name in exported spans. Must be the same for all members of a cluster.");
         _instance = flags.String("distributed-tracing-instance-id", "",
-            "Id of the instance that spans are of. Must be unique per member; empty for none.");
+            "Service instance ID in exported spans. Must be unique per member; empty for none.");
         _sampling = flags.Long("distributed-tracing-sampling-rate", 0,
-            "Number of traces to begin per million calls; traces that clients have begun are gone on with.");
+            "Number of traces to start per million calls; traces that clients started are continued.");
         foreach (string name in new[] { "enable-distributed-tracing", "distributed-tracing-address", "distributed-tracing-service-name",
             "distributed-tracing-instance-id", "distributed-tracing-sampling-rate" })
         {

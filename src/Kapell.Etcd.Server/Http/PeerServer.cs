@@ -242,7 +242,7 @@ internal sealed class PeerServer : IAsyncDisposable
             byte[] encoded = Convert.FromBase64String(context.Request.Headers["X-Kapell-Message"].ToString());
             if (!RaftCodec.TryDecode(encoded, out Message? message) || message is not InstallSnapshot install || install.From != from)
             {
-                await RefuseAsync(context, 400, "no message of a checkpoint");
+                await RefuseAsync(context, 400, "the request has no valid InstallSnapshot message");
                 return;
             }
 
@@ -299,7 +299,7 @@ internal sealed class PeerServer : IAsyncDisposable
     {
         if (!HexId.TryParse(context.Request.RouteValues["id"]?.ToString(), out ulong id))
         {
-            await RefuseAsync(context, 400, "the path ends in no member");
+            await RefuseAsync(context, 400, "the path does not end in a member ID");
             return;
         }
 

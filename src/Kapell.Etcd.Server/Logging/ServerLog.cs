@@ -55,7 +55,7 @@ internal static partial class ServerLog
     public static partial void SnapshotSent(ILogger logger, MemberId member, long bytes);
 
     [LoggerMessage(EventId = 1013, Level = LogLevel.Warning,
-        Message = "a checkpoint for {Member} did not arrive, it is tried again: {Reason}")]
+        Message = "a checkpoint for {Member} was not delivered and will be sent again: {Reason}")]
     public static partial void SnapshotRefused(ILogger logger, MemberId member, string reason);
 
     [LoggerMessage(EventId = 1016, Level = LogLevel.Warning, Message = "refused peer {Member} on {Path}: {Reason}")]
@@ -85,7 +85,7 @@ internal static partial class ServerLog
     public static partial void CertificateRefused(ILogger logger, string subject, string reason);
 
     [LoggerMessage(EventId = 1110, Level = LogLevel.Warning,
-        Message = "{File} was changed and cannot be read, the certificate of before is shown: {Reason}")]
+        Message = "{File} was changed and cannot be read, still using the previous certificate: {Reason}")]
     public static partial void CertificateUnreadable(ILogger logger, string file, string reason);
 
     [LoggerMessage(EventId = 1111, Level = LogLevel.Warning, Message = "the peer addresses in {File} cannot be read: {Reason}")]
@@ -100,7 +100,8 @@ internal static partial class ServerLog
     [LoggerMessage(EventId = 1050, Level = LogLevel.Information, Message = "discovered the initial cluster {Members}")]
     public static partial void Discovered(ILogger logger, string members);
 
-    [LoggerMessage(EventId = 1051, Level = LogLevel.Information, Message = "{Found} of {Size} founders are in the discovery service")]
+    [LoggerMessage(EventId = 1051, Level = LogLevel.Information,
+        Message = "{Found} of {Size} initial members are in the discovery service")]
     public static partial void DiscoveryWaits(ILogger logger, int found, int size);
 
     [LoggerMessage(EventId = 1052, Level = LogLevel.Warning,
@@ -121,11 +122,11 @@ internal static partial class ServerLog
     public static partial void MembersDiffer(ILogger logger, string difference);
 
     [LoggerMessage(EventId = 1071, Level = LogLevel.Warning,
-        Message = "the alarm CORRUPT for {Member} could not be raised, it is tried again: {Reason}")]
+        Message = "the alarm CORRUPT for {Member} could not be raised and will be retried: {Reason}")]
     public static partial void AlarmNotRaised(ILogger logger, string member, string reason);
 
     [LoggerMessage(EventId = 1072, Level = LogLevel.Information,
-        Message = "starting initial corruption check, when all up to entry {Committed} is applied")]
+        Message = "starting initial corruption check, once entry {Committed} is applied")]
     public static partial void InitialCheckBegins(ILogger logger, LogIndex committed);
 
     [LoggerMessage(EventId = 1073, Level = LogLevel.Information,
@@ -133,6 +134,6 @@ internal static partial class ServerLog
     public static partial void InitialCheckPassed(ILogger logger, int members);
 
     [LoggerMessage(EventId = 1078, Level = LogLevel.Information,
-        Message = "asked to defragment: nothing to do, {Live} of {Held} bytes are in use and space comes back by itself")]
+        Message = "asked to defragment: nothing to do, {Live} of {Held} bytes are in use and space is reclaimed automatically")]
     public static partial void Defragmented(ILogger logger, long live, long held);
 }

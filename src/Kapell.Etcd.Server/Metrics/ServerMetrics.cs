@@ -161,9 +161,9 @@ internal sealed class ServerMetrics(
     {
         if (backups is not null)
         {
-            text.Gauge("kapell_etcd_backup_reaches_seconds", "Up to when the content is safe in the backup, since unix epoch; 0 for never.",
+            text.Gauge("kapell_etcd_backup_reaches_seconds", "The latest restorable time, in seconds since unix epoch; 0 for never.",
                 backups.ReachesSeconds);
-            text.Gauge("kapell_etcd_backup_taken_seconds", "When the newest whole backup was taken, since unix epoch; 0 for never.",
+            text.Gauge("kapell_etcd_backup_taken_seconds", "When the newest full backup was taken, since unix epoch; 0 for never.",
                 backups.TakenSeconds);
             text.Counter("kapell_etcd_backup_failures_total", "How often the backup failed and was begun anew.", backups.Failures);
         }
@@ -171,13 +171,13 @@ internal sealed class ServerMetrics(
 
     private void WriteComparison(MetricsText text)
     {
-        text.Counter("kapell_etcd_compared_stretches_total", "Stretches of keys that were compared with other members.",
+        text.Counter("kapell_etcd_compared_stretches_total", "Key ranges that were compared with other members.",
             comparison.Stretches);
-        text.Counter("kapell_etcd_uncompared_stretches_total", "Stretches of keys for which no other member answered.", comparison.Alone);
+        text.Counter("kapell_etcd_uncompared_stretches_total", "Key ranges for which no other member answered.", comparison.Alone);
         text.Counter("kapell_etcd_comparison_rounds_total", "Rounds over all keys in which every member was compared.", comparison.Rounds);
-        text.Gauge("kapell_etcd_last_comparison_round_seconds", "When the last of them ended, since unix epoch; 0 for none.",
+        text.Gauge("kapell_etcd_last_comparison_round_seconds", "When the last comparison round ended, since unix epoch; 0 for none.",
             comparison.LastRoundSeconds);
-        text.Gauges("kapell_etcd_difference", "Members whose content differs: where first. As this process found it.",
+        text.Gauges("kapell_etcd_difference", "The first differing key and revision of members, as found by this process.",
             comparison.Differences.Select(static d =>
             ($"members=\"{string.Join(' ', d.Accused.Select(static a => a.ToString("x", CultureInfo.InvariantCulture)))}\","
                 + $"revision=\"{d.Revision}\",key=\"{MetricsText.Escape(Difference.Show(d.Key))}\"", 1L)));
@@ -194,17 +194,17 @@ internal sealed class ServerMetrics(
         text.Gauge("process_start_time_seconds", "Start time of the process since unix epoch in seconds.",
             (decimal)(time.GetUtcNow() - age - DateTimeOffset.UnixEpoch).TotalSeconds);
         GCMemoryInfo collected = GC.GetGCMemoryInfo(GCKind.Any);
-        text.Gauge("dotnet_gc_heap_size_bytes", "Of the collected heap after the last collection, holes included.",
+        text.Gauge("dotnet_gc_heap_size_bytes", "Size of the GC heap after the last collection, including fragmentation.",
             collected.HeapSizeBytes);
-        text.Gauge("dotnet_gc_fragmented_bytes", "Of them, holes.", collected.FragmentedBytes);
-        text.Gauge("dotnet_gc_committed_bytes", "Memory that the collected heap holds from the system.", collected.TotalCommittedBytes);
+        text.Gauge("dotnet_gc_fragmented_bytes", "Fragmented bytes in the GC heap.", collected.FragmentedBytes);
+        text.Gauge("dotnet_gc_committed_bytes", "Memory committed for the GC heap.", collected.TotalCommittedBytes);
         text.Counters("dotnet_gc_collections_total", "Collections, by the oldest generation that was collected.",
             Enumerable.Range(0, GC.MaxGeneration + 1).Select(static g =>
             ($"generation=\"{g}\"", (long)GC.CollectionCount(g) - (g < GC.MaxGeneration ? GC.CollectionCount(g + 1) : 0))));
-        text.Counter("dotnet_gc_allocated_bytes_total", "Bytes allocated on the collected heap.", GC.GetTotalAllocatedBytes());
-        text.Counter("dotnet_gc_pause_seconds_total", "Time in which everything stood still for a collection.",
+        text.Counter("dotnet_gc_allocated_bytes_total", "Bytes allocated on the GC heap.", GC.GetTotalAllocatedBytes());
+        text.Counter("dotnet_gc_pause_seconds_total", "Total time that garbage collections paused the process.",
             (decimal)GC.GetTotalPauseDuration().TotalSeconds);
-        text.Gauges("dotnet_gc_last_pause_seconds", "The longest standstill of the last collection of each kind; 0 for none.",
+        text.Gauges("dotnet_gc_last_pause_seconds", "The longest pause of the last collection of each kind; 0 for none.",
             CollectionKinds.Select(static k =>
             ($"kind=\"{k.Name}\"", (decimal)LongestPause(GC.GetGCMemoryInfo(k.Kind)).TotalSeconds)));
         if (!Platform.IsLinux)

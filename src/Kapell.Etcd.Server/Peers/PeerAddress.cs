@@ -68,7 +68,7 @@ internal static class PeerAddress
             }
             catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
             {
-                throw new IOException($"{context.DnsEndPoint.Host} did not take the connection within {ReachTimeout.TotalSeconds} s");
+                throw new IOException($"{context.DnsEndPoint.Host} did not accept the connection within {ReachTimeout.TotalSeconds} s");
             }
 
             return new NetworkStream(socket, ownsSocket: true);

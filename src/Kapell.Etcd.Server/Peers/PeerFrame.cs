@@ -64,7 +64,7 @@ internal static class PeerFrame
         buffer = buffer.Slice(HeadBytes + (long)length);
         if (Crc32C.Compute(body) != BinaryPrimitives.ReadUInt32LittleEndian(head[4..]))
         {
-            throw new InvalidDataException("a frame was damaged on its way");
+            throw new InvalidDataException("a frame has a wrong checksum");
         }
 
         other = body[0] switch

@@ -272,7 +272,7 @@ internal sealed class PeerLane : IAsyncDisposable
                 {
                     if (_isSending && _context.Time.GetElapsedTime(_sendingSince) > WriteTimeout)
                     {
-                        connection.Trouble = $"it took nothing for {WriteTimeout.TotalSeconds} s";
+                        connection.Trouble = $"a write was stalled for {WriteTimeout.TotalSeconds} s";
                         break;
                     }
                 }

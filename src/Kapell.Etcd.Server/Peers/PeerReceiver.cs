@@ -79,7 +79,7 @@ internal sealed class PeerReceiver(ReplicaHost host, PeerTransport transport, Le
         if (message is ForwardedProposal proposal && !proposal.Entries.All(IsCommand))
         {
             // An undecodable entry in the log would stop every member that applies it, on every start.
-            throw new InvalidDataException("a proposal that is no command");
+            throw new InvalidDataException("a proposal that is not a valid command");
         }
 
         host.Received(message);

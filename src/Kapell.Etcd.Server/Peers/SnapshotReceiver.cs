@@ -41,7 +41,7 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
     {
         if (!await _one.WaitAsync(TimeSpan.Zero, cancellation))
         {
-            throw new IOException("another checkpoint is on its way here");
+            throw new IOException("another checkpoint is already being received");
         }
 
         string path = Path.Combine(Incoming, (++_next).ToString("x16", CultureInfo.InvariantCulture));
