@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Etcd.Rpc;
 
-/// <summary>The purpose of a port.</summary>
+/// <summary>The protocols and paths that a listen address serves.</summary>
 /// <remarks>etcd: server/embed/etcd.go serveClients, serveMetrics</remarks>
 internal enum PortDuty
 {

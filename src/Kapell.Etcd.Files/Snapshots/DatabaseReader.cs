@@ -7,7 +7,7 @@ using Kapell.Storage.Bolt;
 
 namespace Kapell.Etcd.Files.Snapshots;
 
-/// <summary>The facts that `snapshot status` prints.</summary>
+/// <summary>The hash, revision and size that <c>etcdutl snapshot status</c> prints.</summary>
 internal sealed record DatabaseStatus(uint Hash, long Revision, long TotalKeys, long TotalBytes, string Version);
 
 /// <summary>Reads a bbolt database in etcd's schema, written by etcd or Kapell, into a store.</summary>

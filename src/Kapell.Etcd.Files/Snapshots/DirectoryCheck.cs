@@ -15,7 +15,7 @@ namespace Kapell.Etcd.Files.Snapshots;
 /// <param name="Next">What the operator should do.</param>
 internal sealed record DirectoryFault(string File, long? Offset, string Reason, string Next);
 
-/// <summary>The content of a member's files, as far as they could be read.</summary>
+/// <summary>The result of verifying a member's files: what could be read, and the faults found.</summary>
 internal sealed record DirectoryFindings
 {
     public (ulong Cluster, ulong Member) Identity { get; set; }
@@ -43,7 +43,7 @@ internal sealed record DirectoryFindings
     /// <summary>The HashKV hash at the newest revision.</summary>
     public uint Hash { get; set; }
 
-    /// <summary>Remarks that are not faults.</summary>
+    /// <summary>Findings to report that are not faults, such as a torn write at the end of the log.</summary>
     public List<string> Notes { get; } = [];
 
     public List<DirectoryFault> Faults { get; } = [];

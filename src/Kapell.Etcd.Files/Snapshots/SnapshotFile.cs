@@ -18,7 +18,7 @@ internal static class SnapshotFile
     /// <summary>Returns the length of the database in the file, without the digest.</summary>
     public static long DatabaseBytes(IDiskFile file) => HasDigest(file.Length) ? file.Length - DigestBytes : file.Length;
 
-    /// <exception cref="InvalidDataException">The digest is not there or not that of the content.</exception>
+    /// <exception cref="InvalidDataException">The digest is missing or does not match the content.</exception>
     public static void Verify(IDiskFile file)
     {
         if (!HasDigest(file.Length))

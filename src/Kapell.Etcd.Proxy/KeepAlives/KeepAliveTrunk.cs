@@ -58,7 +58,7 @@ internal sealed class KeepAliveTrunk(Action<IMessage> ask) : ITrunk<KeepAliveBra
         }
     }
 
-    /// <summary>One request to the member.</summary>
+    /// <summary>One keep-alive request to the member, with the clients that wait for it.</summary>
     private sealed class Renewal(long lease)
     {
         public long Lease => lease;

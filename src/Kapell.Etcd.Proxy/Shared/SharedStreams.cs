@@ -234,7 +234,7 @@ internal abstract class SharedStreams<TTrunk, TBranch>(Upstreams upstreams, Mess
         }
     }
 
-    /// <summary>One stream to a member.</summary>
+    /// <summary>One shared stream to a member, with its trunk and the clients on it.</summary>
     private sealed class Line
     {
         /// <param name="begin">Makes the trunk.</param>

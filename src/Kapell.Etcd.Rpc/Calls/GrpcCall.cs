@@ -335,7 +335,7 @@ internal abstract class GrpcCall : HandlerContext, IHttp2Request, ICallerCertifi
     }
 }
 
-/// <summary>A call that cannot be served: answered at once, its body ignored.</summary>
+/// <summary>A refused call: it gets its error status at once, and its body is ignored.</summary>
 internal sealed class RefusedCall : IHttp2Request
 {
     /// <summary>Sends the refusal as a trailers-only response.</summary>

@@ -31,7 +31,7 @@ internal sealed class Http2Stream(int id, int sendWindow, List<HpackHeader> head
 
     public long OutgoingBytes { get; set; }
 
-    /// <summary>Data waits for the stream's window, or for room on the connection.</summary>
+    /// <summary>True while data waits for the stream's window or for room on the connection.</summary>
     public bool IsBlocked { get; set; }
 
     /// <summary>True while the stream is in the output's queue of blocked streams.</summary>

@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Rpc.Tls;
 internal sealed class TlsSettings
 {
     /// <summary>
-    /// The longest TLS handshake. etcd waits for ever; five minutes outlast a busy client, and free the connection of a dead one.
+    /// The TLS handshake timeout. etcd has none; five minutes outlast a busy client and free the connection of a dead one.
     /// </summary>
     private static readonly TimeSpan HandshakeMax = TimeSpan.FromMinutes(5);
 

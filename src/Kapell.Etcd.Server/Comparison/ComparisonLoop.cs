@@ -40,7 +40,7 @@ internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, 
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            // The member stops.
+            // The member is shutting down.
         }
     }
 

@@ -9,7 +9,8 @@ using Kapell.Etcd.Server.Authentication;
 
 namespace Kapell.Etcd.Server.Flags;
 
-/// <summary>The settings of one member, from flags and ETCD_* variables. Names and defaults are upstream's (embed/config.go).</summary>
+/// <summary>The settings of one member, from flags and ETCD_* variables. Names and defaults match etcd's.</summary>
+/// <remarks>etcd: server/embed/config.go</remarks>
 internal sealed record EtcdOptions
 {
     public static readonly TimeSpan SlowCallDefault = TimeSpan.FromMilliseconds(300);

@@ -36,7 +36,7 @@ internal sealed class AutoCompactor(ReplicaClient replica, SharedStore shared, E
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            // The member stops.
+            // The member is shutting down.
         }
     }
 
