@@ -121,8 +121,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     /// The data must not change until it is sent and returned to its <paramref name="owner"/>.
     /// </summary>
     /// <returns>Whether the stream has room for more. If not, wait for <see cref="RoomAsync"/> before the next message.</returns>
-    public bool Send(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers, Lent owner,
-        bool ends)
+    public bool Send(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers,
+        Lent owner, bool ends)
     {
         lock (_lock)
         {
