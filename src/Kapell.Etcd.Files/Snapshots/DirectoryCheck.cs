@@ -10,26 +10,26 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Files.Snapshots;
 
-/// <summary>Something wrong with a member's files.</summary>
-/// <param name="Offset">In the file; null when it is of no one place, and the reason says where.</param>
-/// <param name="Next">Advice.</param>
+/// <summary>A fault in a member's files.</summary>
+/// <param name="Offset">The byte offset in the file; null if the fault has no single position.</param>
+/// <param name="Next">What the operator should do.</param>
 internal sealed record DirectoryFault(string File, long? Offset, string Reason, string Next);
 
-/// <summary>The content of a member's files, as far as they could be read.</summary>
+/// <summary>The result of verifying a member's files: what could be read, and the faults found.</summary>
 internal sealed record DirectoryFindings
 {
     public (ulong Cluster, ulong Member) Identity { get; set; }
 
     public int Members { get; set; }
 
-    /// <summary>The newest whole checkpoint; null without one.</summary>
+    /// <summary>The newest intact checkpoint; null if the member has none.</summary>
     public CheckpointInfo? Checkpoint { get; set; }
 
     public int Checkpoints { get; set; }
 
     public int Segments { get; set; }
 
-    /// <summary>Entries after the checkpoint; zeros when there are none.</summary>
+    /// <summary>The index range of the entries after the checkpoint; zeros if the log has none.</summary>
     public (ulong First, ulong Last) Entries { get; set; }
 
     public HardState State { get; set; }
@@ -40,18 +40,18 @@ internal sealed record DirectoryFindings
 
     public long Keys { get; set; }
 
-    /// <summary>As HashKV gives it at the newest revision.</summary>
+    /// <summary>The HashKV hash at the newest revision.</summary>
     public uint Hash { get; set; }
 
-    /// <summary>Remarks that are not faults.</summary>
+    /// <summary>Findings to report that are not faults, such as a torn write at the end of the log.</summary>
     public List<string> Notes { get; } = [];
 
     public List<DirectoryFault> Faults { get; } = [];
 }
 
 /// <summary>
-/// Reads all files of a member that is not running as a start would, and the older checkpoints too, and carries out what was committed.
-/// Changes nothing.
+/// Verifies a stopped member's files: reads them as startup would, plus the older checkpoints, and applies the committed entries in memory.
+/// Modifies no files.
 /// </summary>
 internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
 {
@@ -60,7 +60,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         + "restore the newest snapshot or backup (etcdutl snapshot restore, etcdutl restore)";
 
     private const string DoWithout =
-        "a start does without it, by another checkpoint and the log, and writes the next one; check the device first (dmesg)";
+        "the member can start from another checkpoint and the log, and then writes a new one; check the device first (dmesg)";
     private const string Newer = "start the newer version of Kapell that wrote it";
 
     private readonly DirectoryFindings _found = new();
@@ -100,7 +100,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         return _found;
     }
 
-    /// <summary>All of them; the newest that is whole is kept.</summary>
+    /// <summary>Verifies all checkpoints and returns the newest intact one.</summary>
     private LoadedCheckpoint? ReadCheckpoints()
     {
         if (!Directory.Exists(settings.CheckpointDirectory))
@@ -140,7 +140,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         {
             using CheckpointReadStream reader = CheckpointFile.Open(disk, path);
             content = CheckpointContent.Read(reader);
-            reader.CopyTo(Stream.Null); // Reading verifies.
+            reader.CopyTo(Stream.Null); // Reading to the end verifies the checksum.
             if (reader.Tag != content.Head.Index || name != CheckpointFile.NameOf(reader.Tag))
             {
                 throw new InvalidDataException(
@@ -181,7 +181,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         return log;
     }
 
-    /// <summary>Checks what must never change or go back from one record to the next, beyond the checks of a start.</summary>
+    /// <summary>Checks what startup does not: the identity never changes and the term never decreases.</summary>
     private void Follow(WalRecord record)
     {
         if (record.Type == LogRecords.IdentityType)
@@ -209,7 +209,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
     }
 
-    /// <summary>Carries out what was committed, as a member does; of the rest it only sees that it can be read.</summary>
+    /// <summary>Applies the committed entries as a member would; uncommitted ones are only decoded.</summary>
     private void Replay(ReplicaLoader.LogContent log, CheckpointHead? head, Applier content)
     {
         ulong committed = Math.Max(log.State.Commit.Value, head?.Index ?? 0);
@@ -232,7 +232,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         {
             if (!ConfChange.TryDecode(entry.Data, out ConfChange change))
             {
-                throw new InvalidDataException("it is no change of membership");
+                throw new InvalidDataException("it is not a valid membership change");
             }
 
             MembershipContext context = MembershipContext.Decode(change.Context);
@@ -264,7 +264,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
         else if (_found.Members > 0 && content.Members.Find(self) is null)
         {
-            _found.Notes.Add($"member {self:x} does not know yet that it was added to its cluster: that comes from the others");
+            _found.Notes.Add($"member {self:x} does not know yet that it was added to its cluster: it learns that from the other members");
         }
     }
 

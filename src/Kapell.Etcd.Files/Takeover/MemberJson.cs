@@ -3,18 +3,19 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>Reads etcd's JSON about a member, whole or in part. etcd: api/membership/member.go, cluster.go ConfigChangeContext</summary>
+/// <summary>Reads etcd's JSON about a member, whole or in part.</summary>
+/// <remarks>etcd: server/etcdserver/api/membership/member.go, cluster.go ConfigChangeContext</remarks>
 internal static class MemberJson
 {
-    /// <summary>Adds what the text says; true when it is a promotion of a learner.</summary>
-    /// <exception cref="JsonException">It is no JSON.</exception>
-    /// <exception cref="FormatException">It is JSON of another shape.</exception>
+    /// <summary>Copies the fields of the JSON into the member. Returns true if it describes a learner's promotion.</summary>
+    /// <exception cref="JsonException">The text is not valid JSON.</exception>
+    /// <exception cref="FormatException">The JSON has an unexpected shape.</exception>
     public static bool Read(string text, Member member)
     {
         using JsonDocument document = JsonDocument.Parse(text);
         if (document.RootElement.ValueKind != JsonValueKind.Object)
         {
-            throw new FormatException("what is said of a member is no object");
+            throw new FormatException("the member's JSON is not an object");
         }
 
         bool promotes = false;
@@ -49,5 +50,5 @@ internal static class MemberJson
     }
 
     private static IEnumerable<string> Strings(JsonElement array) => array.EnumerateArray().Select(static e =>
-        e.ValueKind == JsonValueKind.String ? e.GetString()! : throw new FormatException("an address of a member is no text"));
+        e.ValueKind == JsonValueKind.String ? e.GetString()! : throw new FormatException("a member's URL is not a string"));
 }

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files.Takeover;
 
-/// <summary>Messages of a takeover.</summary>
+/// <summary>The log messages of a takeover.</summary>
 internal static partial class TakeoverLog
 {
     [LoggerMessage(EventId = 1090, Level = LogLevel.Information,
@@ -30,7 +30,7 @@ internal static partial class TakeoverLog
     public static partial void Done(ILogger logger, string places);
 
     [LoggerMessage(EventId = 1095, Level = LogLevel.Information,
-        Message = "taking over: a start before this one was interrupted and is brought to its end")]
+        Message = "taking over: finishing a takeover that was interrupted at an earlier start")]
     public static partial void Resumed(ILogger logger);
 
     [LoggerMessage(

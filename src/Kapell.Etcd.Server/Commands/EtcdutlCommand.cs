@@ -10,8 +10,7 @@ using Kapell.Storage;
 namespace Kapell.Etcd.Server.Commands;
 
 /// <summary>
-/// The tool <c>etcdutl</c> for files of a store that is not running.
-/// Exit codes are upstream's: 0, 1 it failed, 128 a wrong argument.
+/// The <c>etcdutl</c> tool, which works on the files of a stopped member. Exit codes match etcd's: 0 success, 1 failure, 128 bad arguments.
 /// </summary>
 public sealed class EtcdutlCommand
 {
@@ -24,11 +23,11 @@ public sealed class EtcdutlCommand
           etcdutl snapshot restore FILE [flags]   make a data directory out of a saved snapshot
           etcdutl restore --from DIR [flags]      make a data directory out of backups, as of a revision or a time
           etcdutl snapshot status FILE [flags]    hash, revision, keys and size of a saved snapshot
-          etcdutl hashkv FILE [flags]             the hash over the history in it
-          etcdutl log --data-dir DIR [flags]      what stands in a member's log
-          etcdutl verify --data-dir DIR [flags]   whether all files of a member are whole and agree
-          etcdutl defrag --data-dir DIR           has nothing to do, and says so
-          etcdutl completion SHELL                a script with which bash, zsh, fish or powershell completes its words
+          etcdutl hashkv FILE [flags]             the hash of a snapshot's key history
+          etcdutl log --data-dir DIR [flags]      print the records of a member's log
+          etcdutl verify --data-dir DIR [flags]   check that a member's files are intact and consistent
+          etcdutl defrag --data-dir DIR           does nothing: Kapell needs no defragmentation
+          etcdutl completion SHELL                print a completion script for bash, zsh, fish or powershell
           etcdutl version
 
         Every command has --help.
@@ -37,9 +36,11 @@ public sealed class EtcdutlCommand
     private readonly TextWriter _output;
     private readonly TextWriter _errors;
 
-    /// <param name="output">For results.</param>
+    /// <summary>Creates the command with its output streams.</summary>
+    /// <param name="output">Receives the results.</param>
     public EtcdutlCommand(TextWriter output, TextWriter errors) => (_output, _errors) = (output, errors);
 
+    /// <summary>Runs the subcommand that the arguments name and returns its exit code.</summary>
     public async Task<int> RunAsync(IReadOnlyList<string> given)
     {
         IReadOnlyList<string> args = CommandFirst(given);
@@ -105,10 +106,10 @@ public sealed class EtcdutlCommand
         }
     }
 
-    /// <summary>The unknown word: of a group, the second one.</summary>
+    /// <summary>Returns the unknown command's name, including the subcommand after "snapshot".</summary>
     private static string Unknown(IReadOnlyList<string> all) => all is ["snapshot", [not '-', ..], ..] ? $"snapshot {all[1]}" : all[0];
 
-    /// <summary>The flag that all commands share may stand before the command, as in cobra's programs.</summary>
+    /// <summary>Moves a leading --write-out flag behind the command, because cobra allows global flags before it.</summary>
     private static IReadOnlyList<string> CommandFirst(IReadOnlyList<string> args)
     {
         int flags = 0;
@@ -120,11 +121,11 @@ public sealed class EtcdutlCommand
         return flags == 0 || flags >= args.Count ? args : [.. args.Skip(flags), .. args.Take(flags)];
     }
 
-    /// <summary>For scripts that were written for etcd. Kapell has no file that needs it.</summary>
+    /// <summary>A no-op for scripts written for etcd; Kapell's files need no defragmentation.</summary>
     private async Task<int> DefragAsync(IReadOnlyList<string> args)
     {
         FlagSet flags = new("etcdutl defrag",
-            "Defragments the storage of the given data directory: there is nothing to do, space comes back by itself.");
+            "Defragments the storage of the given data directory: a no-op, because space is reclaimed automatically.");
         FlagValue<string> data = flags.String("data-dir", "", "Required. Path to the data directory of a member that is not running.");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -165,7 +166,7 @@ public sealed class EtcdutlCommand
         FlagValue<bool> skip = flags.Bool("skip-hash-check", false,
             "Ignore snapshot integrity hash value (required if copied from data directory).");
         FlagValue<long> bump = BumpFlag(flags, out FlagValue<bool> compacted);
-        flags.Long("initial-memory-map-size", 0, "Taken for compatibility: nothing is mapped.");
+        flags.Long("initial-memory-map-size", 0, "Accepted for compatibility: Kapell uses no memory map.");
         if (Parse(flags, args) is not { } file)
         {
             return 0;
@@ -186,27 +187,27 @@ public sealed class EtcdutlCommand
         }));
         foreach (string member in cluster.Value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
-            await _errors.WriteLineAsync($"added member {member}"); // As etcd's log says it.
+            await _errors.WriteLineAsync($"added member {member}"); // Matches etcd's log line.
         }
 
         return 0;
     }
 
-    /// <summary>Flags of the commands that restore.</summary>
+    /// <summary>Defines --bump-revision and --mark-compacted for the restore commands.</summary>
     internal static FlagValue<long> BumpFlag(FlagSet flags, out FlagValue<bool> compacted)
     {
         compacted = flags.Bool("mark-compacted", false, "Mark the latest revision as compacted (required if --bump-revision > 0).");
         return flags.Long("bump-revision", 0, "How much to increase the latest revision after restore.");
     }
 
-    /// <exception cref="FlagException">They go together only, or it leaves too few revisions for what is to come.</exception>
+    /// <exception cref="FlagException">Only one of the two flags is set, or the bump is out of range.</exception>
     internal static long BumpOf(FlagValue<long> bump, FlagValue<bool> compacted) => bump.Value is < 0 or > SnapshotRestore.RevisionBumpMax
         ? throw new FlagException($"--bump-revision must be between 0 and {SnapshotRestore.RevisionBumpMax}, it is {bump.Value}")
         : (bump.Value > 0) == compacted.Value ? bump.Value : throw new FlagException("--mark-compacted required if --revision-bump > 0");
 
     private async Task<int> StatusAsync(IReadOnlyList<string> args)
     {
-        FlagSet flags = new("etcdutl snapshot status FILE", "Tells hash, revision, total keys and total size of a saved snapshot.");
+        FlagSet flags = new("etcdutl snapshot status FILE", "Prints hash, revision, total keys and total size of a saved snapshot.");
         FlagValue<string> format = Format(flags);
         if (Parse(flags, args) is not { } path)
         {
@@ -264,7 +265,7 @@ public sealed class EtcdutlCommand
         return format;
     }
 
-    /// <summary>The file; null when the help was wanted and is printed.</summary>
+    /// <summary>Parses the flags and returns the file argument; null if the help was printed instead.</summary>
     private string? Parse(FlagSet flags, IReadOnlyList<string> args)
     {
         flags.Parse(args);
@@ -284,7 +285,7 @@ public sealed class EtcdutlCommand
             : throw new InvalidDataException($"stat {flags.Arguments[0]}: no such file or directory");
     }
 
-    /// <summary>"name=url,name=url": a name may stand several times.</summary>
+    /// <summary>Parses "name=url,name=url"; a name may occur several times.</summary>
     internal static List<(string Name, IReadOnlyList<string> Urls)> ParseCluster(string text)
     {
         List<(string Name, string Url)> pairs = [];
@@ -340,7 +341,7 @@ public sealed class EtcdutlCommand
         _output.WriteLine(line);
     }
 
-    /// <summary>As upstream's table: powers of 1000, one digit behind the point below ten.</summary>
+    /// <summary>Formats a size as etcd does: powers of 1000, with one decimal below ten.</summary>
     private static string Humanize(long bytes)
     {
         string[] units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];

@@ -3,8 +3,8 @@ using Kapell.Base;
 namespace Kapell.Etcd.Server.Flags;
 
 /// <summary>
-/// Flags of upstream's versions 3.4 to 3.6 that change nothing here: taken with the reason in the help, or, where somebody would count on
-/// an effect that is not there, refused with the reason.
+/// The flags of etcd 3.4 to 3.6 that have no effect in Kapell. They are accepted with the reason in the help, or refused if an operator
+/// would rely on the missing effect.
 /// </summary>
 internal sealed class EtcdUnusedFlags(FlagSet flags)
 {
@@ -16,7 +16,8 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     private readonly List<(string Name, string Reason)> _taken = [];
     private readonly List<Func<string?>> _checks = [];
 
-    /// <summary>Notices for flags that are set without effect. Some have upstream's words. etcd: etcdmain/config.go, bootstrap.go</summary>
+    /// <summary>The startup warnings for flags that are set but have no effect. Some match etcd's wording.</summary>
+    /// <remarks>etcd: server/etcdmain/config.go, server/etcdserver/bootstrap.go</remarks>
     public IEnumerable<string> Notices => _taken.Where(flag => flags.WasSet(flag.Name)).Select(static flag => flag.Name switch
     {
         "max-snapshots" or "max-wals" =>
@@ -33,16 +34,16 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     public void Member()
     {
-        Unused("initial-election-tick-advance", true, "elections begin at their own pace");
+        Unused("initial-election-tick-advance", true, "election ticks are never fast-forwarded");
         Unused("max-snapshots", 5UL, "two checkpoints are kept");
-        Unused("max-wals", 5UL, "segments go when a checkpoint has them");
+        Unused("max-wals", 5UL, "WAL segments are deleted once a checkpoint covers them");
         Unused("memory-mlock", false, NoDatabase);
         Unused("backend-bbolt-freelist-type", "map", NoDatabase);
         Unused("experimental-backend-bbolt-freelist-type", "map", NoDatabase);
         Unused("backend-batch-interval", TimeSpan.Zero, NoDatabase);
         Unused("backend-batch-limit", 0, NoDatabase);
         Unused("grpc-keepalive-min-time", TimeSpan.FromSeconds(5), "clients may ping as often as they like");
-        Unused("socket-reuse-address", false, "the platform does so");
+        Unused("socket-reuse-address", false, "the .NET runtime handles address reuse itself");
         Unused("raft-read-timeout", TimeSpan.FromSeconds(5), NoTransport);
         Unused("raft-write-timeout", TimeSpan.FromSeconds(5), NoTransport);
         Unused("enable-v2", false, "the v2 API is gone upstream too");
@@ -54,13 +55,13 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     {
         foreach (string name in new[] { "discovery", "discovery-proxy" })
         {
-            Refused(name, "", "it asks by the v2 API, which is gone upstream too: use --discovery-endpoints and --discovery-token");
+            Refused(name, "", "it uses the v2 API, which is gone upstream too: use --discovery-endpoints and --discovery-token");
         }
 
         Unused("discovery-fallback", ["exit", "proxy"], NoProxy);
-        Unused("discovery-dial-timeout", TimeSpan.FromSeconds(2), "each request has its own time: --discovery-request-timeout");
-        Unused("discovery-keepalive-time", TimeSpan.FromSeconds(2), "the service is asked for some moments only");
-        Unused("discovery-keepalive-timeout", TimeSpan.FromSeconds(6), "the service is asked for some moments only");
+        Unused("discovery-dial-timeout", TimeSpan.FromSeconds(2), "each request has its own timeout: --discovery-request-timeout");
+        Unused("discovery-keepalive-time", TimeSpan.FromSeconds(2), "the discovery connection is short-lived");
+        Unused("discovery-keepalive-timeout", TimeSpan.FromSeconds(6), "the discovery connection is short-lived");
         Unused("proxy", ["off", "readonly", "on"], NoProxy);
         foreach (string name in new[] { "proxy-failure-wait", "proxy-refresh-interval", "proxy-dial-timeout", "proxy-write-timeout",
             "proxy-read-timeout" })
@@ -79,7 +80,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     public void Logging()
     {
-        const string ownLog = "the log is the process's";
+        const string ownLog = "use --log-level";
         Unused("enable-pprof", false, "there is no Go runtime to profile: use dotnet-counters, dotnet-trace or perf");
         Unused("log-package-levels", "", ownLog);
         Unused("debug", false, ownLog);
@@ -96,19 +97,19 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
             Unused(prefix + "bootstrap-defrag-threshold-megabytes", 0UL, "there is nothing to defragment");
             CheckTime(prefix + "downgrade-check-time", TimeSpan.FromSeconds(5), zero: true, "downgrades are not supported");
             Unused(prefix + "enable-lease-checkpoint-persist", false,
-                "what is told of the time left of leases is kept whenever it is told");
+                "lease checkpoints are always persisted");
         }
 
         foreach (string name in new[] { "memory-mlock", "stop-grpc-service-on-defrag" })
         {
-            Unused("experimental-" + name, false, "there is no such thing here");
+            Unused("experimental-" + name, false, "Kapell has no such feature");
         }
 
         Unused("experimental-compact-hash-check-enabled", false, "members are compared all the time: --corrupt-check-time");
         Unused("experimental-txn-mode-write-with-shared-buffer", true, NoDatabase);
     }
 
-    /// <exception cref="FlagException">One that would have had an effect was set, or one to what it cannot be.</exception>
+    /// <exception cref="FlagException">A refused flag is set, or an ignored flag has an invalid value.</exception>
     public void Check()
     {
         if (_checks.Select(static check => check()).FirstOrDefault(static wrong => wrong is not null) is { } reason)
@@ -128,12 +129,12 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     private string Taken(string name, string reason)
     {
         _taken.Add((name, reason));
-        return $"Taken without effect: {reason}.";
+        return $"Accepted without effect: {reason}.";
     }
 
     private void Unused(string name, string value, string reason) => flags.String(name, value, Taken(name, reason));
 
-    /// <summary>One of a few words, the first when it is not set.</summary>
+    /// <summary>Defines an ignored flag with fixed choices, of which the first is the default.</summary>
     private void Unused(string name, string[] choices, string reason) => flags.Choice(name, choices[0], choices, Taken(name, reason));
 
     private void Unused(string name, bool value, string reason) => flags.Bool(name, value, Taken(name, reason));
@@ -142,7 +143,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
 
     private void Unused(string name, ulong value, string reason) => flags.Unsigned(name, value, Taken(name, reason));
 
-    // etcd: embed/config.go Validate
+    // etcd: server/embed/config.go Validate
     private void CheckTime(string name, TimeSpan value, bool zero, string reason)
     {
         FlagValue<TimeSpan> time = flags.Duration(name, value, Taken(name, reason));
