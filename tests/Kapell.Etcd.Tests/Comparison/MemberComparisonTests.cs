@@ -72,7 +72,7 @@ public sealed class MemberComparisonTests
         Flip(members.Store(2), "k00003");
         Difference found = Assert.Single(await members.RoundAsync(1));
         Assert.Equal([0UL], found.Accused);
-        Assert.Contains("no majority is alike", found.ToString(), StringComparison.Ordinal);
+        Assert.Contains("no majority agrees", found.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]

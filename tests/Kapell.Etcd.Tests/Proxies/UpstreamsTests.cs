@@ -41,7 +41,8 @@ public sealed class UpstreamsTests : IAsyncDisposable
 
         _upstreams.Heard(a);
         _upstreams.Heard(a);
-        Assert.Equal([$"{a.Address} does not serve, others are asked first: refused", $"{a.Address} serves again"], _lines.All);
+        Assert.Equal([$"{a.Address} is unavailable, preferring other endpoints: refused", $"{a.Address} is available again"],
+            _lines.All);
 
         // One that does now, and now not, is not worth two lines each time.
         for (int i = 0; i < 100; i++)
@@ -57,7 +58,7 @@ public sealed class UpstreamsTests : IAsyncDisposable
         _time.Advance(TimeSpan.FromSeconds(11));
         _upstreams.Suspect(a, "no leader");
         _upstreams.Suspect(a, "no leader");
-        Assert.Equal($"{a.Address} does not serve, others are asked first: no leader", _lines.All[^1]);
+        Assert.Equal($"{a.Address} is unavailable, preferring other endpoints: no leader", _lines.All[^1]);
         Assert.Equal(3, _lines.All.Count);
     }
 

@@ -80,7 +80,7 @@ public sealed class DirectoryCheckTests : IDisposable
         JsonElement fault = Assert.Single(JsonDocument.Parse(said).RootElement.GetProperty("faults").EnumerateArray());
         Assert.EndsWith(CheckpointFile.NameOf(2), fault.GetProperty("file").GetString(), StringComparison.Ordinal);
         Assert.True(fault.GetProperty("offset").GetInt64() > 0);
-        Assert.StartsWith("a start does without it", fault.GetProperty("next").GetString(), StringComparison.Ordinal);
+        Assert.StartsWith("the member can start from another checkpoint", fault.GetProperty("next").GetString(), StringComparison.Ordinal);
     }
 
     [Fact]
