@@ -127,7 +127,8 @@ public static class EtcdCommand
         }
 
         ServerLog.Starting(
-            logger, EtcdVersion.Server, options.Name, options.DataDirectory, options.SnapshotCount, CheckpointScheduler.BytesBetween(0) >> 20,
+            logger, EtcdVersion.Server, options.Name, options.DataDirectory, options.SnapshotCount,
+            CheckpointScheduler.BytesBetween(0) >> 20,
             options.Retention.Entries,
             Math.Min(options.Retention.Entries, options.Retention.EntriesAlone), options.HeartbeatMilliseconds,
             options.ElectionMilliseconds,
