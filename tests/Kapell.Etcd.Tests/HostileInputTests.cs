@@ -23,19 +23,19 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests;
 
-/// <summary>Inputs that once did harm, most of them found by tests/Kapell.Fuzz.</summary>
+/// <summary>Regression tests for harmful inputs, most of them found by tests/Kapell.Fuzz.</summary>
 public sealed class HostileInputTests
 {
     [Theory]
     [InlineData(0, 60)]
     [InlineData(5, 0)]
     [InlineData(5, -1)]
-    public void A_checkpoint_with_a_lease_that_is_none_is_refused(long id, long ttl) =>
+    public void A_checkpoint_with_an_invalid_lease_is_refused(long id, long ttl) =>
         Assert.Throws<InvalidDataException>(
             () => CheckpointLoader.Load(Checkpoint(leases: 1, [.. BitConverter.GetBytes(id), .. BitConverter.GetBytes(ttl)])));
 
     [Fact]
-    public void A_length_in_a_checkpoint_costs_no_memory_before_its_bytes_come()
+    public void A_length_prefix_in_a_checkpoint_does_not_allocate_before_the_data_is_read()
     {
         byte[] record = [0xff, 0xff, 0xff, 0x3f, 1, 0, 0, 0, 1, 2, 3];
         long before = GC.GetAllocatedBytesForCurrentThread();
@@ -48,7 +48,7 @@ public sealed class HostileInputTests
     [InlineData(3, 1)]
     [InlineData(ulong.MaxValue, 1)]
     [InlineData(2, 0)]
-    public void A_log_whose_entries_do_not_follow_each_other_is_refused(ulong index, ulong term)
+    public void A_log_with_non_consecutive_entries_is_refused(ulong index, ulong term)
     {
         MemoryDisk disk = new(new Prng(1));
         ReplicaSettings settings = new() { DataDirectory = "d", SegmentBytes = 1 << 20 };
@@ -65,7 +65,7 @@ public sealed class HostileInputTests
         Assert.Throws<InvalidDataException>(() => ReplicaLoader.Load(disk, settings, new Prng(1)));
     }
 
-    /// <summary>Found by Kapell.Fuzz, seed 7: the start ended with a broken invariant.</summary>
+    /// <summary>Found by Kapell.Fuzz, seed 7: startup failed with a broken invariant.</summary>
     [Fact]
     public void A_log_of_member_0_is_refused()
     {
@@ -83,10 +83,10 @@ public sealed class HostileInputTests
     }
 
     /// <summary>
-    /// Found by Kapell.Sim, seed 1795913052470233: killed within the first milliseconds of its life, a member never started again.
+    /// Found by Kapell.Sim, seed 1795913052470233: a member that was killed within milliseconds of its first start could not restart.
     /// </summary>
     [Fact]
-    public void Entries_that_stand_there_twice_void_nothing_behind_them()
+    public void Duplicate_log_entries_do_not_truncate_the_entries_after_them()
     {
         MemoryDisk disk = new(new Prng(1));
         ReplicaSettings settings = new() { DataDirectory = "d", SegmentBytes = 1 << 20 };
@@ -106,7 +106,7 @@ public sealed class HostileInputTests
     }
 
     [Fact]
-    public void A_forwarded_proposal_that_is_no_command_does_not_get_into_the_log()
+    public void A_malformed_forwarded_proposal_is_not_appended_to_the_log()
     {
         byte[] put = new Command(1, CommandKind.Put, new PutRequest { Key = ByteString.CopyFromUtf8("k") }).Encode();
         Assert.True(PeerReceiver.IsCommand(new ProposedEntry(EntryKind.Normal, put)));
@@ -121,12 +121,12 @@ public sealed class HostileInputTests
     [InlineData("}")]
     [InlineData("{\"key\":}")]
     [InlineData("nonsense")]
-    public void Json_that_is_none_is_an_invalid_argument(string json) => Assert.Equal(
+    public void Malformed_JSON_is_an_invalid_argument(string json) => Assert.Equal(
         StatusCode.InvalidArgument,
         Assert.Throws<RpcException>(() => GatewayJson.Read(Encoding.UTF8.GetBytes(json), PutRequest.Descriptor)).StatusCode);
 
     [Fact]
-    public void A_configuration_whose_names_are_no_texts_is_refused()
+    public void A_config_file_with_non_string_keys_is_refused()
     {
         string path = Path.GetTempFileName();
         File.WriteAllText(path, "? [a, b]\n: c\n");
@@ -135,11 +135,11 @@ public sealed class HostileInputTests
         File.Delete(path);
     }
 
-    /// <summary>Found by the fuzzer: the library that reads YAML has other exceptions than its own for these.</summary>
+    /// <summary>Found by the fuzzer: for these inputs the YAML library throws exceptions other than its own exception type.</summary>
     [Theory]
     [InlineData("name: n1\n[\uFFFDta-dir: GqyX/tmp/x\nlis'en-en-")]
     [InlineData("name: n1\n? ]")]
-    public void A_configuration_that_is_no_yaml_is_refused(string text)
+    public void A_config_file_with_malformed_YAML_is_refused(string text)
     {
         string path = Path.GetTempFileName();
         File.WriteAllText(path, text);
@@ -149,7 +149,7 @@ public sealed class HostileInputTests
     }
 
     [Fact]
-    public async Task A_path_that_is_none_ends_the_stream()
+    public async Task An_invalid_path_resets_the_stream()
     {
         Responder responder = new();
         PlainCall call = new(static _ => Task.CompletedTask, new ServiceCollection().BuildServiceProvider(), responder,
@@ -160,7 +160,7 @@ public sealed class HostileInputTests
     }
 
     [Fact]
-    public void A_stream_whose_messages_nobody_reads_holds_only_so_much()
+    public void Unread_messages_of_a_stream_are_buffered_only_up_to_a_limit()
     {
         GrpcBinder binder = new(new CallCounter());
         TaskCompletionSource never = new();

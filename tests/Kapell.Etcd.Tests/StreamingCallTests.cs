@@ -10,7 +10,9 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests;
 
-/// <summary>A call with a stream each way: on which thread its handler runs, and what it hears when its client goes.</summary>
+/// <summary>
+/// Tests a bidirectional streaming call: which thread runs its handler, and what the handler sees when the client disconnects.
+/// </summary>
 public sealed class StreamingCallTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
@@ -22,7 +24,7 @@ public sealed class StreamingCallTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public void A_message_is_answered_on_the_thread_that_brought_it()
+    public void A_message_is_handled_on_the_thread_that_received_it()
     {
         int thread = 0;
         IHttp2Request call = Begin(async (requests, responses, context) =>
@@ -39,14 +41,14 @@ public sealed class StreamingCallTests
     }
 
     [Fact]
-    public void Who_leaves_ends_the_handler_without_an_exception_and_is_counted_as_gone()
+    public void A_client_abort_ends_the_handler_without_an_exception_and_counts_as_cancelled()
     {
         bool ended = false;
         IHttp2Request call = Begin(async (requests, _, context) =>
         {
             while (await requests.MoveNext(context.CancellationToken))
             {
-                // Takes all.
+                // Drain the requests.
             }
 
             ended = true;
@@ -55,7 +57,7 @@ public sealed class StreamingCallTests
         Assert.True(WorkBatch.TryBegin());
         _stream.Cancel();
         call.Abort();
-        Assert.False(ended); // Whoever reads the connection may be in the middle of something.
+        Assert.False(ended); // The handler resumes only after the connection's reader has finished its batch.
         WorkBatch.End();
         Assert.True(ended);
         Assert.Equal(1, Ended(StatusCode.Cancelled));
@@ -63,7 +65,7 @@ public sealed class StreamingCallTests
     }
 
     [Fact]
-    public async Task Who_waits_with_a_token_of_his_own_hears_of_it_by_an_exception()
+    public async Task A_handler_that_waits_with_its_own_token_gets_an_exception_on_abort()
     {
         TaskCompletionSource<Exception?> thrown = new(TaskCreationOptions.RunContinuationsAsynchronously);
         using CancellationTokenSource own = new();
@@ -75,7 +77,7 @@ public sealed class StreamingCallTests
     }
 
     [Fact]
-    public async Task Who_has_said_all_gets_a_status()
+    public async Task A_half_closed_call_ends_with_a_status()
     {
         TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
         IHttp2Request call = Begin(async (requests, _, context) =>

@@ -12,13 +12,13 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Backups;
 
-/// <summary>What a running member writes to its backups, over several lives of it and of its cluster.</summary>
+/// <summary>Tests what a running member writes to its backup directory, across restarts and across a re-created cluster.</summary>
 public sealed class BackupKeeperTests : IDisposable
 {
     private const ulong Cluster = 7;
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    // Backups have times in whole seconds, and the keeper marks the time each second.
+    // Backup timestamps have a resolution of one second, and the keeper writes a time mark every second: run the clock faster.
     private static readonly QuickClock Time = new(20);
 
     private readonly string _root = Directory.CreateTempSubdirectory("kapell-keeper-").FullName;
@@ -31,7 +31,7 @@ public sealed class BackupKeeperTests : IDisposable
     private string Member => BackupPlace.MemberDirectory(Backups, Cluster, 1);
 
     [Fact]
-    public async Task A_cluster_that_is_founded_anew_is_backed_up_beside_what_the_old_one_left()
+    public async Task A_recreated_cluster_is_backed_up_beside_the_backups_of_the_old_one()
     {
         DateTimeOffset old = default;
         long oldest = await LiveAsync("old", async life =>
@@ -59,7 +59,7 @@ public sealed class BackupKeeperTests : IDisposable
     }
 
     [Fact]
-    public async Task A_member_that_has_the_same_entries_later_on_is_still_not_the_old_one()
+    public async Task A_recreated_member_with_the_same_indexes_and_terms_starts_a_new_history()
     {
         await LiveAsync("old", async life =>
         {
@@ -67,7 +67,7 @@ public sealed class BackupKeeperTests : IDisposable
             await life.UntilSafeAsync();
         });
 
-        // It has as many entries when it begins to back up, of the same terms.
+        // When backups start, the new member's log has as many entries as the old one's, with the same terms.
         await LiveAsync("new", static life => life.PutAsync("new", 20), backs: false);
         long newest = await LiveAsync("new", async life =>
         {
@@ -79,7 +79,7 @@ public sealed class BackupKeeperTests : IDisposable
     }
 
     [Fact]
-    public async Task A_member_that_is_started_again_goes_on_with_what_it_has()
+    public async Task A_restarted_member_continues_its_backup()
     {
         long last = 0;
         for (int i = 0; i < 4; i++)
@@ -100,7 +100,7 @@ public sealed class BackupKeeperTests : IDisposable
     [Theory]
     [InlineData("backup.json")]
     [InlineData("log/0000000000000001.wal")]
-    public async Task What_cannot_be_read_is_left_alone_and_a_new_one_is_begun(string file)
+    public async Task An_unreadable_backup_is_kept_and_a_new_one_is_started(string file)
     {
         await LiveAsync("same", async life =>
         {
@@ -131,7 +131,7 @@ public sealed class BackupKeeperTests : IDisposable
     }
 
     [Fact]
-    public async Task A_member_that_is_cut_off_does_not_say_that_nothing_happened()
+    public async Task A_partitioned_member_does_not_report_its_backup_as_current()
     {
         await LiveAsync("cut", async life =>
         {
@@ -144,7 +144,7 @@ public sealed class BackupKeeperTests : IDisposable
     }
 
     [Fact]
-    public async Task What_was_left_out_with_nothing_after_it_is_noticed()
+    public async Task A_gap_at_the_end_of_the_archived_log_starts_a_new_full_backup()
     {
         long last = await LiveAsync("gap", async life =>
         {
@@ -162,7 +162,7 @@ public sealed class BackupKeeperTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    /// <summary>A life of the member with this data; gives the revision at its end.</summary>
+    /// <summary>Runs a member on the given data directory from start to stop and returns its final revision.</summary>
     private async Task<long> LiveAsync(
         string data, Func<Life, Task> work, bool backs = true, int members = 1, TimeSpan? interval = null, TimeSpan? retention = null)
     {

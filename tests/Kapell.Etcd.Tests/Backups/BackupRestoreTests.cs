@@ -13,7 +13,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Backups;
 
-/// <summary>Any revision and any time of a backup can be had again, and what cannot is said by name.</summary>
+/// <summary>Every revision and point in time that a backup covers can be restored; otherwise the error names the cause.</summary>
 public sealed class BackupRestoreTests : IDisposable
 {
     private const long Begin = 1_800_000_000_000;
@@ -52,10 +52,10 @@ public sealed class BackupRestoreTests : IDisposable
     }
 
     /// <summary>
-    /// Who watched on from a revision that the restored cluster will have again, with other content, hears that it is gone.
+    /// After a revision bump, a watch that resumes at a pre-restore revision fails as compacted instead of seeing different history.
     /// </summary>
     [Fact]
-    public void What_is_restored_may_go_on_at_a_later_revision()
+    public void A_restore_can_bump_the_revision()
     {
         Take();
         Work(40);
@@ -69,7 +69,7 @@ public sealed class BackupRestoreTests : IDisposable
     }
 
     [Fact]
-    public void A_time_gives_what_was_applied_until_then()
+    public void A_point_in_time_restore_has_all_entries_applied_until_then()
     {
         Take();
         Work(40);
@@ -89,7 +89,7 @@ public sealed class BackupRestoreTests : IDisposable
     }
 
     [Fact]
-    public void A_damaged_whole_backup_is_made_up_for_by_the_one_before()
+    public void A_damaged_full_backup_falls_back_to_the_previous_one()
     {
         Take();
         Work(30);
@@ -115,12 +115,12 @@ public sealed class BackupRestoreTests : IDisposable
         InvalidDataException refused = Assert.Throws<InvalidDataException>(() => Restore(new RestorePoint(_history.Keys.Max(), null)));
         Assert.Contains($"{segment} is damaged at offset ", refused.Message, StringComparison.Ordinal);
 
-        // What lies before it is good.
+        // Revisions before the damage can still be restored.
         Assert.Equal(3, Restore(new RestorePoint(3, null)).Revision);
     }
 
     [Fact]
-    public void A_log_that_is_cut_off_serves_up_to_there_and_is_named_beyond()
+    public void A_truncated_log_restores_up_to_the_cut_and_reports_later_revisions_as_damaged()
     {
         Take();
         Work(60);
@@ -159,7 +159,7 @@ public sealed class BackupRestoreTests : IDisposable
     }
 
     [Fact]
-    public void Of_several_members_the_one_whose_log_goes_furthest_is_taken()
+    public void Restore_picks_the_member_with_the_longest_log()
     {
         Work(5, keep: false);
         Take(member: 2);
@@ -185,7 +185,7 @@ public sealed class BackupRestoreTests : IDisposable
     }
 
     [Fact]
-    public void A_log_goes_on_after_a_restart_where_it_ended()
+    public void A_reopened_backup_log_continues_at_its_last_index()
     {
         Take();
         Work(10);
@@ -257,7 +257,7 @@ public sealed class BackupRestoreTests : IDisposable
 
     private BackupInfo[] Infos() => [.. Places().Select(static p => p.ReadInfo())];
 
-    /// <summary>As the keeper does it, without its threads.</summary>
+    /// <summary>Takes a full backup as <c>BackupKeeper</c> does, but synchronously.</summary>
     private void Take(ulong member = 1, bool closes = true)
     {
         if (closes)

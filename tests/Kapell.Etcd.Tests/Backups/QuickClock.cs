@@ -1,6 +1,6 @@
 namespace Kapell.Etcd.Tests.Backups;
 
-/// <summary>A clock that runs so many times faster than the true one, and timers that end as much earlier.</summary>
+/// <summary>A clock that runs <c>times</c> times faster than real time; its timers fire correspondingly earlier.</summary>
 internal sealed class QuickClock(int times) : TimeProvider
 {
     private readonly long _began = System.GetTimestamp();

@@ -20,7 +20,7 @@ public sealed class BoltTests
         Gen.String[Gen.Char['a', 'z'], 1, 20], Gen.Select(AnyKey, AnyValue).Array[0, 200])[0, 6];
 
     [Fact]
-    public void What_was_written_is_read_in_order() => AnyDatabase.Sample(
+    public void Written_buckets_are_read_back_in_key_order() => AnyDatabase.Sample(
         buckets =>
         {
             SortedDictionary<string, SortedDictionary<byte[], byte[]>> model = Model(buckets);
@@ -68,7 +68,7 @@ public sealed class BoltTests
         Assert.Equal(3000, next);
     }
 
-    /// <summary>Whatever stands in the file, it is read or refused: never another failure, never without end.</summary>
+    /// <summary>The reader either reads a damaged file or refuses it: it never throws another exception and never loops forever.</summary>
     [Fact]
     public void Damage_is_refused_or_does_not_matter()
     {
@@ -86,7 +86,7 @@ public sealed class BoltTests
                 byte[] bad = good.ToArray();
                 foreach ((int page, int within, byte value) in changes)
                 {
-                    // The heads of pages and their first elements are where damage hurts.
+                    // Corrupt the page headers and first elements, where damage affects the tree's structure.
                     bad[Math.Min(bad.Length - 1, (page * 16 / BoltWriter.PageBytes * BoltWriter.PageBytes) + within)] = value;
                 }
 
@@ -113,7 +113,7 @@ public sealed class BoltTests
             int head = page * BoltWriter.PageBytes;
             if (bytes[head + 8] == 1)
             {
-                // The first child of the branch is the branch.
+                // Make the branch page its own first child.
                 BitConverter.TryWriteBytes(bytes.AsSpan(head + 24), (ulong)page);
             }
         }
@@ -122,7 +122,7 @@ public sealed class BoltTests
     }
 
     [Fact]
-    public void One_of_the_two_heads_is_enough()
+    public void One_of_the_two_meta_pages_is_enough()
     {
         (MemoryDisk disk, _) = Write(Model(new Dictionary<string, (byte[], byte[])[]> { ["b"] = [("k"u8.ToArray(), "v"u8.ToArray())] }));
         byte[] good = disk.Content(Path);

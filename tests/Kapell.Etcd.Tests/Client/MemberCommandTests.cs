@@ -8,7 +8,7 @@ namespace Kapell.Etcd.Tests.Client;
 public sealed class MemberCommandTests
 {
     [Fact]
-    public async Task Where_nobody_listens_is_said_with_what_the_socket_says()
+    public async Task Unreachable_endpoints_are_reported_with_their_socket_errors()
     {
         string[] ports = [FreePort(), FreePort()];
         using StringWriter said = new();

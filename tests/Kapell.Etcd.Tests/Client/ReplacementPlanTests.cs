@@ -9,7 +9,7 @@ public sealed class ReplacementPlanTests
     private static readonly ReplacementWish Wish = new(3, ["http://new:1"], 0);
 
     [Fact]
-    public void The_order_never_leaves_fewer_voters()
+    public void The_steps_never_reduce_the_number_of_voters()
     {
         Assert.Equal(ReplacementStep.Add, Step(Members("1", "2", "3"), 1, 2));
         Assert.Equal(ReplacementStep.AwaitStart, Step(Members("1", "2", "3", "4?"), 1, 2));
@@ -18,12 +18,12 @@ public sealed class ReplacementPlanTests
         Assert.Equal(ReplacementStep.Remove, Step(Members("1", "2", "3", "4"), 1, 2, 4));
         Assert.Equal(ReplacementStep.Done, Step(Members("1", "2", "4"), 1, 2, 4));
 
-        // The dead one may have been removed by hand meanwhile.
+        // An operator may have removed the dead member in the meantime.
         Assert.Equal(ReplacementStep.Promote, Step(Members("1", "2", "4l"), 1, 2, 4));
     }
 
     [Fact]
-    public void What_would_do_harm_is_refused_with_words()
+    public void An_unsafe_replacement_is_refused_with_the_reason()
     {
         Assert.Contains("answers: it is not dead", Refusal(Wish, Members("1", "2", "3"), 1, 2, 3), StringComparison.Ordinal);
         Assert.Contains("there is no member 3", Refusal(Wish, Members("1", "2"), 1, 2), StringComparison.Ordinal);
@@ -46,7 +46,9 @@ public sealed class ReplacementPlanTests
         return plan.Words;
     }
 
-    /// <summary>A number, with "l" for a learner and "?" for one that never ran. Number 4 is the new one.</summary>
+    /// <summary>
+    /// Builds members from IDs; the suffix "l" marks a learner, "?" a learner that has never started. Member 4 is the replacement.
+    /// </summary>
     private static Member[] Members(params string[] all) => [.. all.Select(static text =>
     {
         ulong id = (ulong)(text[0] - '0');

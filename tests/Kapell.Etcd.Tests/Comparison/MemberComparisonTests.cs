@@ -16,7 +16,7 @@ public sealed class MemberComparisonTests
     [InlineData(1)]
     [InlineData(7)]
     [InlineData(5000)]
-    public async Task The_one_that_differs_is_named_with_key_and_revision(int keys)
+    public async Task A_diverged_member_is_reported_with_key_and_revision(int keys)
     {
         using TestMembers members = new(3);
         members.Write(store => Puts(store, keys));
@@ -33,7 +33,7 @@ public sealed class MemberComparisonTests
     }
 
     [Fact]
-    public async Task Of_a_key_with_a_long_history_the_change_is_named()
+    public async Task The_diverged_revision_of_a_key_with_a_long_history_is_reported()
     {
         using TestMembers members = new(3);
         members.Write(store => Puts(store, 3000, distinct: 2));
@@ -46,7 +46,7 @@ public sealed class MemberComparisonTests
     }
 
     [Fact]
-    public async Task One_that_has_keys_too_many_or_too_few_is_found()
+    public async Task A_member_with_extra_or_missing_keys_is_found()
     {
         using TestMembers members = new(3);
         members.Write(store => Puts(store, 2500));
@@ -57,7 +57,7 @@ public sealed class MemberComparisonTests
         members.Write(static store => Put(store, "even"), except: 1);
         foreach (ulong viewer in (ulong[])[1, 2])
         {
-            // They lie in different stretches of the keys.
+            // The two keys fall into different hash ranges.
             List<Difference> found = await members.RoundAsync(viewer);
             Assert.Equal(["even", "odd"], found.Select(static d => Encoding.UTF8.GetString(d.Key)));
             Assert.All(found, static d => Assert.Equal([1UL], d.Differing));
@@ -65,7 +65,7 @@ public sealed class MemberComparisonTests
     }
 
     [Fact]
-    public async Task Without_a_majority_nobody_is_accused_alone()
+    public async Task Without_a_majority_no_single_member_is_blamed()
     {
         using TestMembers members = new(2);
         members.Write(store => Puts(store, 10));
@@ -76,7 +76,7 @@ public sealed class MemberComparisonTests
     }
 
     [Fact]
-    public async Task When_a_compaction_comes_around_to_freeing_makes_no_difference()
+    public async Task Compaction_progress_does_not_affect_the_comparison()
     {
         using TestMembers members = new(3);
         Prng prng = new(5);
@@ -89,7 +89,7 @@ public sealed class MemberComparisonTests
                 members.Write(static store => store.Compact(store.Revision - 7));
             }
 
-            // One frees at once, one never gets around to it, one is read from a checkpoint.
+            // Member 1 frees compacted records at once, member 2 never does, and member 3 is reloaded from a checkpoint.
             while (members.Store(1).Maintain(1000))
             {
             }
@@ -104,7 +104,7 @@ public sealed class MemberComparisonTests
     }
 
     [Fact]
-    public async Task Who_lags_or_has_compacted_further_is_no_difference()
+    public async Task A_member_that_lags_or_has_compacted_further_is_not_reported()
     {
         using TestMembers members = new(3);
         members.Write(store => Puts(store, 100));
@@ -118,7 +118,7 @@ public sealed class MemberComparisonTests
     }
 
     [Fact]
-    public void A_key_is_shown_as_text_or_bytes_and_not_at_any_length()
+    public void A_key_is_shown_escaped_and_truncated()
     {
         Assert.Equal("a/b", Difference.Show("a/b"u8));
         Assert.Equal("\\x00\\xff\\x22", Difference.Show([0, 255, (byte)'"']));

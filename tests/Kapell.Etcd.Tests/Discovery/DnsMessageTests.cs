@@ -7,7 +7,7 @@ public sealed class DnsMessageTests
 {
     private const string Name = "_etcd-server._tcp.example.com";
 
-    // Header, question, and two answers whose names point back to the question; the second target ends in a pointer too.
+    // Builds a response with two SRV answers. Their names, and the end of the second target, are compression pointers into the question.
     private static byte[] Answer(byte[] question)
     {
         List<byte> message = [.. question];
@@ -26,7 +26,7 @@ public sealed class DnsMessageTests
     }
 
     [Fact]
-    public void Records_are_read_with_names_that_point_back()
+    public void Records_with_compressed_names_are_read()
     {
         byte[] question = DnsMessage.Question(0x1234, Name);
         byte[] answer = Answer(question);
@@ -36,7 +36,7 @@ public sealed class DnsMessageTests
     }
 
     [Fact]
-    public void An_answer_to_another_question_is_none()
+    public void An_answer_to_another_question_does_not_match()
     {
         byte[] answer = Answer(DnsMessage.Question(1, Name));
         Assert.False(DnsMessage.Answers(answer, DnsMessage.Question(2, Name)));
@@ -44,7 +44,7 @@ public sealed class DnsMessageTests
     }
 
     [Fact]
-    public void No_such_name_is_said()
+    public void NXDOMAIN_is_reported_as_no_such_host()
     {
         byte[] answer = Answer(DnsMessage.Question(1, Name));
         answer[3] = 0x83;
@@ -53,7 +53,7 @@ public sealed class DnsMessageTests
     }
 
     [Fact]
-    public void Names_in_a_circle_and_messages_cut_anywhere_are_refused()
+    public void Pointer_loops_and_truncated_messages_are_refused()
     {
         byte[] question = DnsMessage.Question(1, Name);
         byte[] circle = Answer(question);
@@ -70,10 +70,10 @@ public sealed class DnsMessageTests
     [Theory]
     [InlineData("a..b")]
     [InlineData("")]
-    public void What_is_no_name_is_refused(string name) => Assert.Throws<FormatException>(() => DnsMessage.Question(1, name));
+    public void An_invalid_name_is_refused(string name) => Assert.Throws<FormatException>(() => DnsMessage.Question(1, name));
 
     [Fact]
-    public void Name_servers_are_those_of_the_file() => Assert.Equal(
+    public void Name_servers_are_read_from_resolv_conf() => Assert.Equal(
         ["10.0.0.2:53", "[2001:db8::1]:53"],
         DnsClient.ServersOf(["# nameserver 10.0.0.1", "search example.com", "nameserver 10.0.0.2", "nameserver\t2001:db8::1"])
             .Select(static s => s.ToString()));

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Flags;
 
-/// <summary>The configuration file as etcd 3.6 reads it: YAML as JSON, with types.</summary>
+/// <summary>The configuration file is parsed as by etcd 3.6: YAML is converted to JSON, and values are type-checked.</summary>
 public sealed class ConfigFileTests
 {
     [Theory]
@@ -19,7 +19,7 @@ public sealed class ConfigFileTests
     [InlineData("discovery-config: ~")]
     [InlineData("initial-cluster-state: \"\"")]
     [InlineData("")]
-    public void Nothing_is_the_default(string yaml)
+    public void A_null_or_empty_value_keeps_the_default(string yaml)
     {
         EtcdOptions options = Options(yaml);
         Assert.Equal(("default", true), (options.Name, options.PreVote));
@@ -35,7 +35,7 @@ public sealed class ConfigFileTests
     [InlineData("off", false)]
     [InlineData("N", false)]
     [InlineData("!!bool off", false)]
-    public void Booleans_are_those_of_old_YAML(string text, bool value) => Assert.Equal(value, Options($"pre-vote: {text}").PreVote);
+    public void Booleans_follow_YAML_1_1(string text, bool value) => Assert.Equal(value, Options($"pre-vote: {text}").PreVote);
 
     [Theory]
     [InlineData("1e9", 1_000_000_000)]
@@ -47,7 +47,8 @@ public sealed class ConfigFileTests
     [InlineData("9000.0", 9000)]
     [InlineData("1.5e9", 1_500_000_000)]
     [InlineData("!!int \"9000\"", 9000)]
-    public void Numbers_are_too(string text, long value) => Assert.Equal(value, Options($"quota-backend-bytes: {text}").Limits.QuotaBytes);
+    public void Numbers_follow_YAML_1_1(string text, long value) =>
+        Assert.Equal(value, Options($"quota-backend-bytes: {text}").Limits.QuotaBytes);
 
     [Theory]
     [InlineData("snapshot-count: \"1000\"", "the setting \"snapshot-count\" must be a number, it is the string \"1000\"")]
@@ -80,11 +81,11 @@ public sealed class ConfigFileTests
         "cannot specify both flags: --experimental-initial-corrupt-check")]
     [InlineData("experimental-corrupt-check-time: 1\ncorrupt-check-time: 1", "please use --corrupt-check-time only")]
     [InlineData("corrupt-check-time: -5000000000", "--corrupt-check-time must not be negative (set to -5s)")]
-    public void What_has_another_type_or_contradicts_is_refused_by_name(string yaml, string says) =>
+    public void A_mistyped_or_conflicting_setting_is_refused_by_name(string yaml, string says) =>
         Assert.Contains(says, Assert.Throws<FlagException>(() => Options(yaml)).Message, StringComparison.Ordinal);
 
     [Fact]
-    public void Founders_may_be_found_by_a_section_of_its_own()
+    public void The_discovery_config_section_is_read()
     {
         EtcdOptions options = Options("""
             discovery-config:

@@ -4,7 +4,8 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Flags;
 
-/// <summary>ETCD_* as etcd 3.6 takes them. etcd: pkg/flags/flag.go</summary>
+/// <summary><c>ETCD_*</c> environment variables are handled as by etcd 3.6.</summary>
+/// <remarks>etcd: pkg/flags/flag.go</remarks>
 public sealed class EnvironmentTests
 {
     [Fact]
@@ -19,7 +20,7 @@ public sealed class EnvironmentTests
     [InlineData("--name=n2", "ETCD_NAME=n1")]
     [InlineData("--name=n1", "ETCD_NAME=")]
     [InlineData("--experimental-max-learners=2", "ETCD_EXPERIMENTAL_MAX_LEARNERS=2")]
-    public void One_whose_flag_is_on_the_command_line_too_is_refused(string line, string variable) => Assert.Equal(
+    public void A_variable_shadowed_by_its_flag_is_refused(string line, string variable) => Assert.Equal(
         "conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable "
             + "flag)): "
             + variable.Split('=')[0],
@@ -30,21 +31,22 @@ public sealed class EnvironmentTests
     [InlineData("ETCD_MAX_CONCURRENT_STREAMS=x",
         "invalid value \"x\" for ETCD_MAX_CONCURRENT_STREAMS: strconv.ParseUint: parsing \"x\": invalid syntax")]
     [InlineData("ETCD_PRE_VOTE=maybe", "invalid value \"maybe\" for ETCD_PRE_VOTE: ")]
-    public void A_wrong_value_is_told_with_the_variable(string variable, string says) =>
+    public void An_invalid_value_is_reported_with_the_name_of_the_variable(string variable, string says) =>
         Assert.StartsWith(says, Assert.Throws<FlagException>(() => Options("", variable)).Message, StringComparison.Ordinal);
 
     [Theory]
     [InlineData("ETCD_FOO=1", "unrecognized environment variable ETCD_FOO")]
     [InlineData("ETCD_NAME=", "unrecognized environment variable ETCD_NAME")]
     [InlineData("ETCD_VERSION=3.6.14", "cannot set special environment variable ETCD_VERSION")]
-    public void One_that_is_no_flag_is_named_in_the_log(string variable, string says) =>
+    public void An_unrecognized_variable_is_logged(string variable, string says) =>
     Assert.Equal(says, Assert.Single(Options("", variable).Notices));
 
     [Fact]
-    public void Those_of_others_are_not() => Assert.Empty(Options("", "ETCDCTL_API=3", "ETCD_UNSUPPORTED_ARCH=riscv64", "ETCDX=1").Notices);
+    public void Variables_of_other_programs_are_not_logged() =>
+        Assert.Empty(Options("", "ETCDCTL_API=3", "ETCD_UNSUPPORTED_ARCH=riscv64", "ETCDX=1").Notices);
 
     [Fact]
-    public void Beside_other_components_the_flag_counts_in_silence()
+    public void When_embedded_a_flag_silently_overrides_its_variable()
     {
         EtcdFlags flags = new();
         flags.Parse(["--name=n2"], static name => name == "ETCD_NAME" ? "n1" : null);
@@ -52,7 +54,7 @@ public sealed class EnvironmentTests
     }
 
     [Fact]
-    public void With_a_file_variables_count_for_nothing()
+    public void A_config_file_overrides_variables_and_flags()
     {
         string path = Path.GetTempFileName();
         File.WriteAllText(path, "name: n1\n");

@@ -9,7 +9,7 @@ public sealed class EtcdutlTests
     [InlineData("--write-out json version")]
     [InlineData("-w=table version")]
     [InlineData("version")]
-    public async Task The_common_flag_may_stand_before_the_command(string line)
+    public async Task A_global_flag_may_precede_the_command(string line)
     {
         using StringWriter output = new();
         Assert.Equal(0, await new EtcdutlCommand(output, TextWriter.Null).RunAsync(line.Split(' ')));
@@ -22,7 +22,7 @@ public sealed class EtcdutlTests
     [InlineData("fish", "complete -c etcdutl", 0)]
     [InlineData("powershell", "-CommandName etcdutl", 0)]
     [InlineData("tcsh", "one of bash, zsh, fish, powershell", 128)]
-    public async Task Shells_complete_its_words(string shell, string says, int code)
+    public async Task Completion_scripts_are_printed_for_each_shell(string shell, string says, int code)
     {
         using StringWriter said = new();
         Assert.Equal(code, await new EtcdutlCommand(said, said).RunAsync(["completion", shell]));
@@ -34,7 +34,7 @@ public sealed class EtcdutlTests
     [InlineData("snapshot check --data-dir rs/a",
         "Error: unknown command \"snapshot check\" for \"etcdutl\"\nRun 'etcdutl --help' for usage.")]
     [InlineData("snapshot --data-dir rs/a", "Error: unknown command \"snapshot\" for \"etcdutl\"\nRun 'etcdutl --help' for usage.")]
-    public async Task Of_an_unknown_command_only_the_word_is_named(string line, string says)
+    public async Task The_error_for_an_unknown_command_omits_its_flags(string line, string says)
     {
         using StringWriter said = new();
         Assert.Equal(128, await new EtcdutlCommand(TextWriter.Null, said).RunAsync(line.Split(' ')));
@@ -42,7 +42,7 @@ public sealed class EtcdutlTests
     }
 
     [Fact]
-    public async Task Defrag_looks_for_a_member()
+    public async Task Defrag_requires_a_member_directory()
     {
         string directory = Directory.CreateTempSubdirectory("kapell-defrag").FullName;
         try

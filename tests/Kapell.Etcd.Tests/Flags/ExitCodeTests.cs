@@ -3,10 +3,8 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Flags;
 
-/// <summary>
-/// A command line that cannot be read ends with 2, settings that cannot be with 1. etcd:
-/// flag.ExitOnError, etcdmain/etcd.go startEtcdOrProxyV2
-/// </summary>
+/// <summary>The exit code is 2 for a command line that cannot be parsed and 1 for invalid settings.</summary>
+/// <remarks>etcd: server/etcdmain/etcd.go startEtcdOrProxyV2 (flag.ExitOnError)</remarks>
 public sealed class ExitCodeTests
 {
     [Theory]
@@ -28,7 +26,7 @@ public sealed class ExitCodeTests
         "etcd: error verifying flags, error loading the configuration file /nowhere/etcd.yml: ")]
     [InlineData("--auto-compaction-mode=x", 1, "etcd: error verifying flags, ")]
     [InlineData("--version", 0, "")]
-    public async Task It_says_by_its_code_what_was_wrong(string flag, int code, string words)
+    public async Task The_exit_code_distinguishes_parse_errors_from_invalid_settings(string flag, int code, string words)
     {
         using StringWriter output = new();
         using StringWriter errors = new();

@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Tests.Flags;
 public sealed class ListFlagTests
 {
     [Fact]
-    public void In_etcd_a_flag_takes_the_place_of_the_variable_and_of_itself()
+    public void In_etcd_the_last_occurrence_of_a_list_flag_wins()
     {
         FlagSet flags = new("etcd", "", FlagWords.Go);
         FlagValue<IReadOnlyList<string>> urls = flags.List("listen-client-urls", ["http://localhost:2379"], "");
@@ -16,7 +16,7 @@ public sealed class ListFlagTests
     }
 
     [Fact]
-    public void In_the_programs_of_Kubernetes_repeated_flags_add_up()
+    public void In_Kubernetes_programs_repeated_list_flags_accumulate()
     {
         FlagSet flags = new("kube-apiserver", "");
         FlagValue<IReadOnlyList<string>> urls = flags.List("etcd-servers", [], "");

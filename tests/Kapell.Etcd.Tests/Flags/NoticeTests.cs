@@ -14,21 +14,21 @@ public sealed class NoticeTests
     [InlineData("--bootstrap-defrag-threshold-megabytes=1000", "Skipping defragmentation")]
     [InlineData("--unsafe-no-fsync", "when the machine goes down what was acknowledged may be lost")]
     [InlineData("--memory-mlock", "--memory-mlock has no effect: the store is not a bbolt database")]
-    public void A_flag_without_effect_or_with_a_dangerous_one_is_named_in_the_log(string flag, string says) =>
+    public void An_ineffective_or_dangerous_flag_is_logged(string flag, string says) =>
         Assert.Contains(says, Assert.Single(Notices(flag)), StringComparison.Ordinal);
 
     [Fact]
-    public void One_that_has_an_effect_or_was_not_set_is_not() => Assert.Empty(Notices("--snapshot-count=5"));
+    public void An_effective_or_unset_flag_is_not_logged() => Assert.Empty(Notices("--snapshot-count=5"));
 
     [Theory]
     [InlineData("--max-learners=3", 3)]
     [InlineData("--experimental-max-learners=0", 0)]
-    public void Learners_are_bounded(string flag, int max) => Assert.Equal(max, Options(flag).Membership.LearnersMax);
+    public void Max_learners_sets_the_learner_limit(string flag, int max) => Assert.Equal(max, Options(flag).Membership.LearnersMax);
 
     [Theory]
     [InlineData("--max-learners=-1")]
     [InlineData("--max-learners=101")]
-    public void A_bound_of_learners_that_is_none_is_refused(string flag) =>
+    public void Max_learners_out_of_range_is_refused(string flag) =>
         Assert.StartsWith("--max-learners must be between 0 and 100", Assert.Throws<FlagException>(() => Options(flag)).Message,
             StringComparison.Ordinal);
 

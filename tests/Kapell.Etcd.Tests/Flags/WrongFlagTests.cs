@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Flags;
 
-/// <summary>What etcd 3.6 refuses, and what it takes.</summary>
+/// <summary>Flag values are accepted and refused as by etcd 3.6.</summary>
 public sealed class WrongFlagTests
 {
     [Theory]
@@ -22,7 +22,7 @@ public sealed class WrongFlagTests
     [InlineData("max-snapshots")]
     [InlineData("max-wals")]
     [InlineData("bootstrap-defrag-threshold-megabytes")]
-    public void What_counts_is_never_below_zero(string flag)
+    public void Unsigned_flags_refuse_negative_and_overflowing_values(string flag)
     {
         Assert.Equal($"invalid value \"-1\" for flag -{flag}: parse error", Refusal($"--{flag}=-1"));
         Assert.Equal($"invalid value \"99999999999999999999\" for flag -{flag}: value out of range",
@@ -71,7 +71,7 @@ public sealed class WrongFlagTests
     [InlineData("--data-dir k6 --wal-dir ./k6/", "--wal-dir and --data-dir are the same directory")]
     [InlineData("--auto-compaction-mode=", "undefined auto-compaction-mode")]
     [InlineData("--log-level loud", "unrecognized level: \"loud\"")]
-    public void What_cannot_be_is_refused_with_the_reason(string line, string says) =>
+    public void Invalid_values_are_refused_with_the_reason(string line, string says) =>
     Assert.Contains(says, Refusal(line), StringComparison.Ordinal);
 
     [Theory]
@@ -81,11 +81,11 @@ public sealed class WrongFlagTests
     [InlineData("0b11", 3)]
     [InlineData("1_000", 1000)]
     [InlineData("18446744073709551615", ulong.MaxValue)]
-    public void A_number_is_read_as_in_Go_and_no_entries_between_checkpoints_are_the_default(string text, ulong entries) =>
+    public void Numbers_are_parsed_as_in_Go_and_a_snapshot_count_of_zero_is_the_default(string text, ulong entries) =>
         Assert.Equal(entries, Options($"--snapshot-count={text}").SnapshotCount);
 
     [Fact]
-    public void What_is_odd_and_means_something_is_taken()
+    public void Unusual_but_meaningful_values_are_accepted()
     {
         Assert.Equal(TimeSpan.FromMinutes(10), Options("--watch-progress-notify-interval=0").Limits.WatchProgressInterval);
         Assert.Equal(TimeSpan.FromSeconds(3), Options("--experimental-watch-progress-notify-interval=3s").Limits.WatchProgressInterval);
@@ -102,7 +102,7 @@ public sealed class WrongFlagTests
     [InlineData("wArn", LogLevel.Warning)]
     [InlineData("", LogLevel.Information)]
     [InlineData("DPANIC", LogLevel.Critical)]
-    public void A_level_is_one_in_any_case(string text, LogLevel level)
+    public void The_log_level_is_case_insensitive(string text, LogLevel level)
     {
         EtcdFlags flags = new();
         flags.Parse(["--log-level", text], static _ => null);

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Gateway;
 
-/// <summary>What etcd 3.6 takes and refuses, and in which words; tried against it.</summary>
+/// <summary>The JSON gateway accepts and refuses the same input as etcd 3.6, with the same error messages (checked against etcd).</summary>
 public sealed class GatewayJsonTests
 {
     [Theory]
@@ -24,7 +24,7 @@ public sealed class GatewayJsonTests
     [InlineData("-0", 0)]
     [InlineData("0e99999", 0)]
     [InlineData("null", 0)]
-    public void A_whole_number_is_taken_as_it_is_written(string json, long id) =>
+    public void Integers_are_accepted_in_every_JSON_notation(string json, long id) =>
     Assert.Equal(id, Read<LeaseGrantRequest>($"{{\"ID\":{json},\"TTL\":2}}").ID);
 
     [Theory]
@@ -45,7 +45,7 @@ public sealed class GatewayJsonTests
     [InlineData("true")]
     [InlineData("[1]", "[")]
     [InlineData("{}", "{")]
-    public void What_is_no_whole_number_is_refused(string json, string? shown = null) =>
+    public void A_fraction_or_an_overflowing_integer_is_refused(string json, string? shown = null) =>
         Assert.Equal($"proto: (line 1:7): invalid value for int64 field ID: {shown ?? json}",
             Refusal(LeaseGrantRequest.Descriptor, $"{{\"ID\":{json}}}"));
 
@@ -67,7 +67,7 @@ public sealed class GatewayJsonTests
     [InlineData("Y Q==", null)]
     [InlineData("a-/b", null)]
     [InlineData("YQ==YQ==", null)]
-    public void Bytes_come_in_either_alphabet_padded_or_not(string text, string? value)
+    public void Bytes_accept_standard_and_URL_safe_base64_with_optional_padding(string text, string? value)
     {
         string json = $"{{\"key\":\"{text}\"}}";
         if (value is null)
@@ -81,7 +81,7 @@ public sealed class GatewayJsonTests
     }
 
     [Fact]
-    public void Fields_have_two_names_and_what_is_unknown_or_null_is_passed_over()
+    public void Proto_and_JSON_field_names_are_accepted_and_unknown_or_null_fields_are_ignored()
     {
         RangeRequest request = Read<RangeRequest>(
             " {\"key\":\"Zm9v\",\"rangeEnd\":\"ZnA\",\"sort_order\":\"DESCEND\",\"sortTarget\":3,\"limit\":null,"
@@ -107,7 +107,7 @@ public sealed class GatewayJsonTests
     [InlineData("{\"success\":[[]]}", "syntax error (line 1:13): unexpected token [")]
     [InlineData("\"a\"", "syntax error (line 1:1): unexpected token \"a\"")]
     [InlineData("{\"\\ud800\":1}", "syntax error (line 1:2): invalid escape code in string \"\\ud800\"")]
-    public void What_does_not_fit_is_refused_with_its_place(string json, string words) =>
+    public void A_mistyped_value_is_refused_with_its_position(string json, string words) =>
     Assert.Equal("proto: " + words, Refusal(TxnRequest.Descriptor, json));
 
     [Theory]
@@ -118,11 +118,11 @@ public sealed class GatewayJsonTests
     [InlineData("{\"key\":\"\",}", "invalid character '}' looking for beginning of object key string")]
     [InlineData("{\"lease\":01}", "invalid character '1' after object key:value pair")]
     [InlineData("nonsense", "invalid character 'o' in literal null (expecting 'u')")]
-    public void What_is_no_JSON_is_refused_in_the_words_of_Go(string json, string words) =>
+    public void Malformed_JSON_is_refused_with_the_error_message_of_Go(string json, string words) =>
     Assert.Equal(words, Refusal(PutRequest.Descriptor, json));
 
     [Fact]
-    public void Transactions_in_one_another_have_a_bound()
+    public void Transaction_nesting_is_limited()
     {
         static string Nested(int count) =>
             string.Concat(Enumerable.Repeat("{\"success\":[{\"requestTxn\":", count)) + "{}"

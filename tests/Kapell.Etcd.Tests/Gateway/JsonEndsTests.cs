@@ -7,18 +7,18 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Gateway;
 
-/// <summary>The look for the end of a JSON value, held to the reader itself.</summary>
+/// <summary>Checks the scanner that detects the end of a JSON value against the real JSON reader.</summary>
 public sealed class JsonEndsTests
 {
     private static readonly string[] Values = ["{}", """{"a":"}]\\\""}""", """{"k":["{",{"\"":1}],"v":"\\"}""", """ [1, "[", {"x":[]}]""",
         "\"text\\\"\"", "\n{\"a\":null}"];
 
     [Fact]
-    public void A_value_that_has_ended_is_never_missed() => Gen.Select(
+    public void The_end_of_a_value_is_never_missed() => Gen.Select(
         Gen.Int[0, Values.Length - 1].Array[1, 6], Gen.Int[1, 9].Array[1, 40], Gen.Int[0, 20_000]).Sample(
         (which, steps, padding) =>
         {
-            // So long that not everything is parsed each time.
+            // The padding makes the value long enough that it is not re-parsed on every read.
             byte[] all = Encoding.UTF8.GetBytes(
                 $"{{\"p\":\"{new string('p', padding)}\"}}" + string.Concat(which.Select(static i => Values[i])));
             JsonEnds ends = default;
@@ -46,7 +46,7 @@ public sealed class JsonEndsTests
         iter: 2_000);
 
     [Fact]
-    public void A_long_string_byte_by_byte_is_parsed_a_few_times_alone()
+    public void A_long_string_that_arrives_byte_by_byte_is_parsed_only_a_few_times()
     {
         byte[] all = Encoding.UTF8.GetBytes("{\"key\":\"" + new string('A', 1 << 20));
         JsonEnds ends = default;

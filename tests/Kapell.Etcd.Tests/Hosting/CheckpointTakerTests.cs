@@ -16,6 +16,6 @@ public sealed class CheckpointTakerTests
     [InlineData(1024, 128)]
     [InlineData(2048, 128)]
     [InlineData(4096, 256)]
-    public void What_is_replayed_at_the_next_start_grows_with_the_store_and_each_write_is_written_few_times(long live, long between) =>
+    public void The_checkpoint_interval_grows_with_the_size_of_the_store(long live, long between) =>
         Assert.Equal(between * Mega, CheckpointTaker.BytesBetween(live * Mega));
 }

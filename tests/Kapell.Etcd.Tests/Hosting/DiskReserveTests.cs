@@ -6,30 +6,30 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Hosting;
 
-/// <summary>A member keeps room back for the time when its disk is full.</summary>
+/// <summary>A member reserves disk space and releases it when the disk fills up.</summary>
 public sealed class DiskReserveTests
 {
     private const long MiB = 1 << 20;
     private const string Directory = "/data";
 
     [Fact]
-    public void A_full_disk_takes_the_reserve_and_the_write_succeeds()
+    public void A_full_disk_releases_the_reserve_and_the_write_succeeds()
     {
         MemoryDisk disk = new(new Prng(1)) { CapacityBytes = 400 * MiB };
         DiskReserve reserve = new(disk, Directory, TimeProvider.System, NullLogger.Instance);
         ReservingDisk reserving = new(disk, reserve.GiveUp);
         reserve.Look(live: MiB);
-        Assert.Equal(208 * MiB, disk.FreeBytes(Directory)); // 128 for the log and 64 for a checkpoint are kept back
+        Assert.Equal(208 * MiB, disk.FreeBytes(Directory)); // reserved: 128 MiB for the log, 64 MiB for a checkpoint
         Assert.False(reserve.IsFull);
 
         using IDiskFile file = reserving.Open(Directory + "/log", DiskOpen.Create);
         file.SetLength(300 * MiB);
         Assert.True(reserve.IsFull);
-        Assert.Throws<DiskFullException>(() => file.SetLength(500 * MiB)); // nothing is left to give up
+        Assert.Throws<DiskFullException>(() => file.SetLength(500 * MiB)); // the reserve is already released
     }
 
     [Fact]
-    public void It_is_given_up_before_a_write_fails_and_taken_back_when_there_is_room()
+    public void The_reserve_is_released_before_a_write_fails_and_restored_when_space_returns()
     {
         MemoryDisk disk = new(new Prng(1)) { CapacityBytes = 500 * MiB };
         DiskReserve reserve = new(disk, Directory, TimeProvider.System, NullLogger.Instance);
@@ -50,7 +50,7 @@ public sealed class DiskReserveTests
         Assert.False(reserve.IsFull);
         Assert.Equal(308 * MiB, disk.FreeBytes(Directory));
 
-        // The next start finds it.
+        // The reserve survives a restart.
         Assert.True(new DiskReserve(disk, Directory, TimeProvider.System, NullLogger.Instance).GiveUp());
         Assert.Equal(500 * MiB, disk.FreeBytes(Directory));
     }
@@ -65,7 +65,7 @@ public sealed class DiskReserveTests
     }
 
     [Fact]
-    public void A_start_on_a_full_disk_knows_that_the_reserve_is_used()
+    public void A_restart_on_a_full_disk_detects_the_released_reserve()
     {
         MemoryDisk disk = new(new Prng(1)) { CapacityBytes = 400 * MiB };
         DiskReserve before = new(disk, Directory, TimeProvider.System, NullLogger.Instance);

@@ -15,7 +15,7 @@ public sealed class ForcedMembershipTests
         [.. Enumerable.Range(1, 3).Select(static n => new Member { ID = (ulong)n, Name = $"m{n}", PeerURLs = { $"http://m{n}:1" } })];
 
     [Fact]
-    public void It_is_alone_with_all_that_its_log_has_and_stays_so()
+    public void The_member_becomes_the_only_voter_and_keeps_its_whole_log_across_restarts()
     {
         MemoryDisk disk = new(new Prng(1));
         Write(disk, [Put(4, "a"), Put(5, "b")], commit: 4);
@@ -24,7 +24,7 @@ public sealed class ForcedMembershipTests
             LoadedReplica loaded = Load(disk, force: true);
             RaftNode raft = loaded.Replica.Raft;
 
-            // Two founders go; what was not known to be committed stays.
+            // Two entries are appended to remove the other initial members; uncommitted entries are kept.
             Assert.Equal((7UL, 7UL), (raft.LastIndex.Value, raft.Committed.Value));
             Apply(loaded);
             Assert.Equal([1UL], raft.ConfState.Voters.Select(static v => v.Value));
@@ -52,7 +52,7 @@ public sealed class ForcedMembershipTests
     }
 
     [Fact]
-    public void Who_was_removed_cannot_be_the_only_one()
+    public void A_removed_member_cannot_force_a_new_cluster()
     {
         MemoryDisk disk = new(new Prng(3));
         Write(disk, [Change(4, ConfChangeKind.Remove, 1, null)], commit: 4);

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Hosting;
 
-/// <summary>Freeing what was compacted makes room while the machine is slow.</summary>
+/// <summary>The background work that frees compacted records backs off while the machine is slow.</summary>
 public sealed class MaintenancePaceTests
 {
     [Theory]
@@ -16,6 +16,6 @@ public sealed class MaintenancePaceTests
     [InlineData(16, false, 64)]
     [InlineData(25, true, 100)]
     [InlineData(3000, false, 100)]
-    public void A_slow_step_is_followed_by_a_longer_rest(double took, bool tidying, double rest) =>
+    public void A_slow_step_is_followed_by_a_longer_pause(double took, bool tidying, double rest) =>
         Assert.Equal(TimeSpan.FromMilliseconds(rest), MaintenancePace.RestAfter(TimeSpan.FromMilliseconds(took), tidying));
 }

@@ -13,8 +13,8 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Hosting;
 
 /// <summary>
-/// Who takes the turns of a member of its own cluster, on a disk that says who flushes. Its clock stands still, so that no tick comes and
-/// the disk is quick, however busy the machine is.
+/// Tests which thread runs the Raft loop of a single-member cluster, on a disk that reports each flush. The clock is frozen, so no tick
+/// fires and the disk appears fast however busy the machine is.
 /// </summary>
 public sealed class ReplicaHostTests : IAsyncLifetime
 {
@@ -40,7 +40,7 @@ public sealed class ReplicaHostTests : IAsyncLifetime
         _host.Start();
         while (!_host.Ready.IsCompleted)
         {
-            UntilOthersRest(); // or a write would seem to take as long
+            UntilOthersRest(); // or a running write would appear to take a whole tick
             _time.Advance(Tick);
             await _host.Shared.OwnAsync(static _ => true, TestContext.Current.CancellationToken);
         }
@@ -55,7 +55,7 @@ public sealed class ReplicaHostTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Who_asked_does_it_himself_to_the_end_while_nobody_else_asks()
+    public async Task An_uncontended_write_completes_on_the_calling_thread()
     {
         UntilOthersRest();
         Task<ApplyOutcome> outcome = PutInBatch("alone");
@@ -64,7 +64,7 @@ public sealed class ReplicaHostTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Who_has_sockets_to_hear_does_not_wait_for_the_disk_for_what_others_asked_for_meanwhile()
+    public async Task A_socket_thread_does_not_flush_writes_that_other_threads_queued_meanwhile()
     {
         int self = Environment.CurrentManagedThreadId;
         int flushes = 0;

@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Tests.Hosting;
 public sealed class WorkBatchTests
 {
     [Fact]
-    public void Turns_come_before_flushes_and_each_once_however_often_it_was_asked_for()
+    public void Turns_run_before_flushes_and_duplicates_run_once()
     {
         List<string> done = [];
         Work turn = new(() => done.Add("turn"));
@@ -21,7 +21,7 @@ public sealed class WorkBatchTests
     }
 
     [Fact]
-    public void What_the_work_itself_asks_for_is_done_before_the_end()
+    public void Work_queued_by_running_work_completes_in_the_same_batch()
     {
         List<string> done = [];
         Work flush = new(() => done.Add("flush"));
@@ -39,7 +39,7 @@ public sealed class WorkBatchTests
     }
 
     [Fact]
-    public void Who_finds_a_batch_open_leaves_its_end_to_the_one_who_opened_it()
+    public void Batches_do_not_nest()
     {
         Assert.True(WorkBatch.TryBegin());
         Assert.False(WorkBatch.TryBegin());
@@ -49,7 +49,7 @@ public sealed class WorkBatchTests
     }
 
     [Fact]
-    public void Without_a_batch_nothing_is_taken()
+    public void Without_a_batch_no_work_is_deferred()
     {
         Work work = new(static () => Assert.Fail("nobody may run this"));
         Assert.False(WorkBatch.TakesTurn(work));

@@ -24,7 +24,7 @@ public sealed class CallerAddressesTests
     [InlineData("*.other", "10.0.0.2", "tls: \"10.0.0.2\" does not match any of DNSNames [\"*.other\"]")]
     [InlineData("a.example", "10.0.0.2", "tls: \"10.0.0.2\" does not match any of DNSNames [\"a.example\"]")]
     [InlineData("10.0.0.1 unknown", "10.0.0.3", "tls: \"10.0.0.3\" does not match any of DNSNames [\"unknown\"] (no such host)")]
-    public async Task A_certificate_is_good_for_the_addresses_and_hosts_that_it_names(string names, string caller, string? trouble)
+    public async Task A_certificate_is_valid_for_the_addresses_and_hosts_that_it_names(string names, string caller, string? trouble)
     {
         CallerAddresses addresses = new(
             static (host, _) => Hosts.TryGetValue(host, out string? address) ? Task.FromResult<IPAddress[]>([IPAddress.Parse(address)])
@@ -37,7 +37,7 @@ public sealed class CallerAddressesTests
     }
 
     [Fact]
-    public async Task Who_calls_through_the_file_system_has_no_address()
+    public async Task A_Unix_socket_caller_is_not_checked_against_the_certificate()
     {
         using X509Certificate2 certificate = Certificate("10.0.0.1");
         Assert.Null(await CallerAddresses.OfMachine(TimeProvider.System).TroubleAsync(certificate, new UnixDomainSocketEndPoint("a")));
@@ -47,7 +47,7 @@ public sealed class CallerAddressesTests
     [InlineData("http://localhost:1,https://127.0.0.1:1,https://0.0.0.0:1,https://10.0.0.1:1,https://10.0.0.2:1", "10.0.0.1")]
     [InlineData("https://[::1]:1,https://[fd00::2]:1", "fd00::2")]
     [InlineData("http://name:1,unix://a", null)]
-    public void Others_are_called_from_the_first_address_that_they_can_answer_to(string urls, string? address) =>
+    public void Peers_are_dialed_from_the_first_routable_listen_address(string urls, string? address) =>
         Assert.Equal(address, PeerAddress.CallingAddress(urls.Split(','))?.ToString());
 
     private static X509Certificate2 Certificate(string names)

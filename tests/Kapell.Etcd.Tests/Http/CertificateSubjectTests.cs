@@ -12,11 +12,11 @@ public sealed class CertificateSubjectTests
     private const string Unit = "2.5.4.11";
 
     [Fact]
-    public void A_subject_without_a_common_name_names_nobody() =>
+    public void A_subject_without_a_common_name_yields_an_empty_name() =>
     Assert.Equal("", CertificateSubject.Of(Subject([(Unit, "etcd")])).CommonName);
 
     [Fact]
-    public void It_is_the_common_name_wherever_it_stands()
+    public void The_common_name_is_found_in_any_position()
     {
         Assert.Equal("a", CertificateSubject.Of(Subject([(CommonName, "a")], [(Unit, "etcd")])).CommonName);
         Assert.Equal("a", CertificateSubject.Of(Subject([(Unit, "etcd")], [(CommonName, "a")])).CommonName);
@@ -24,16 +24,16 @@ public sealed class CertificateSubjectTests
     }
 
     [Fact]
-    public void Of_several_it_is_the_last() =>
+    public void The_last_of_several_common_names_wins() =>
     Assert.Equal("b", CertificateSubject.Of(Subject([(CommonName, "a")], [(CommonName, "b")])).CommonName);
 
     [Fact]
-    public void Organizations_are_all_there_in_order() => Assert.Equal(
+    public void All_organizations_are_returned_in_order() => Assert.Equal(
         ["o1", "o2", "o3"], CertificateSubject.Of(
             Subject([(Organization, "o1"), (CommonName, "a")], [(Organization, "o2")], [(Organization, "o3")])).Organizations);
 
     [Fact]
-    public void What_is_no_text_names_nobody()
+    public void A_common_name_that_is_not_a_string_yields_an_empty_name()
     {
         AsnWriter writer = new(AsnEncodingRules.DER);
         using (writer.PushSequence())

@@ -12,7 +12,7 @@ namespace Kapell.Etcd.Tests.Http;
 public sealed class SocketBlocksTests
 {
     [Fact]
-    public void A_block_is_given_again_only_after_it_was_given_back()
+    public void A_block_is_reused_only_after_it_was_returned()
     {
         using MemoryPool<byte> blocks = new SocketBlocks().Create();
         IMemoryOwner<byte> first = blocks.Rent(4096);
@@ -24,15 +24,17 @@ public sealed class SocketBlocksTests
     }
 
     [Fact]
-    public void No_block_is_larger_than_all_others()
+    public void Renting_more_than_the_block_size_throws()
     {
         using MemoryPool<byte> blocks = new SocketBlocks().Create();
         Assert.Throws<ArgumentOutOfRangeException>(() => blocks.Rent(blocks.MaxBufferSize + 1));
     }
 
-    /// <summary>Kestrel has blocks of its own and takes the last word: ours were once made and never used.</summary>
+    /// <summary>
+    /// Regression: Kestrel registers its own memory pool and the last registration wins, so <c>SocketBlocks</c> was never used.
+    /// </summary>
     [Fact]
-    public async Task Sockets_read_into_them()
+    public async Task Kestrel_connections_use_the_pool()
     {
         TaskCompletionSource<object?> pool = new(TaskCreationOptions.RunContinuationsAsynchronously);
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());

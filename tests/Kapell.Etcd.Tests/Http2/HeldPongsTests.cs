@@ -5,7 +5,9 @@ using static Kapell.Etcd.Tests.Http2.Http2Peer;
 
 namespace Kapell.Etcd.Tests.Http2;
 
-/// <summary>When a ping is answered: a client of grpc-go sends one with nearly every answer that it gets.</summary>
+/// <summary>
+/// Tests when a PING is acknowledged. A grpc-go client sends a PING after nearly every response, so acknowledgements are delayed.
+/// </summary>
 public sealed class HeldPongsTests
 {
     private const byte HeadersType = 1;
@@ -18,18 +20,18 @@ public sealed class HeldPongsTests
     public HeldPongsTests() => _peer = new Http2Peer(answer: [1], time: _time, pongs: new HeldPongs(_time));
 
     [Fact]
-    public async Task One_that_no_data_came_before_is_answered_at_once()
+    public async Task A_ping_without_preceding_data_is_acknowledged_at_once()
     {
         await _peer.SendAsync([.. Preface, .. Frame(4, 0, 0), .. Frame(PingType, 0, 0, Mark)]);
         await PongAsync();
 
-        // The next one too: the client only wants to know whether we are alive.
+        // A second keep-alive PING is acknowledged at once too.
         await _peer.SendAsync(Frame(PingType, 0, 0, Mark));
         await PongAsync();
     }
 
     [Fact]
-    public async Task One_after_data_goes_along_with_another_answer()
+    public async Task A_ping_after_data_is_acknowledged_with_the_next_response()
     {
         await BeginAsync();
         _time.Advance(HeldPongs.LongestWait / 2);
@@ -39,7 +41,7 @@ public sealed class HeldPongsTests
     }
 
     [Fact]
-    public async Task Or_by_itself_when_none_comes()
+    public async Task A_delayed_acknowledgement_is_sent_alone_after_the_longest_wait()
     {
         await BeginAsync();
         _time.Advance(HeldPongs.LongestWait);
@@ -47,7 +49,7 @@ public sealed class HeldPongsTests
     }
 
     [Fact]
-    public async Task Many_are_answered_at_once_and_in_their_order()
+    public async Task Many_pings_are_acknowledged_at_once_and_in_order()
     {
         await BeginAsync();
         List<(FrameHead Head, byte[] Payload)> frames = [];
@@ -62,7 +64,7 @@ public sealed class HeldPongsTests
 
     private static byte[] Ping(byte number) => Frame(PingType, 0, 0, [number, 0, 0, 0, 0, 0, 0, 0]);
 
-    /// <summary>An answer with data, then a ping that has been read and not answered.</summary>
+    /// <summary>Exchanges a response with data, then sends a PING that the server has read but not yet acknowledged.</summary>
     private async Task BeginAsync()
     {
         await _peer.SendAsync([.. Preface, .. Frame(4, 0, 0)]);
@@ -72,7 +74,7 @@ public sealed class HeldPongsTests
         Assert.DoesNotContain(frames, static f => f.Head.Type == FrameType.Ping);
     }
 
-    /// <param name="more">What comes in one piece with the request, before it.</param>
+    /// <param name="more">Frames sent before the request, in the same write.</param>
     private async Task<List<(FrameHead Head, byte[] Payload)>> AskAsync(int stream, byte[] more)
     {
         await _peer.SendAsync([.. more, .. Frame(HeadersType, FrameHead.EndHeaders | FrameHead.EndStream, stream, Get)]);

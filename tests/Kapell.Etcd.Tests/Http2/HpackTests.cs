@@ -20,9 +20,9 @@ public sealed class HpackTests
             Decode(decoder, "828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf"));
     }
 
-    /// <summary>The responses of appendix C.5, whose table is so small that fields are evicted.</summary>
+    /// <summary>The responses of RFC 7541 appendix C.5, whose dynamic table is so small that fields are evicted.</summary>
     [Fact]
-    public void Fields_leave_a_full_table()
+    public void Fields_are_evicted_from_a_full_table()
     {
         HpackDecoder decoder = new(256, 65536);
         Assert.Equal(
@@ -36,18 +36,18 @@ public sealed class HpackTests
 
     [Theory]
     [InlineData("80")] // Index 0.
-    [InlineData("ff80808080808001")] // A number without end.
-    [InlineData("be")] // A field that the table does not have.
+    [InlineData("ff80808080808001")] // An integer that overflows.
+    [InlineData("be")] // An index beyond the dynamic table.
     [InlineData("40")] // A literal without a name.
-    [InlineData("000a6162")] // Shorter than it says.
+    [InlineData("000a6162")] // A string shorter than its length prefix.
     [InlineData("3fffffffff7f")] // A table larger than allowed.
-    [InlineData("823f01")] // A change of size after a field.
-    [InlineData("0081ff01aa")] // Padding of eight ones and more.
-    public void What_breaks_the_rules_is_refused(string hex) =>
+    [InlineData("823f01")] // A table size update after a field.
+    [InlineData("0081ff01aa")] // Huffman padding of eight or more bits.
+    public void A_malformed_header_block_is_refused(string hex) =>
         Assert.Throws<HpackException>(() => Decode(new HpackDecoder(4096, 65536), hex));
 
     [Fact]
-    public void Headers_have_a_bound()
+    public void The_header_list_size_is_limited()
     {
         string big = "0001617f" + "811e" + string.Concat(Enumerable.Repeat("62", 127 + 0xf01));
         HpackDecoder decoder = new(4096, 1024);
@@ -69,7 +69,7 @@ public sealed class HpackTests
         iter: 50_000);
 
     [Fact]
-    public void A_block_that_comes_again_says_the_same_until_the_table_changes()
+    public void A_repeated_block_is_served_from_the_cache_until_the_table_changes()
     {
         HpackBlocks blocks = new(new HpackDecoder(4096, 65536));
         Assert.Equal("key=1", Decode(blocks, "40036b65790131"));
@@ -82,9 +82,9 @@ public sealed class HpackTests
         Assert.Throws<HpackException>(() => Decode(blocks, "be"));
     }
 
-    /// <summary>With and without memory of earlier blocks, whatever comes after whatever.</summary>
+    /// <summary>Any sequence of header blocks decodes the same with and without the block cache.</summary>
     [Fact]
-    public void Remembered_blocks_say_what_decoded_ones_say()
+    public void Cached_blocks_equal_freshly_decoded_ones()
     {
         string[] parts = ["82", "be", "bf", "c2", "be82", "40036b65790131", "40036b65790132", "7e0133", "000161" + "0162", "20", "3fe11f",
             "3f41", "80", "0061"];

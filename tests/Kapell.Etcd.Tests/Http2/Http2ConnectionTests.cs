@@ -22,7 +22,7 @@ public sealed class Http2ConnectionTests
     }
 
     [Fact]
-    public async Task Windows_hold_the_data_back_until_they_open()
+    public async Task Flow_control_holds_data_back_until_the_windows_open()
     {
         Http2Peer peer = new(answer: new byte[200_000]);
         await peer.SendAsync([.. Preface, .. Frame(4, 0, 0), .. Frame(1, 5, 1, Get)]);
@@ -45,7 +45,7 @@ public sealed class Http2ConnectionTests
     [InlineData("frame-too-large", 6)]
     [InlineData("bad-headers", 9)]
     [InlineData("window-too-large", 3)]
-    public async Task What_breaks_the_protocol_ends_the_connection_with_its_code(string what, int code)
+    public async Task A_protocol_violation_closes_the_connection_with_its_error_code(string what, int code)
     {
         Http2Peer peer = new(answer: []);
         byte[] settings = Frame(4, 0, 0);
@@ -67,7 +67,7 @@ public sealed class Http2ConnectionTests
         await peer.Running.WaitAsync(TimeSpan.FromSeconds(10), Cancellation);
     }
 
-    /// <summary>Fields after GET http /, written without a table: name and value.</summary>
+    /// <summary>Each case lists name and value pairs that are appended to <c>GET http /</c> as literal header fields.</summary>
     [Theory]
     [InlineData("connection", "keep-alive")]
     [InlineData("transfer-encoding", "chunked")]
@@ -79,7 +79,7 @@ public sealed class Http2ConnectionTests
     [InlineData("x", "a\r\nb: c")]
     [InlineData("x", "a\0")]
     [InlineData("x", "y", ":authority", "late")]
-    public async Task A_malformed_request_is_reset_and_the_connection_goes_on(params string[] fields)
+    public async Task A_malformed_request_is_reset_and_the_connection_stays_open(params string[] fields)
     {
         Http2Peer peer = new(answer: [1]);
         ArrayBufferWriter<byte> block = new();
@@ -96,7 +96,7 @@ public sealed class Http2ConnectionTests
     }
 
     [Fact]
-    public async Task Opening_and_cancelling_without_end_is_not_served()
+    public async Task A_rapid_reset_flood_closes_the_connection()
     {
         Http2Peer peer = new(answer: null);
         ArrayBufferWriter<byte> flood = new();
@@ -116,7 +116,7 @@ public sealed class Http2ConnectionTests
     }
 
     [Fact]
-    public void Any_frames_end_in_order()
+    public void Random_frames_never_crash_or_hang_the_connection()
     {
         Gen<byte[]> frame = Gen.Select(Gen.Int[0, 11], Gen.Byte, Gen.Int[0, 5], Gen.Byte.Array[0, 24])
             .Select((type, flags, stream, payload) => Frame((byte)type, flags, stream, payload));

@@ -5,7 +5,8 @@ using static Kapell.Etcd.Tests.Http2.Http2Peer;
 
 namespace Kapell.Etcd.Tests.Http2;
 
-/// <summary>A client that is gone without a word is noticed. etcd: --grpc-keepalive-interval, --grpc-keepalive-timeout</summary>
+/// <summary>Keep-alive PINGs detect a client that has vanished without closing its connection.</summary>
+/// <remarks>etcd: --grpc-keepalive-interval, --grpc-keepalive-timeout</remarks>
 public sealed class Http2KeepAliveTests
 {
     private const byte PingType = 6;
@@ -17,7 +18,7 @@ public sealed class Http2KeepAliveTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Who_does_not_answer_is_given_up()
+    public async Task A_client_that_does_not_acknowledge_a_ping_is_disconnected()
     {
         Http2Peer peer = await BeginAsync();
         _time.Advance(Policy.Interval);
@@ -29,7 +30,7 @@ public sealed class Http2KeepAliveTests
     }
 
     [Fact]
-    public async Task Who_answers_stays_and_is_asked_again()
+    public async Task A_client_that_acknowledges_stays_connected_and_is_pinged_again()
     {
         Http2Peer peer = await BeginAsync();
         for (int i = 0; i < 3; i++)
@@ -46,7 +47,7 @@ public sealed class Http2KeepAliveTests
     }
 
     [Fact]
-    public async Task Who_says_something_is_not_asked()
+    public async Task An_active_client_is_not_pinged()
     {
         Http2Peer peer = await BeginAsync();
         _time.Advance(Policy.Interval - TimeSpan.FromSeconds(1));
@@ -59,7 +60,7 @@ public sealed class Http2KeepAliveTests
     }
 
     [Fact]
-    public void Without_a_time_nobody_is_asked()
+    public void A_zero_interval_or_timeout_disables_keep_alive()
     {
         Assert.Null(KeepAlivePolicy.Of(TimeSpan.Zero, TimeSpan.FromSeconds(1)));
         Assert.Null(KeepAlivePolicy.Of(TimeSpan.FromSeconds(1), TimeSpan.Zero));
@@ -74,7 +75,7 @@ public sealed class Http2KeepAliveTests
         return peer;
     }
 
-    // The server has read all of it when it answers the ping behind it.
+    // Sends the bytes followed by a PING: its acknowledgement proves that the server has read them.
     private static async Task<List<(FrameHead Head, byte[] Payload)>> HeardAsync(Http2Peer peer, byte[] bytes, byte number)
     {
         byte[] mark = [0, 0, 0, 0, 0, 0, 0, number];

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Http2;
 
-/// <summary>How the streams of one connection share it. What is sent goes into a pipe, which the test reads when it likes.</summary>
+/// <summary>Tests how the streams of one connection share its output. The output is a pipe that the test drains at its own pace.</summary>
 public sealed class Http2OutputTests
 {
     private const int Large = 5 << 20;
@@ -39,7 +39,7 @@ public sealed class Http2OutputTests
     }
 
     [Fact]
-    public async Task Large_ones_take_turns()
+    public async Task Large_messages_are_interleaved()
     {
         Send(Stream(1), Large);
         Send(Stream(3), Large);
@@ -52,12 +52,12 @@ public sealed class Http2OutputTests
             return sent[1] == Large || sent[3] == Large;
         });
 
-        // The first may have filled both buffers before the second came.
+        // The first stream may have filled both output buffers before the second started.
         Assert.InRange(apart, 1, 3 << 20);
     }
 
     [Fact]
-    public async Task A_stream_has_room_again_while_another_is_not_read()
+    public async Task A_stream_becomes_writable_while_another_is_blocked_by_flow_control()
     {
         Send(Stream(1, window: 100), Large);
         Http2Stream second = Stream(3);
@@ -69,7 +69,7 @@ public sealed class Http2OutputTests
     }
 
     [Fact]
-    public async Task A_long_stream_has_room_while_others_never_rest()
+    public async Task A_long_lived_stream_is_not_starved_by_busy_ones()
     {
         Http2Stream[] busy = [.. Enumerable.Range(0, 4).Select(static i => Stream((2 * i) + 1))];
         Http2Stream watch = Stream(9);
@@ -93,7 +93,7 @@ public sealed class Http2OutputTests
     }
 
     [Fact]
-    public async Task Whose_stream_is_over_waits_no_longer()
+    public async Task Closing_a_stream_releases_its_waiting_writer()
     {
         Http2Stream stream = Stream(1, window: 100);
         Assert.False(Send(stream, Large, ends: false));
@@ -105,7 +105,7 @@ public sealed class Http2OutputTests
     }
 
     [Fact]
-    public async Task A_stream_whose_window_opens_again_goes_on()
+    public async Task A_stream_resumes_when_its_window_reopens()
     {
         Http2Stream stream = Stream(1, window: 100);
         Send(stream, 1000);
@@ -121,7 +121,7 @@ public sealed class Http2OutputTests
     private bool Send(Http2Stream stream, int bytes, bool ends = true) =>
         _output.Send(stream, default, new byte[bytes], default, default, ends);
 
-    // Reads frames until the wanted one; the bytes of data before it.
+    // Reads frames up to the wanted one and returns the number of data bytes before it.
     private async Task<long> ReadAsync(Func<FrameHead, bool> wanted)
     {
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);

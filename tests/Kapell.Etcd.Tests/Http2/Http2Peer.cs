@@ -9,7 +9,8 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Http2;
 
 /// <summary>
-/// The client's side of a connection in memory. The server answers each request with the bytes, or never, or when it is told to.
+/// The client side of an in-memory HTTP/2 connection. The server responds to each request with <c>answer</c> (never, if null), after
+/// <c>when</c> has completed.
 /// </summary>
 internal sealed class Http2Peer
 {
@@ -40,7 +41,7 @@ internal sealed class Http2Peer
 
     public static byte[] Preface { get; } = Encoding.ASCII.GetBytes("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
-    /// <summary>GET http /</summary>
+    /// <summary>The HPACK header block of <c>GET http /</c>.</summary>
     public static byte[] Get { get; } = Convert.FromHexString("828684");
 
     public Task Running { get; }
@@ -66,7 +67,9 @@ internal sealed class Http2Peer
 
     public async Task EndAsync() => await _ours.Output.CompleteAsync();
 
-    /// <summary>All frames up to the wanted one, or up to so many bytes of payload of the wanted ones.</summary>
+    /// <summary>
+    /// Reads all frames up to the first wanted one, or until the wanted frames have carried <paramref name="total"/> payload bytes.
+    /// </summary>
     public async Task<List<(FrameHead Head, byte[] Payload)>> UntilAsync(Func<(FrameHead Head, byte[] Payload), bool> wanted,
         long total = 0)
     {

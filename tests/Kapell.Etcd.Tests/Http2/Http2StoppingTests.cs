@@ -6,7 +6,7 @@ using static Kapell.Etcd.Tests.Http2.Http2Peer;
 
 namespace Kapell.Etcd.Tests.Http2;
 
-/// <summary>A server that stops says so, and answers what it has been asked (RFC 9113 §6.8).</summary>
+/// <summary>Graceful shutdown: the server sends GOAWAY and completes the requests in flight (RFC 9113 §6.8).</summary>
 public sealed class Http2StoppingTests
 {
     private const byte PingType = 6;
@@ -15,7 +15,7 @@ public sealed class Http2StoppingTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task What_is_under_way_and_what_the_client_began_before_it_heard_is_answered()
+    public async Task Requests_sent_before_the_client_saw_GOAWAY_are_answered()
     {
         using CancellationTokenSource stopping = new();
         TaskCompletionSource answer = new();
@@ -26,7 +26,7 @@ public sealed class Http2StoppingTests
         List<(FrameHead Head, byte[] Payload)> first = await peer.UntilAsync(static f => f.Head.Type == FrameType.Ping);
         Assert.Equal(int.MaxValue, LastStream(first));
 
-        // Under way when the GOAWAY came, begun before it was acknowledged, and begun after.
+        // Stream 1 was in flight at GOAWAY, stream 3 starts before the PING is acknowledged, and stream 5 after.
         await peer.SendAsync([.. Frame(1, 5, 3, Get), .. Frame(PingType, FrameHead.Ack, 0, first[^1].Payload)]);
         Assert.Equal(3, LastStream(await peer.UntilAsync(static f => f.Head.Type == FrameType.GoAway)));
         await peer.SendAsync(Frame(1, 5, 5, Get));
@@ -43,7 +43,7 @@ public sealed class Http2StoppingTests
     }
 
     [Fact]
-    public async Task A_connection_on_which_nothing_is_under_way_ends_when_the_client_has_heard_and_closed()
+    public async Task An_idle_connection_ends_after_the_client_acknowledges_and_closes()
     {
         using CancellationTokenSource stopping = new();
         Http2Peer peer = new(answer: [1], stopping: stopping.Token, time: new FakeTimeProvider());
@@ -58,7 +58,7 @@ public sealed class Http2StoppingTests
     }
 
     [Fact]
-    public async Task A_client_that_says_nothing_is_not_waited_for()
+    public async Task A_silent_client_is_not_waited_for()
     {
         using CancellationTokenSource stopping = new();
         FakeTimeProvider time = new();
@@ -78,7 +78,7 @@ public sealed class Http2StoppingTests
     }
 
     [Fact]
-    public async Task Another_ping_is_no_sign_that_the_client_has_heard()
+    public async Task An_unrelated_ping_acknowledgement_does_not_confirm_GOAWAY()
     {
         using CancellationTokenSource stopping = new();
         Http2Peer peer = new(answer: [1], stopping: stopping.Token, time: new FakeTimeProvider());
@@ -95,7 +95,7 @@ public sealed class Http2StoppingTests
     }
 
     [Fact]
-    public async Task What_has_no_end_of_its_own_is_ended()
+    public async Task Long_lived_streams_are_ended_at_shutdown()
     {
         using CancellationTokenSource stopping = new();
         Http2Peer peer = new(answer: null, stopping: stopping.Token, endless: true);

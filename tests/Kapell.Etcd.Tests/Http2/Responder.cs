@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Kapell.Etcd.Tests.Http2;
 
-/// <summary>A connection that keeps what a call answers, for tests of calls without one.</summary>
+/// <summary>A fake connection that records the responses of a call.</summary>
 internal sealed class Responder : IHttp2Responder
 {
     public TimeProvider Time => TimeProvider.System;
@@ -15,7 +15,7 @@ internal sealed class Responder : IHttp2Responder
 
     public int Answers { get; private set; }
 
-    /// <summary>Of the last answer.</summary>
+    /// <summary>The trailers of the last response.</summary>
     public string? Trailers { get; private set; }
 
     public static Http2Stream Stream(params (string Name, string Value)[] headers) =>
@@ -35,6 +35,6 @@ internal sealed class Responder : IHttp2Responder
 
     public void SetDeadline(Http2Stream stream, TimeSpan timeout)
     {
-        // No call here has one.
+        // No call in these tests has a deadline.
     }
 }

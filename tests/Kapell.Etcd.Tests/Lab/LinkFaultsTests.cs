@@ -14,7 +14,7 @@ public sealed class LinkFaultsTests
         Assert.Equal(stopped, new Cut(["a", "b"], OneWay: false).Stops(from, to));
 
     [Fact]
-    public void After_a_one_way_cut_a_machine_hears_the_others_and_is_not_heard()
+    public void After_a_one_way_cut_a_machine_receives_but_cannot_send()
     {
         Cut cut = new(["a"], OneWay: true);
         Assert.True(cut.Stops("a", "c"));
@@ -22,7 +22,7 @@ public sealed class LinkFaultsTests
     }
 
     [Fact]
-    public void Cuts_add_up_until_all_is_healed()
+    public void Cuts_accumulate_until_they_are_cleared()
     {
         LinkFaults links = new();
         links.Add(new Cut(["a"], OneWay: false));

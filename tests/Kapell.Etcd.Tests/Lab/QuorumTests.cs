@@ -6,29 +6,29 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Lab;
 
-/// <summary>Who leads, and how many may still fail.</summary>
+/// <summary>Tests the leader and the remaining failure tolerance that the lab shows for a store.</summary>
 public sealed class QuorumTests
 {
     [Theory]
     [InlineData(3, 3, 1)]
-    [InlineData(4, 4, 1)] // a fourth member lets no more fail than three
+    [InlineData(4, 4, 1)] // four members tolerate no more failures than three
     [InlineData(5, 5, 2)]
     [InlineData(5, 3, 0)]
-    public void As_many_may_fail_as_a_majority_can_do_without(int members, int alive, int mayFail)
+    public void Failure_tolerance_is_the_number_of_live_members_beyond_the_quorum(int members, int alive, int mayFail)
     {
         StoreFacts? store = StoreView.QuorumOf([.. Alive(alive, leader: 1)], members, new LinkFaults());
         Assert.Equal(("a", mayFail), (store?.Leader, store?.MayFail));
     }
 
     [Fact]
-    public void Without_a_majority_nobody_leads()
+    public void Without_a_quorum_there_is_no_leader()
     {
         StoreFacts? store = StoreView.QuorumOf([.. Alive(2, leader: 1)], 5, new LinkFaults());
         Assert.Equal(("", 0), (store?.Leader, store?.MayFail));
     }
 
     [Fact]
-    public void A_leader_that_is_cut_off_and_does_not_know_it_leads_nobody()
+    public void A_stale_leader_in_a_minority_partition_is_not_shown_as_leader()
     {
         LinkFaults links = new();
         links.Add(new Cut(["a", "b"], OneWay: false));

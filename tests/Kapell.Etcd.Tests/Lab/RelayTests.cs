@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Lab;
 
-/// <summary>The relay before member b, which sends back all that comes; a is the caller.</summary>
+/// <summary>Tests the relay in front of member b. Member b is an echo server, and member a is the caller.</summary>
 public sealed class RelayTests : IAsyncDisposable
 {
     private const string Hello = "GET /kapell/raft/stream/Urgent HTTP/1.1\r\nHost: b\r\nX-PeerURLs: http://127.0.0.1:1\r\n\r\n";
@@ -28,7 +28,7 @@ public sealed class RelayTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Carries_all_that_a_member_says_and_hears()
+    public async Task The_relay_forwards_both_directions()
     {
         using TcpClient a = await ConnectAsync();
         Assert.Equal(Hello, await SayAsync(a, Hello));
@@ -51,7 +51,7 @@ public sealed class RelayTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_member_that_is_cut_off_one_way_still_hears()
+    public async Task A_member_that_is_cut_off_one_way_still_receives()
     {
         _links.Add(new Cut(["b"], OneWay: true));
         using TcpClient a = await ConnectAsync();
@@ -59,7 +59,7 @@ public sealed class RelayTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_delay_counts_both_ways()
+    public async Task A_delay_applies_in_both_directions()
     {
         using TcpClient a = await ConnectAsync();
         await SayAsync(a, Hello);

@@ -12,7 +12,7 @@ public sealed class EtcdLogsTests
     private static readonly FakeTimeProvider Time = new(new DateTimeOffset(2026, 1, 31, 12, 0, 0, TimeSpan.Zero));
 
     [Fact]
-    public void A_line_is_an_object_with_the_fields_that_collectors_read()
+    public void A_line_is_a_JSON_object_with_the_fields_that_collectors_read()
     {
         using StringWriter error = new();
         using EtcdLogs logs = new(new LogSettings(), Time, TextWriter.Null, error);
@@ -28,7 +28,7 @@ public sealed class EtcdLogsTests
     }
 
     [Fact]
-    public void Numbers_are_numbers()
+    public void Numeric_fields_are_written_as_JSON_numbers()
     {
         using StringWriter error = new();
         using EtcdLogs logs = new(new LogSettings(), Time, TextWriter.Null, error);
@@ -53,12 +53,13 @@ public sealed class EtcdLogsTests
     [InlineData("glog", "info", "json", "default", "unknown logger")]
     [InlineData("zap", "info", "xml", "default", "unknown log format")]
     [InlineData("zap", "info", "json", "default,stdout", "multi logoutput")]
-    public void What_is_not_known_is_refused(string logger, string level, string format, string outputs, string reason) => Assert.Contains(
+    public void Unknown_log_settings_are_refused(string logger, string level, string format, string outputs, string reason) =>
+        Assert.Contains(
         reason, Assert.Throws<FlagException>(() => LogSettings.Parse(logger, level, format, outputs.Split(','), false, "{}")).Message,
         StringComparison.Ordinal);
 
     [Fact]
-    public void A_full_file_is_put_aside_and_old_ones_go()
+    public void A_full_file_is_rotated_and_old_files_are_deleted()
     {
         string directory = Directory.CreateTempSubdirectory("kapell-log").FullName;
         try

@@ -9,11 +9,11 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Metrics;
 
-/// <summary>The text that Prometheus reads, and that it is made without large pieces.</summary>
+/// <summary>Tests the Prometheus text format, and that it is written without large buffers.</summary>
 public sealed class MetricsTextTests
 {
     [Fact]
-    public void A_line_for_each_value_below_what_it_is()
+    public void Each_sample_has_a_line_below_its_HELP_and_TYPE()
     {
         string text = MetricsText.Of(static t =>
         {
@@ -36,7 +36,7 @@ public sealed class MetricsTextTests
     }
 
     [Fact]
-    public void A_histogram_cumulates_and_says_its_sum()
+    public void A_histogram_has_cumulative_buckets_and_a_sum()
     {
         Histogram times = new(0.0005, 1, 8192);
         times.Observe(0.25);
@@ -63,9 +63,9 @@ public sealed class MetricsTextTests
             MetricsText.Of(t => t.Histograms("s", "A time.", [("", times), ("op=\"p\"", new Histogram(0.0005, 1, 8192))])));
     }
 
-    /// <summary>The first of anything large on the collected heap is one too many: see <see cref="MetricsText"/>.</summary>
+    /// <summary>A scrape must not allocate on the large object heap: see <see cref="MetricsText"/>.</summary>
     [Fact]
-    public void However_long_it_is_no_piece_of_it_is_large()
+    public void A_long_page_is_written_in_small_buffers()
     {
         const int Many = 5000;
         Pieces pieces = new();
@@ -78,7 +78,7 @@ public sealed class MetricsTextTests
     [Theory]
     [InlineData(1)]
     [InlineData(20_000)]
-    public async Task Half_a_page_is_never_sent(int lines)
+    public async Task A_failed_scrape_never_looks_like_a_complete_page(int lines)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().UseSockets().ConfigureKestrel(static kestrel => kestrel.Listen(IPAddress.Loopback, 0));

@@ -5,10 +5,10 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>Rights against a model that looks at every key.</summary>
+/// <summary>Checks range permissions against a model that tests every key.</summary>
 public sealed class AuthTableTests
 {
-    // Keys of one or two letters out of four: few enough to try them all.
+    // Keys of one or two bytes from an alphabet of four: few enough to try them all.
     private static readonly byte[][] AllKeys = [.. Enumerable.Range(1, 4).SelectMany(a => Enumerable.Range(0, 5).Select(b =>
         b == 0 ? new[] { (byte)a } : [(byte)a, (byte)(b - 1)]))];
 
@@ -31,7 +31,7 @@ public sealed class AuthTableTests
         bool every = covered.All(k => held.Any(p => KeyRange.Contains(p.Key, p.End, k)));
         bool permitted = table.JudgeRead(new Caller("u", table.Revision), asked.Key, asked.End) == AuthRefusal.None;
 
-        // Ranges also hold keys that are longer than those tried, so that only one direction holds without exception.
+        // A range also contains keys longer than those tried, so only this direction of the equivalence always holds.
         Assert.True(!permitted || every);
         bool single = held.Any(p => asked.End.Length == 0 ? KeyRange.Contains(p.Key, p.End, asked.Key) : Holds(p, asked));
         Assert.True(permitted || !single);
@@ -39,7 +39,7 @@ public sealed class AuthTableTests
     });
 
     [Fact]
-    public void Touching_ranges_are_one()
+    public void Adjacent_ranges_are_merged()
     {
         AuthTable table = Table();
         table.GrantPermission("r", new AuthPermission(AccessKind.ReadWrite, "a"u8.ToArray(), "b"u8.ToArray()));

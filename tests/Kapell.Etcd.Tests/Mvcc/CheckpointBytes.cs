@@ -3,11 +3,11 @@ using Kapell.Mvcc;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>A store's checkpoint in memory.</summary>
+/// <summary>Serializes a store's checkpoint into a byte array.</summary>
 internal static class CheckpointBytes
 {
-    /// <param name="store">Whose.</param>
-    /// <param name="piece">Bytes that are asked for at a time.</param>
+    /// <param name="store">The store to serialize.</param>
+    /// <param name="piece">Bytes requested per write step.</param>
     public static byte[] Of(MvccStore store, int piece = 1 << 16)
     {
         ArrayBufferWriter<byte> bytes = new();

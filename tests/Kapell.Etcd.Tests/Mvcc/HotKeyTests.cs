@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>One key with thousands of revisions, of which compactions forget some of the oldest again and again.</summary>
+/// <summary>Tests one key with thousands of revisions, whose oldest revisions are compacted repeatedly.</summary>
 public sealed class HotKeyTests
 {
     private static ReadOnlySpan<byte> Key => "hot"u8;
@@ -14,14 +14,14 @@ public sealed class HotKeyTests
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void Every_revision_that_is_left_can_be_read(ulong seed)
+    public void Every_uncompacted_revision_can_be_read(ulong seed)
     {
         Prng prng = new(seed);
         using MvccStore store = new();
         Put(store);
         for (int i = 0; i < 8000; i++)
         {
-            // Long times in which more revisions come than go, and the other way round.
+            // Alternate between long phases in which the history grows and in which it shrinks.
             bool grows = prng.NextInt(0, 10) < (i / 1000 % 2 == 0 ? 8 : 2);
             if (grows || store.CompactRevision == store.Revision)
             {
@@ -34,7 +34,7 @@ public sealed class HotKeyTests
                 Assert.Equal(RevisionStatus.Ok, store.Compact(last));
             }
 
-            // A compaction is in the middle of it most of the time.
+            // Do little maintenance, so that a compaction is in progress most of the time.
             store.Maintain(prng.NextInt(1, 4));
             Check(store, store.Revision);
             Check(store, Math.Max(1, store.CompactRevision));
@@ -61,7 +61,7 @@ public sealed class HotKeyTests
         return store.Revision;
     }
 
-    // Each change is of this key: at a revision stands what was put with it.
+    // Every revision is a put of this key, and its value is the revision number.
     private static void Check(MvccStore store, long revision)
     {
         if (revision > 1)

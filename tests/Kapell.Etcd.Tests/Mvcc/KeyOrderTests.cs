@@ -4,17 +4,17 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>The order of very many keys, and of keys that are hard to tell apart, against a sorted set.</summary>
+/// <summary>Checks the index's key order against a sorted set, with very many keys and with keys that differ only slightly.</summary>
 public sealed class KeyOrderTests
 {
-    /// <summary>Several hundred leaves, so that branches are parted too.</summary>
+    /// <summary>Enough keys for several hundred leaves, so that branch nodes split too.</summary>
     private const int Keys = 70_000;
 
     public static TheoryData<string> Kinds => ["scattered", "rising", "falling", "nested", "zeros", "rooms"];
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public void Keys_stand_in_the_order_of_their_bytes_whatever_comes_and_goes(string kind)
+    public void Keys_stay_in_byte_order_through_inserts_and_deletes(string kind)
     {
         Prng prng = new(19);
         using MvccStore store = new();
@@ -27,7 +27,7 @@ public sealed class KeyOrderTests
 
         Compare(model, store, prng);
 
-        // Whole stretches and single keys go, so that leaves and branches become empty and begin with other keys.
+        // Delete whole ranges and single keys, so that leaves and branches become empty or get a new first key.
         byte[][] all = [.. model];
         foreach ((int from, int to) in new[] { (0, all.Length / 8), (all.Length / 2, all.Length * 5 / 8) })
         {
@@ -62,7 +62,7 @@ public sealed class KeyOrderTests
         Compare(model, loaded, prng);
     }
 
-    /// <summary>A checkpoint is read in the order of keys, and yet every key has its revisions in the order of time.</summary>
+    /// <summary>A checkpoint is loaded in key order, yet each key must get its revisions in chronological order.</summary>
     [Theory]
     [MemberData(nameof(Kinds))]
     public void A_key_that_was_written_many_times_is_read_back_at_every_revision(string kind)
@@ -105,10 +105,10 @@ public sealed class KeyOrderTests
         "rising" => Enumerable.Range(0, Keys).Select(i => Text($"rising/{i}x{i:D9}")),
         "falling" => Enumerable.Range(0, Keys).Select(i => Text($"falling/{Keys - i:D9}")),
 
-        // Each begins with all that are shorter; and a thousand letters that all have in common.
+        // Each key is a prefix of all longer ones, and all share the first thousand bytes.
         "nested" => Enumerable.Range(1, 800).Select(i => Text(new string('n', 1000 + (i * 7919 % 800)))),
 
-        // Between "a" and "a\0" stands nothing.
+        // No key sorts between "a" and "a\0".
         "zeros" => Enumerable.Range(0, 4000)
             .Select(_ => Enumerable.Range(0, prng.NextInt(1, 24)).Select(_ => (byte)prng.NextInt(0, 2)).ToArray()),
         _ => Enumerable.Range(0, Keys)
@@ -130,7 +130,7 @@ public sealed class KeyOrderTests
 
         for (int i = 0; i < 2000; i++)
         {
-            // A key that is there, one just before it or after it, or one that is only a piece of it.
+            // Seek to an existing key, its successor, a prefix of it, or a neighbor.
             byte[] near = sorted[prng.NextInt(0, sorted.Length)];
             byte[] from = prng.NextInt(0, 4) switch
             {
@@ -149,9 +149,9 @@ public sealed class KeyOrderTests
         }
     }
 
-    /// <summary>Found by the fuzzer: of no bytes, but marked as a deletion.</summary>
+    /// <summary>Found by the fuzzer: a record of length zero that is marked as a tombstone.</summary>
     [Fact]
-    public void A_checkpoint_with_a_record_of_nothing_is_refused()
+    public void A_checkpoint_with_an_empty_record_is_refused()
     {
         using MvccStore store = new();
         byte[] bytes = CheckpointBytes.Of(store);

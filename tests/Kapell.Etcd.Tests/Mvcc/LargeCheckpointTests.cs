@@ -4,14 +4,14 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>A checkpoint of so many bytes that another thread prepares the pages.</summary>
+/// <summary>Tests a checkpoint so large that the loader prepares memory pages on a background thread.</summary>
 public sealed class LargeCheckpointTests
 {
     private const int Keys = 24_000;
     private const int ValueBytes = 4_000;
 
     [Fact]
-    public void Read_with_another_thread_beside_it_is_the_same_store()
+    public void Loading_with_a_background_thread_yields_the_same_store()
     {
         using MvccStore store = Fill();
         byte[] bytes = CheckpointBytes.Of(store);
@@ -23,7 +23,7 @@ public sealed class LargeCheckpointTests
             return Task.Run(work);
         });
 
-        // What was prepared and not needed is not held.
+        // Pages that were prepared but not needed are freed.
         Assert.Equal(alone.AllocatedBytes, beside.AllocatedBytes);
         Assert.NotEqual(0, pieces);
         byte[] key = new byte[4];
@@ -36,7 +36,7 @@ public sealed class LargeCheckpointTests
     }
 
     [Fact]
-    public void One_that_is_cut_short_is_refused_while_pages_are_being_prepared()
+    public void A_truncated_checkpoint_is_refused_while_pages_are_being_prepared()
     {
         using MvccStore store = Fill();
         byte[] bytes = CheckpointBytes.Of(store);

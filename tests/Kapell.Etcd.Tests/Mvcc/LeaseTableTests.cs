@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Tests.Mvcc;
 public sealed class LeaseTableTests
 {
     [Fact]
-    public void Only_who_leads_lets_leases_expire()
+    public void Leases_expire_only_on_the_leader()
     {
         LeaseTable leases = new();
         leases.Grant(1, 5, now: 0);
@@ -19,7 +19,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void Who_begins_to_lead_gives_every_lease_its_whole_time()
+    public void A_new_leader_resets_every_lease_to_its_full_TTL()
     {
         LeaseTable leases = new();
         leases.Promote(0);
@@ -37,7 +37,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void What_was_told_of_the_time_left_is_what_the_next_leader_gives()
+    public void A_new_leader_uses_the_checkpointed_remaining_TTL()
     {
         const long minute = 60_000;
         LeaseTable leases = new();
@@ -56,7 +56,7 @@ public sealed class LeaseTableTests
         Assert.True(leases.TryGetTimes(1, 11 * minute, out long granted, out long remaining));
         Assert.Equal((3600, 3000), (granted, remaining));
 
-        // A renewal gives the whole time, and the others are told that too.
+        // A renewal restores the full TTL, so the lease checkpoint must be cleared on the other members too.
         Assert.Equal(3600, leases.Renew(1, 12 * minute));
         Assert.True(leases.IsRemembered(1));
         leases.Remember(1, 0);
@@ -71,7 +71,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void Renewed_it_lives_on_from_then()
+    public void A_renewal_restarts_the_TTL()
     {
         LeaseTable leases = new();
         leases.Promote(0);
@@ -85,7 +85,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void Asked_to_be_revoked_and_not_yet_gone_it_comes_again_after_a_while()
+    public void An_expired_lease_that_was_not_revoked_is_reported_again_after_a_while()
     {
         LeaseTable leases = new();
         leases.Promote(0);
@@ -96,7 +96,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void They_come_earliest_first_and_no_more_than_asked_for()
+    public void Expired_leases_are_reported_earliest_first_up_to_the_limit()
     {
         LeaseTable leases = new();
         leases.Promote(0);
@@ -109,7 +109,7 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
-    public void What_is_left_is_told_in_whole_seconds()
+    public void The_remaining_TTL_is_reported_in_whole_seconds()
     {
         LeaseTable leases = new();
         Assert.False(leases.TryGetTimes(1, 0, out long granted, out long left));

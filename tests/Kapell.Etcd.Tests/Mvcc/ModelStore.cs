@@ -2,7 +2,7 @@ namespace Kapell.Etcd.Tests.Mvcc;
 
 internal sealed record ModelPair(string Key, string Value, long Create, long Mod, long Version, long Lease);
 
-/// <summary>The store as one would explain it: a whole dictionary for each revision. Slow and obvious.</summary>
+/// <summary>A slow but obviously correct reference model of the MVCC store: one complete dictionary per revision.</summary>
 internal sealed class ModelStore
 {
     private readonly Dictionary<long, SortedDictionary<string, ModelPair>> _revisions = new() { [1] = New() };

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>Keys by number, in the order of the numbers, for tests of stores of many.</summary>
+/// <summary>Helpers for tests with many keys; a key is a big-endian number, so keys sort numerically.</summary>
 internal static class NumberedKeys
 {
     public static byte[] Key(int number)
@@ -21,7 +21,9 @@ internal static class NumberedKeys
         store.EndWrite();
     }
 
-    /// <summary>Compacts to now, and does all that follows from it; true when pages that were mostly alive were emptied.</summary>
+    /// <summary>
+    /// Compacts at the current revision and runs maintenance to completion. Returns true if mostly live pages were evacuated.
+    /// </summary>
     public static bool CompactWhole(this MvccStore store)
     {
         Assert.Equal(RevisionStatus.Ok, store.Compact(store.Revision));

@@ -5,17 +5,17 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>Many keys that are written again and again in no order: each page has some records that are dead, and none has many.</summary>
+/// <summary>Tests many keys that are overwritten in random order, so that every page has some dead records and no page has many.</summary>
 public sealed class OverwrittenStoreTests
 {
     private const int Keys = 200_000;
     private const int Rounds = 4;
     private const int WritesARound = Keys / 4;
-    private const long DeadBytesMax = 64 << 20; // RecordPages
-    private const long Slack = 24 << 20; // Pages begun, the index's.
+    private const long DeadBytesMax = 64 << 20; // Same limit as in RecordPages.
+    private const long Slack = 24 << 20; // For partly filled pages and the index.
 
     [Fact]
-    public void Memory_comes_back_from_pages_that_are_mostly_alive_too()
+    public void Memory_is_reclaimed_from_mostly_live_pages_too()
     {
         Prng prng = new(1);
         byte[] value = new byte[1000];
@@ -36,7 +36,7 @@ public sealed class OverwrittenStoreTests
                 Put(store, key, value, newest[key]);
             }
 
-            // The first round's dead are not worth the work yet.
+            // The first round leaves too few dead records to be worth evacuating pages.
             Assert.Equal(round > 1, store.CompactWhole());
             Assert.InRange(store.AllocatedBytes, 1, filled + DeadBytesMax + Slack);
         }

@@ -5,13 +5,13 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>The index with many keys: every range, limit and order as sorting a list would give it.</summary>
+/// <summary>Checks ranges, limits and sort orders over many keys against a sorted list.</summary>
 public sealed class RangeModelTests
 {
     private static readonly Gen<string> AnyKey = Gen.String[Gen.Char['a', 'd'], 1, 5];
 
     [Fact]
-    public void Ranges_are_what_a_sorted_list_says() => Gen.Select(
+    public void Ranges_match_a_sorted_list() => Gen.Select(
         AnyKey.Array[0, 600], AnyKey.Array[0, 200], Gen.Select(AnyKey, AnyKey).Array[20], Gen.Int[0, 50]).Sample(
         (added, removed, ranges, limit) =>
         {
@@ -54,7 +54,7 @@ public sealed class RangeModelTests
         iter: 60);
 
     [Fact]
-    public void A_range_read_bit_by_bit_is_that_of_its_beginning() => Gen.Select(
+    public void An_incremental_range_read_sees_the_revision_at_which_it_started() => Gen.Select(
         AnyKey.Array[1, 300], AnyKey.Array[0, 100], Gen.Int[1, 40], Gen.Int[0, 30], Gen.Bool, Gen.Bool).Sample(
         (before, meanwhile, keysMax, limit, counts, descends) =>
         {

@@ -5,14 +5,14 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Mvcc;
 
 /// <summary>
-/// More keys than are kept in one piece while they are found; <see cref="StoreModelTests"/> looks at what is given of few.
+/// Tests an export with more keys than fit into one internal chunk; <see cref="StoreModelTests"/> checks the content of small exports.
 /// </summary>
 public sealed class RevisionSourceTests
 {
     private const int Keys = 140_000;
 
     [Fact]
-    public void What_is_older_than_the_log_comes_in_the_order_of_revisions_however_many_keys_there_are()
+    public void Records_older_than_the_change_log_are_exported_in_revision_order()
     {
         using MvccStore store = Fill();
         RevisionSource source = store.BeginRevisions();
@@ -25,7 +25,7 @@ public sealed class RevisionSourceTests
         source.Dispose();
         source.End();
 
-        // Of the two changes of each second key the first is gone.
+        // Every second key was written twice, and its first revision is compacted.
         Assert.Equal(Keys, revisions.Count);
         Assert.Equal(revisions.Order(), revisions);
         Assert.Equal(Keys, revisions.Distinct().Count());
@@ -33,7 +33,7 @@ public sealed class RevisionSourceTests
     }
 
     [Fact]
-    public void Nothing_is_read_when_the_memory_is_freed()
+    public void Reading_a_disposed_source_throws()
     {
         using MvccStore store = new();
         store.PutNumber(1, [1]);

@@ -5,23 +5,23 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Mvcc;
 
 /// <summary>
-/// Memory that is touched for the first time is cleared by the kernel, a huge page in milliseconds: the thread that answers must not be the
-/// one that waits for it.
+/// The kernel zeroes memory on first touch, which takes milliseconds for a huge page. The thread that serves requests must not wait for
+/// that, so pages are prepared in the background.
 /// </summary>
 public sealed class SparePagesTests
 {
     private const int Keys = 200_000;
     private const int WritesARound = 1_000;
-    private const int RoundsUntilSteady = 100; // Dead records are let be until there are 64 MiB of them.
+    private const int RoundsUntilSteady = 100; // Dead records are not reclaimed until they reach 64 MiB.
     private const int Rounds = 30;
 
     [Fact]
-    public void A_store_that_grows_has_its_pages_made_ready_and_one_that_is_overwritten_uses_its_own_again()
+    public void A_growing_store_prepares_new_pages_and_an_overwritten_store_reuses_pages()
     {
         int pieces = 0;
         using MvccStore store = new(work =>
         {
-            // At once, so that their number is always the same.
+            // Run synchronously, so that the count is deterministic.
             pieces++;
             work();
             return Task.CompletedTask;
@@ -45,13 +45,13 @@ public sealed class SparePagesTests
             Overwrite(store, prng, value);
         }
 
-        // 15 pages of new records, and several times as many of records that moved.
+        // Pages are reused although the rounds wrote 15 pages of new records and several times as many of moved records.
         Assert.InRange(pieces - before, 0, 3);
         Assert.InRange(store.AllocatedBytes, 1, held + (8 << 20));
     }
 
     [Fact]
-    public void An_emptied_store_holds_none_of_them()
+    public void An_emptied_store_holds_no_spare_pages()
     {
         using MvccStore store = new(Task.Run);
         byte[] value = new byte[1000];

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Mvcc;
 
-/// <summary>Any history leaves in the store what it leaves in the model, at every revision that can still be read.</summary>
+/// <summary>After any sequence of operations the store equals the model at every uncompacted revision.</summary>
 public sealed class StoreModelTests
 {
     private const int Keys = 12;
@@ -30,7 +30,9 @@ public sealed class StoreModelTests
         Delete,
         Both,
 
-        /// <summary>A transaction whose deletion has no end ("\0") may put a key that it deletes; so may it after, or before.</summary>
+        /// <summary>
+        /// A transaction with an open-ended delete (range end "\0") may also put a key of that range, after or before the delete.
+        /// </summary>
         DeleteAndPutAgain,
         PutAndDelete,
         Grant,
@@ -42,11 +44,11 @@ public sealed class StoreModelTests
     }
 
     [Fact]
-    public void Every_history_reads_as_the_model_says() => AnyStep.Array[1, 60].Sample(Run, iter: 500);
+    public void Every_history_matches_the_model() => AnyStep.Array[1, 60].Sample(Run, iter: 500);
 
-    /// <summary>A compaction frees everything that cannot be read: after all is deleted and compacted, nothing is held.</summary>
+    /// <summary>Compaction frees all unreadable records: after every key is deleted and compacted, no memory remains in use.</summary>
     [Fact]
-    public void Nothing_is_left_of_what_was_deleted_and_compacted() => AnyStep.Array[1, 60].Sample(
+    public void Deleted_and_compacted_keys_leave_nothing_behind() => AnyStep.Array[1, 60].Sample(
         steps =>
         {
             using Pair pair = new();
@@ -88,7 +90,7 @@ public sealed class StoreModelTests
         public override string ToString() => $"{Kind} {A} {B} {Lease}";
     }
 
-    /// <summary>The store and its model, taking the same steps.</summary>
+    /// <summary>Applies the same steps to the store and to its model.</summary>
     private sealed class Pair : IDisposable
     {
         private readonly ModelStore _model = new();
@@ -147,7 +149,7 @@ public sealed class StoreModelTests
             }
         }
 
-        /// <summary>What a watcher that begins at the compaction reads, is what happened since.</summary>
+        /// <summary>Checks that a watch from the compaction revision sees all changes made since.</summary>
         private void CompareChanges()
         {
             long from = Math.Max(_model.CompactRevision, 1);
@@ -158,7 +160,7 @@ public sealed class StoreModelTests
                 seen.Add((revision, Encoding.ASCII.GetString(Store.Read(address).Key), address.IsTombstone));
             }
 
-            // At the compacted revision itself, only what is still the state there must be left.
+            // At the compaction revision itself, only records that are still live need to remain.
             Assert.Equal(_model.Changes.Where(c => c.Revision > from), seen.Where(c => c.Revision > from));
         }
 
@@ -236,7 +238,7 @@ public sealed class StoreModelTests
 
         private static byte[] Bytes(string text) => Encoding.ASCII.GetBytes(text);
 
-        /// <summary>Through a checkpoint.</summary>
+        /// <summary>Round-trips the store through a checkpoint.</summary>
         private static MvccStore Reload(MvccStore store)
         {
             using MemoryStream stream = new(CheckpointBytes.Of(store, piece: 50));
@@ -253,7 +255,7 @@ public sealed class StoreModelTests
             return value;
         }
 
-        /// <summary>Through the order of revisions, as a database has it.</summary>
+        /// <summary>Round-trips the store through an export in revision order, the order of etcd's database.</summary>
         private static MvccStore Export(MvccStore store)
         {
             using RevisionSource source = store.BeginRevisions();

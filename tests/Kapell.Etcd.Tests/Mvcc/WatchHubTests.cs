@@ -7,12 +7,12 @@ namespace Kapell.Etcd.Tests.Mvcc;
 
 public sealed class WatchHubTests
 {
-    /// <summary>Ends: none, unbounded, or a key.</summary>
+    /// <summary>A watch range: its end is empty (a single key), "\0" (unbounded) or a key.</summary>
     private static readonly Gen<(string Key, string End)> AnyRange = Gen.Select(
         Gen.String[Gen.Char['a', 'c'], 1, 2], Gen.OneOf(Gen.Const(""), Gen.Const("\0"), Gen.String[Gen.Char['a', 'c'], 1, 2]));
 
     [Fact]
-    public void Whoever_watches_a_key_is_offered_its_changes_once_and_nobody_else() => Gen.Select(
+    public void A_change_is_offered_exactly_once_to_each_watcher_of_its_key() => Gen.Select(
         AnyRange.Array[0, 20], Gen.Int[0, 19].Array[0, 10], Gen.String[Gen.Char['a', 'c'], 1, 2].Array[1, 20]).Sample(
         (ranges, leaving, written) =>
         {
@@ -43,7 +43,7 @@ public sealed class WatchHubTests
         iter: 200);
 
     [Fact]
-    public void What_watchers_were_told_of_is_there_until_its_compaction_frees_something()
+    public void Changes_stay_readable_until_maintenance_frees_them_after_a_compaction()
     {
         using MvccStore store = new();
         for (int i = 0; i < 3; i++)
@@ -60,7 +60,7 @@ public sealed class WatchHubTests
         Assert.Equal((2L, (byte)0), (revision, store.Read(address).Value[0]));
         while (store.Maintain(64))
         {
-            // The next step.
+            // Run maintenance to completion.
         }
 
         Assert.False(store.IsCompacting);

@@ -23,7 +23,7 @@ public sealed class ForwardedRenewalsTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task What_comes_while_one_request_is_under_way_goes_with_the_next()
+    public async Task Renewals_that_arrive_during_a_request_are_batched_into_the_next()
     {
         Task<(EtcdError? Error, long Ttl)> first = RenewAsync(1);
         Request one = await NextAsync();
@@ -42,7 +42,7 @@ public sealed class ForwardedRenewalsTests
     }
 
     [Fact]
-    public async Task More_than_one_request_may_be_for_are_asked_for_in_several()
+    public async Task A_batch_above_the_limit_is_split_into_several_requests()
     {
         Task<(EtcdError? Error, long Ttl)>[] first = [RenewAsync(0)];
         Request one = await NextAsync();
@@ -61,7 +61,7 @@ public sealed class ForwardedRenewalsTests
     }
 
     [Fact]
-    public async Task A_refusal_and_a_failure_reach_who_asked_and_nobody_later()
+    public async Task An_error_fails_only_the_renewals_of_its_own_request()
     {
         Task<(EtcdError? Error, long Ttl)> refused = RenewAsync(1);
         (await NextAsync()).Refuse(EtcdError.NotLeader);
@@ -77,7 +77,7 @@ public sealed class ForwardedRenewalsTests
     }
 
     [Fact]
-    public async Task Who_leaves_holds_up_nobody()
+    public async Task A_canceled_renewal_does_not_block_others()
     {
         using CancellationTokenSource leaves = new();
         Task<(EtcdError? Error, LeaseKeepAliveResponse? Reply)> left = _renewals.RenewAsync(1, leaves.Token);
@@ -98,7 +98,7 @@ public sealed class ForwardedRenewalsTests
 
     private ValueTask<Request> NextAsync() => _requests.Reader.ReadAsync(Cancellation);
 
-    /// <summary>What the leader is asked; it answers when the test says so.</summary>
+    /// <summary>A renewal request to the fake leader; the test decides when and how it is answered.</summary>
     private sealed class Request(long[] ids)
     {
         private readonly TaskCompletionSource<(EtcdError?,
@@ -108,7 +108,7 @@ public sealed class ForwardedRenewalsTests
 
         public Task<(EtcdError? Error, LeaseKeepAliveResponse[] Replies)> Answered => _answer.Task;
 
-        /// <summary>Each lease has its number and so many seconds more.</summary>
+        /// <summary>Answers each lease with a TTL of its ID plus <paramref name="more"/> seconds.</summary>
         public void Answer(long more) =>
             _answer.SetResult((null, Array.ConvertAll(ids, id => new LeaseKeepAliveResponse { ID = id, TTL = id + more })));
 

@@ -18,9 +18,9 @@ public sealed class PeerFrameTests
             [new Entry(new LogIndex(8), new Term(3), EntryKind.Normal, new byte[300])]),
     ];
 
-    /// <summary>However the bytes are cut on their way.</summary>
+    /// <summary>Frames decode regardless of how the byte stream is split.</summary>
     [Fact]
-    public void Messages_come_out_as_they_went_in() => Gen.Int[1, 40].Sample(size =>
+    public void Messages_round_trip() => Gen.Int[1, 40].Sample(size =>
     {
         ArrayBufferWriter<byte> wire = new();
         foreach (Message message in Messages)
@@ -47,7 +47,7 @@ public sealed class PeerFrameTests
     });
 
     [Fact]
-    public void Requests_to_renew_leases_and_their_answers_go_between_Rafts_messages()
+    public void Lease_renewal_frames_interleave_with_Raft_messages()
     {
         LeasesRenewal request = new() { Number = 9, Ids = { 1, 0x7000_0000_0000_0001, -1 } };
         LeasesRenewed answer = new() { Number = 9, Ttls = { 60, 0, 5 } };
@@ -67,7 +67,7 @@ public sealed class PeerFrameTests
     }
 
     [Fact]
-    public void A_request_for_more_leases_than_one_may_be_for_is_refused_before_it_is_read()
+    public void An_oversized_renewal_request_is_refused_before_it_is_parsed()
     {
         ArrayBufferWriter<byte> wire = new();
         PeerFrame.Write(wire, new LeasesRenewal { Ids = { Enumerable.Repeat(-1L, ForwardedRenewals.Most * 2) } });
@@ -76,7 +76,7 @@ public sealed class PeerFrameTests
     }
 
     [Fact]
-    public void A_damaged_frame_is_no_message()
+    public void A_damaged_frame_is_refused()
     {
         ArrayBufferWriter<byte> wire = new();
         PeerFrame.Write(wire, Messages[1]);

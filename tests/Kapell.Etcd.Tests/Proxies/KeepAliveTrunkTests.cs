@@ -8,8 +8,8 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Proxies;
 
 /// <summary>
-/// Many clients' keep-alives on one stream: each hears what it would hear alone, and the
-/// member is asked no more than once for all who wait.
+/// Tests the multiplexing of many clients' lease keep-alives onto one stream. Each client gets the responses of a direct connection, and
+/// queued requests for one lease are sent to the member only once.
 /// </summary>
 public sealed class KeepAliveTrunkTests
 {
@@ -21,7 +21,7 @@ public sealed class KeepAliveTrunkTests
     public KeepAliveTrunkTests() => _trunk = new KeepAliveTrunk(request => _waiting.Enqueue((LeaseKeepAliveRequest)request));
 
     [Fact]
-    public async Task Those_of_one_lease_that_wait_are_asked_once()
+    public async Task Queued_keep_alives_of_one_lease_are_coalesced()
     {
         Client[] clients = [new(), new(), new()];
         foreach (Client client in clients)
@@ -38,9 +38,9 @@ public sealed class KeepAliveTrunkTests
         }
     }
 
-    /// <summary>A lease may have been renewed for the first, and have ended, before the second asks.</summary>
+    /// <summary>The lease may be renewed for the first client and then expire before the second client asks.</summary>
     [Fact]
-    public async Task Nobody_joins_what_is_sent()
+    public async Task A_keep_alive_is_not_coalesced_with_one_already_sent()
     {
         Client first = new();
         Client second = new();
@@ -57,7 +57,7 @@ public sealed class KeepAliveTrunkTests
     }
 
     [Fact]
-    public async Task Who_has_asked_all_ends_with_the_last_answer()
+    public async Task A_half_closed_client_ends_after_its_last_response()
     {
         Client client = new();
         Ask(client, 1);
@@ -76,7 +76,7 @@ public sealed class KeepAliveTrunkTests
     }
 
     [Fact]
-    public void Who_asks_without_end_is_not_heard_on()
+    public void A_client_with_too_many_pending_requests_gets_backpressure()
     {
         Client client = new();
         for (int i = 0; i < 1024; i++)
@@ -92,7 +92,7 @@ public sealed class KeepAliveTrunkTests
     }
 
     [Fact]
-    public void An_answer_to_nothing_is_an_error()
+    public void An_unsolicited_response_is_an_error()
     {
         byte[] answer = new LeaseKeepAliveResponse { ID = 7 }.ToByteArray();
         Assert.Throws<InvalidDataException>(() => _trunk.Received(answer));
@@ -110,7 +110,7 @@ public sealed class KeepAliveTrunkTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public async Task Each_hears_what_it_would_hear_alone(ulong seed)
+    public async Task Each_client_gets_the_responses_of_a_direct_connection(ulong seed)
     {
         Prng prng = new(seed);
         for (int round = 0; round < 50; round++)
@@ -178,14 +178,14 @@ public sealed class KeepAliveTrunkTests
         _sent.Enqueue(request);
     }
 
-    /// <summary>The member takes and answers the next; its answer says when that was.</summary>
+    /// <summary>Lets the fake member answer the next request. The response's TTL is the logical time of the renewal.</summary>
     private void Answer() => _trunk.Received(new LeaseKeepAliveResponse { ID = _sent.Dequeue().ID, TTL = ++_time }.ToByteArray());
 
     private sealed class Client : IServerStreamWriter<byte[]>
     {
         public KeepAliveBranch Branch { get; } = new();
 
-        /// <summary>With the time at which it was.</summary>
+        /// <summary>The client's requests, each with the logical time at which it was made.</summary>
         public List<(long Lease, long Time)> Asked { get; } = [];
 
         public List<LeaseKeepAliveResponse> Heard { get; } = [];
@@ -207,7 +207,9 @@ public sealed class KeepAliveTrunkTests
             return Heard;
         }
 
-        /// <summary>One answer for each request of a lease, in order, each carried out after it was asked for.</summary>
+        /// <summary>
+        /// Checks that each request for a lease got one response, in order, from a renewal that happened after the request.
+        /// </summary>
         public void Check(IReadOnlyList<LeaseKeepAliveResponse> heard, bool whole)
         {
             foreach (IGrouping<long, (long Lease, long Time)> lease in Asked.GroupBy(static a => a.Lease))

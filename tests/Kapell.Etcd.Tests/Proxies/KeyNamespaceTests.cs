@@ -14,7 +14,7 @@ public sealed class KeyNamespaceTests
     [Theory]
     [InlineData("k", "", "a/k", "")]
     [InlineData("k", "l", "a/k", "a/l")]
-    [InlineData("k", "\0", "a/k", "a0")] // To the end is to the end of what begins with the prefix.
+    [InlineData("k", "\0", "a/k", "a0")] // An open-ended range stops at the end of the prefix.
     [InlineData("\0", "\0", "a/\0", "a0")]
     public void A_range_stays_within_the_prefix(string key, string end, string sentKey, string sentEnd)
     {
@@ -24,7 +24,7 @@ public sealed class KeyNamespaceTests
     }
 
     [Fact]
-    public void A_prefix_of_the_highest_bytes_goes_to_the_end_of_all()
+    public void The_range_end_of_a_non_ASCII_prefix_increments_its_last_byte()
     {
         MessageView view = new KeyNamespace("\u00ff").Views()["/etcdserverpb.KV/Range"]; // In UTF-8 c3 bf
         RangeRequest request = RangeRequest.Parser.ParseFrom(
@@ -33,7 +33,7 @@ public sealed class KeyNamespaceTests
     }
 
     [Fact]
-    public void A_transaction_within_a_transaction_is_entered_and_left()
+    public void Keys_in_nested_transactions_are_prefixed_and_unprefixed()
     {
         TxnRequest inner = new();
         inner.Compare.Add(new Compare { Key = Key("c") });

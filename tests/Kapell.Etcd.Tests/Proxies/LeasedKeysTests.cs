@@ -16,7 +16,7 @@ public sealed class LeasedKeysTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public void Nothing_is_held_without_a_lease()
+    public void No_key_is_cached_without_a_lease()
     {
         Assert.Null(_keys.Begin(Key));
         Renew();
@@ -26,9 +26,9 @@ public sealed class LeasedKeysTests
         Assert.Null(_keys.Begin(Key));
     }
 
-    /// <summary>Though nobody has said that it is over.</summary>
+    /// <summary>The cache expires by the local clock, without waiting for a notice that the lease has ended.</summary>
     [Fact]
-    public void Nothing_is_answered_when_the_lease_may_be_over()
+    public void The_cache_does_not_answer_when_the_lease_may_have_expired()
     {
         Renew();
         Hold("v");
@@ -42,7 +42,7 @@ public sealed class LeasedKeysTests
     }
 
     [Fact]
-    public async Task A_key_that_is_being_changed_is_waited_for()
+    public async Task A_read_waits_for_a_write_in_progress()
     {
         Renew();
         Hold("v");
@@ -59,7 +59,7 @@ public sealed class LeasedKeysTests
     }
 
     [Fact]
-    public async Task What_is_asked_back_while_it_is_asked_for_or_changed_is_not_held()
+    public async Task A_key_revoked_during_acquisition_or_a_write_is_not_cached()
     {
         Renew();
         LeasedKey begun = _keys.Begin(Key)!;
@@ -75,7 +75,7 @@ public sealed class LeasedKeysTests
     }
 
     [Fact]
-    public void What_was_asked_back_is_left_alone_for_a_while()
+    public void A_revoked_key_is_not_acquired_again_until_the_backoff_ends()
     {
         Renew();
         Hold("v");
@@ -88,7 +88,7 @@ public sealed class LeasedKeysTests
     }
 
     [Fact]
-    public async Task What_failed_is_not_held()
+    public async Task A_failed_write_evicts_the_key()
     {
         Renew();
         Hold("v");
@@ -98,7 +98,7 @@ public sealed class LeasedKeysTests
     }
 
     [Fact]
-    public async Task Who_waits_for_a_leasing_key_to_go_hears_it()
+    public async Task Deleting_a_leasing_key_wakes_its_waiters()
     {
         Task first = _keys.Await(Key);
         Task second = _keys.Await(Key);
@@ -108,13 +108,15 @@ public sealed class LeasedKeysTests
         await Task.WhenAll(first, second).WaitAsync(Cancellation);
         _keys.Leave(Key);
 
-        // One who comes later waits for the next.
+        // A later waiter waits for the next deletion.
         Assert.False(_keys.Await(Key).IsCompleted);
     }
 
-    /// <summary>Somebody took its leasing key away: not this one if it was made later.</summary>
+    /// <summary>
+    /// Deleting the leasing key evicts the cached key, unless the key was acquired at a later revision than the deletion.
+    /// </summary>
     [Fact]
-    public void What_is_lost_is_not_held()
+    public void A_key_whose_leasing_key_was_deleted_is_evicted()
     {
         Renew();
         Hold("v", since: 5);

@@ -15,10 +15,10 @@ public sealed class OrderedReadsTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Of_a_member_that_is_behind_the_next_is_asked()
+    public async Task A_stale_response_is_retried_on_the_next_member()
     {
         Assert.Equal(7, await ReadAsync(7, 5));
-        Assert.Equal(7, await ReadAsync(7, 5)); // The turn is the second's.
+        Assert.Equal(7, await ReadAsync(7, 5)); // Round robin starts at the second, stale member.
         Assert.Equal([0, 1, 0], _asked);
         Assert.Equal(8, await ReadAsync(7, 8));
         Assert.Equal(8, await ReadAsync(7, 8));
@@ -26,7 +26,7 @@ public sealed class OrderedReadsTests
     }
 
     [Fact]
-    public async Task One_that_catches_up_meanwhile_answers()
+    public async Task A_member_that_catches_up_during_the_retries_answers()
     {
         Assert.Equal(7, await ReadAsync(7));
         int calls = 0;
@@ -35,7 +35,7 @@ public sealed class OrderedReadsTests
     }
 
     [Fact]
-    public async Task When_all_are_behind_it_is_said_so()
+    public async Task The_read_fails_when_all_members_are_stale()
     {
         Assert.Equal(7, await ReadAsync(7));
         RpcException refused = await Assert.ThrowsAsync<RpcException>(() => ReadAsync(6, 5));
@@ -46,7 +46,7 @@ public sealed class OrderedReadsTests
     }
 
     [Fact]
-    public async Task What_a_member_refuses_is_refused_at_once()
+    public async Task An_error_from_a_member_is_not_retried()
     {
         await Assert.ThrowsAsync<RpcException>(
             () => _reads.ReadAsync(static () => throw new RpcException(new Status(StatusCode.OutOfRange, "compacted")), 3, Cancellation));
@@ -54,7 +54,7 @@ public sealed class OrderedReadsTests
             () => _reads.ReadAsync(static () => Task.FromResult(new byte[] { 10, 200 }), 3, Cancellation));
     }
 
-    /// <summary>The revision of the answer of members that have these.</summary>
+    /// <summary>Reads from members that are at the given revisions and returns the revision of the response.</summary>
     private async Task<long> ReadAsync(params long[] revisions)
     {
         byte[] answer = await _reads.ReadAsync(
@@ -69,7 +69,7 @@ public sealed class OrderedReadsTests
         return TxnResponse.Parser.ParseFrom(answer).Header.Revision;
     }
 
-    // Of a range and of a transaction the header is the same field.
+    // The header has the same field number in RangeResponse and TxnResponse.
     private static byte[] Answer(long revision) =>
         new TxnResponse { Header = new ResponseHeader { ClusterId = 1, Revision = revision }, Succeeded = true }.ToByteArray();
 }

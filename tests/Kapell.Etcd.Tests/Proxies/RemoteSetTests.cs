@@ -8,14 +8,14 @@ namespace Kapell.Etcd.Tests.Proxies;
 public sealed class RemoteSetTests
 {
     [Fact]
-    public void Without_weights_each_has_its_turn()
+    public void Unweighted_endpoints_are_picked_round_robin()
     {
         RemoteSet set = new([new Remote("a", 1), new Remote("b", 1), new Remote("c", 1)], new Prng(1));
         Assert.Equal(["a", "b", "c", "a"], Enumerable.Range(0, 4).Select(_ => set.Pick()!.Host));
     }
 
     [Fact]
-    public void The_next_priority_serves_only_when_the_first_is_gone()
+    public void The_next_priority_is_used_only_when_the_first_is_inactive()
     {
         Remote first = new("a", 1, priority: 1);
         RemoteSet set = new([new Remote("b", 1, priority: 2), first], new Prng(1));
@@ -25,7 +25,7 @@ public sealed class RemoteSetTests
     }
 
     [Fact]
-    public void Weights_share_out()
+    public void Endpoints_are_picked_in_proportion_to_their_weights()
     {
         RemoteSet set = new([new Remote("a", 1, 1, 30), new Remote("b", 1, 1, 10)], new Prng(7));
         int ofA = Enumerable.Range(0, 4000).Count(_ => set.Pick()!.Host == "a");
@@ -52,5 +52,5 @@ public sealed class RemoteSetTests
     [InlineData("nothing")]
     [InlineData("a:99999")]
     [InlineData("a:0")]
-    public void Anything_else_is_refused(string text) => Assert.Throws<FlagException>(() => GatewayCommand.ParseRemote(text));
+    public void An_invalid_endpoint_is_refused(string text) => Assert.Throws<FlagException>(() => GatewayCommand.ParseRemote(text));
 }

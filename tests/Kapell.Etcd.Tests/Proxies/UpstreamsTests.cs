@@ -18,7 +18,7 @@ public sealed class UpstreamsTests : IAsyncDisposable
     public ValueTask DisposeAsync() => _upstreams.DisposeAsync();
 
     [Fact]
-    public void Who_does_not_serve_is_asked_after_the_others_for_a_while()
+    public void A_suspected_member_is_tried_last_for_a_while()
     {
         Upstream a = _upstreams.InOrder()[0];
         _upstreams.Suspect(a, "no leader");
@@ -28,7 +28,7 @@ public sealed class UpstreamsTests : IAsyncDisposable
     }
 
     [Fact]
-    public void The_log_says_once_that_one_does_not_serve_and_that_it_does_again()
+    public void Failure_and_recovery_of_a_member_are_each_logged_once()
     {
         (Upstream a, Upstream b) = (_upstreams.InOrder()[0], _upstreams.InOrder()[0]);
         _upstreams.Heard(a);
@@ -43,7 +43,7 @@ public sealed class UpstreamsTests : IAsyncDisposable
         _upstreams.Heard(a);
         Assert.Equal([$"{a.Address} does not serve, others are asked first: refused", $"{a.Address} serves again"], _lines.All);
 
-        // One that does now, and now not, is not worth two lines each time.
+        // A flapping member is not logged on every change.
         for (int i = 0; i < 100; i++)
         {
             _upstreams.Suspect(a, "no leader");
@@ -52,7 +52,7 @@ public sealed class UpstreamsTests : IAsyncDisposable
 
         Assert.Equal(2, _lines.All.Count);
 
-        // One that stays lost after that is.
+        // A member that then stays down is logged again.
         _upstreams.Suspect(a, "no leader");
         _time.Advance(TimeSpan.FromSeconds(11));
         _upstreams.Suspect(a, "no leader");

@@ -7,7 +7,10 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Proxies;
 
-/// <summary>Many clients' watches on one stream: each sees what it would see alone, and the member sends each event once.</summary>
+/// <summary>
+/// Tests the multiplexing of many clients' watches onto one stream. Each client sees the events of a direct connection, and the member
+/// sends each event once.
+/// </summary>
 public sealed class WatchTrunkTests
 {
     private static readonly (string Key, string End)[] Ranges = [("a", ""), ("b", ""), ("a", "c"), ("a", "z")];
@@ -16,7 +19,7 @@ public sealed class WatchTrunkTests
 
     [Theory]
     [MemberData(nameof(Seeds))]
-    public async Task Every_client_sees_what_it_would_see_alone(ulong seed)
+    public async Task Each_client_sees_the_events_of_a_direct_connection(ulong seed)
     {
         for (ulong round = 0; round < 40; round++)
         {
@@ -31,7 +34,7 @@ public sealed class WatchTrunkTests
     }
 
     [Fact]
-    public async Task Watches_of_one_range_are_one_at_the_member()
+    public async Task Watches_of_the_same_range_share_one_upstream_watch()
     {
         World world = new(new Prng(1));
         Client[] clients = [.. Enumerable.Range(0, 5).Select(_ => world.NewClient())];
@@ -47,7 +50,7 @@ public sealed class WatchTrunkTests
         world.Settle();
         Assert.Equal(4, world.Trunk.Spared);
 
-        // Whoever was first may go.
+        // The shared watch survives when the client that created it cancels.
         world.Cancel(clients[0], 0);
         world.Settle();
         world.Leave(clients[1]);
@@ -65,9 +68,9 @@ public sealed class WatchTrunkTests
         await world.EndAsync();
     }
 
-    /// <summary>One that has long history to read must not hold up one of the present.</summary>
+    /// <summary>A watch that replays a long history must not delay a watch at the current revision.</summary>
     [Fact]
-    public async Task A_watch_of_the_past_joins_when_it_is_there()
+    public async Task A_historical_watch_is_merged_once_it_has_caught_up()
     {
         World world = new(new Prng(2));
         for (int i = 0; i < 20; i++)
@@ -90,7 +93,7 @@ public sealed class WatchTrunkTests
     }
 
     [Fact]
-    public async Task Numbers_that_are_in_use_are_refused_in_turn()
+    public async Task A_duplicate_watch_ID_is_refused_in_request_order()
     {
         World world = new(new Prng(3));
         Client client = world.NewClient();
@@ -105,7 +108,7 @@ public sealed class WatchTrunkTests
     }
 
     [Fact]
-    public async Task Only_who_asked_for_progress_hears_of_it()
+    public async Task Progress_notifications_reach_only_clients_that_requested_them()
     {
         World world = new(new Prng(4));
         Client asks = world.NewClient();
@@ -234,7 +237,7 @@ public sealed class WatchTrunkTests
             }
         }
 
-        /// <summary>Until nothing is under way.</summary>
+        /// <summary>Delivers requests and responses until none is in flight.</summary>
         public void Settle()
         {
             while (Member.Asked.Count > 0 || Member.Said.Count > 0 || Member.HasMore)
@@ -259,7 +262,7 @@ public sealed class WatchTrunkTests
 
             Assert.Equal(alive, Trunk.Receivers);
 
-            // With and without fragments.
+            // A range has at most two upstream watches: one with fragmentation and one without.
             Assert.True(Trunk.Feeds <= ranges.Count * 2, $"{Trunk.Feeds} watches at the member for {ranges.Count} ranges");
             Assert.Equal(Trunk.Feeds, Member.Watches);
         }
@@ -271,10 +274,10 @@ public sealed class WatchTrunkTests
 
         public WatchBranch Branch { get; } = new();
 
-        /// <summary>In order, as the answers come.</summary>
+        /// <summary>The create requests, in the order in which they are answered.</summary>
         public List<((string Key, string End) Range, long Start)> Asked { get; } = [];
 
-        /// <summary>What it asked the end of, whether there was such a watch or not yet.</summary>
+        /// <summary>The watch IDs that the client has asked to cancel, whether or not they existed yet.</summary>
         public HashSet<long> Canceled { get; } = [];
 
         public async Task<IReadOnlyList<WatchResponse>> HeardAsync()
@@ -284,8 +287,8 @@ public sealed class WatchTrunkTests
             return _writer.Heard;
         }
 
-        /// <summary>How many of its watches are alive.</summary>
-        /// <param name="whole">It is there still, and must have heard everything.</param>
+        /// <summary>Verifies the client's responses and returns the number of its active watches.</summary>
+        /// <param name="whole">True if the client is still connected and so must have received every event.</param>
         public int Check(IReadOnlyList<WatchResponse> heard, Member member, bool whole, HashSet<(string, string)> ranges)
         {
             Dictionary<long, ((string Key, string End) Range, long Place)> alive = [];
@@ -303,7 +306,7 @@ public sealed class WatchTrunkTests
                 ((string Key, string End) watched, long next) = alive[response.WatchId];
                 foreach (Event one in response.Events)
                 {
-                    // The next of the range, and no other.
+                    // The event must be exactly the next one in the watched range.
                     (long place, string key) = member.After(watched, next);
                     Assert.Equal((place, key),
                         (Member.PlaceOf(one.Kv.ModRevision) + (place % Member.PlacesOfRevision), one.Kv.Key.ToStringUtf8()));
@@ -348,7 +351,9 @@ public sealed class WatchTrunkTests
         }
     }
 
-    /// <summary>One member's side of a Watch stream: answers in turn, events of each watch in order and of different ones in any.</summary>
+    /// <summary>
+    /// A fake member's side of a Watch stream. Requests are answered in order; events are ordered per watch but not across watches.
+    /// </summary>
     private sealed class Member(Prng prng)
     {
         public const int PlacesOfRevision = 256;
@@ -423,7 +428,7 @@ public sealed class WatchTrunkTests
             }
         }
 
-        /// <summary>One watch sends what one or a few revisions have for it.</summary>
+        /// <summary>Sends the events of one or a few revisions for one randomly chosen watch.</summary>
         public void Emit()
         {
             long[] ready = [.. _watches.Where(w => HasWork(w.Value)).Select(static w => w.Key)];
@@ -456,7 +461,7 @@ public sealed class WatchTrunkTests
 
         public static long PlaceOf(long revision) => revision * PlacesOfRevision;
 
-        /// <summary>Place and key of the first event of the range from there on.</summary>
+        /// <summary>Returns the position and key of the range's first event at or after <paramref name="from"/>.</summary>
         public (long Place, string Key) After((string Key, string End) range, long from)
         {
             int within = 0;

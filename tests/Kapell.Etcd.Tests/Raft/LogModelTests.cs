@@ -4,11 +4,11 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>The log in memory against a list of terms by index.</summary>
+/// <summary>Checks the in-memory Raft log against a model: a list of terms by index.</summary>
 public sealed class LogModelTests
 {
     [Fact]
-    public void It_does_what_a_list_does()
+    public void The_log_matches_the_list_model()
     {
         for (ulong seed = 1; seed <= 60; seed++)
         {
@@ -68,7 +68,7 @@ public sealed class LogModelTests
         ulong? expected = (ulong)index >= compacted && index < terms.Count ? terms[index] : null;
         Assert.Equal(expected, log.TermAt(new LogIndex((ulong)index))?.Value);
 
-        // The highest place at or before the index with a term not above the one given.
+        // The hint is the highest index at or before the given one whose term does not exceed the given term.
         ulong term = (ulong)prng.NextInt(0, (int)terms[^1] + 2);
         int at = Math.Min(index, terms.Count - 1);
         LogPosition hint = log.FindConflictByTerm(new LogIndex((ulong)at), new Term(term));

@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Tests.Raft;
 public sealed class MembershipTests
 {
     [Fact]
-    public void A_single_member_elects_itself_commits_and_finds_everything_again()
+    public void A_single_member_elects_itself_commits_and_recovers_after_a_restart()
     {
         TestNetwork network = new(1, seed: 1);
         network[1].Node.Campaign();
@@ -130,7 +130,9 @@ public sealed class MembershipTests
         network.CheckConverged();
     }
 
-    /// <summary>Found by the simulator: the only voter had lost an entry that the learner had, and nobody was elected again.</summary>
+    /// <summary>
+    /// Found by the simulator: the only voter had lost an entry that the learner had, and no leader was ever elected again.
+    /// </summary>
     [Theory]
     [InlineData(EntryKind.Normal, 0, true)]
     [InlineData(EntryKind.Normal, 1, false)] // the candidate lacks a committed entry
@@ -180,7 +182,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public void Messages_that_no_member_can_have_made_are_refused()
+    public void Malformed_messages_are_refused()
     {
         TestNetwork network = new(3, seed: 10);
         TestMember member = network[1];
@@ -195,9 +197,9 @@ public sealed class MembershipTests
         Assert.NotEqual(term, member.Node.Term);
     }
 
-    /// <summary>Found by the fuzzer: the next election counted beyond the last term there is, and the member ended.</summary>
+    /// <summary>Found by the fuzzer: the next election overflowed the term and crashed the member.</summary>
     [Fact]
-    public void A_term_or_an_index_that_no_cluster_can_have_come_to_is_refused()
+    public void An_implausibly_large_term_or_index_is_refused()
     {
         TestNetwork network = new(3, seed: 10);
         TestMember member = network[1];

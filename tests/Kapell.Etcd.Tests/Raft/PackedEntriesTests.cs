@@ -7,7 +7,7 @@ namespace Kapell.Etcd.Tests.Raft;
 public sealed class PackedEntriesTests
 {
     [Fact]
-    public void They_are_what_a_queue_of_entries_is()
+    public void Packed_entries_match_a_queue_of_entries()
     {
         for (ulong seed = 1; seed <= 20; seed++)
         {
@@ -54,9 +54,9 @@ public sealed class PackedEntriesTests
         }
     }
 
-    /// <summary>What a follower is being sent must not become another entry when it is forgotten here.</summary>
+    /// <summary>An entry that is being sent to a follower must not change when its buffer is reused.</summary>
     [Fact]
-    public void What_was_read_stays_what_it_is_when_the_place_is_used_again()
+    public void A_read_entry_is_unchanged_when_its_buffer_is_reused()
     {
         PackedEntries packed = new(new LogIndex(1));
         packed.Add(new Entry(new LogIndex(1), new Term(1), EntryKind.Normal, "before"u8.ToArray()));
@@ -67,7 +67,7 @@ public sealed class PackedEntriesTests
     }
 
     [Fact]
-    public void A_row_that_goes_on_for_ever_takes_no_new_memory()
+    public void Steady_appending_and_removing_allocates_no_new_buffers()
     {
         PackedEntries packed = new(new LogIndex(1));
         Entry[] entries = [.. Enumerable.Range(1, 20_000)
@@ -83,7 +83,7 @@ public sealed class PackedEntriesTests
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, PackedEntries.PieceBytes);
     }
 
-    // Most are small; some fill what is left of a piece, or need one of their own.
+    // Most payloads are small; some fill the rest of a buffer or need a buffer of their own.
     private static byte[] Data(Prng prng)
     {
         byte[] data = new byte[prng.NextInt(0, 40) switch

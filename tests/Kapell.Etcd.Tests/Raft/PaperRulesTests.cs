@@ -5,7 +5,8 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Raft;
 
 /// <summary>
-/// The rules of figure 2 and of §5 to §8 that <see cref="PaperTests"/> does not have; <see cref="PaperTable"/> lists all.
+/// Tests the rules of the Raft paper's figure 2 and §5 to §8 that <see cref="PaperTests"/> does not cover; <see cref="PaperTable"/> lists
+/// all rules.
 /// </summary>
 public sealed class PaperRulesTests
 {
@@ -24,7 +25,7 @@ public sealed class PaperRulesTests
         Assert.Equal((Role.Follower, new Term(5)), (member.Node.Role, member.Node.Term));
     }
 
-    // The same sentence.
+    // Figure 2, followers: an AppendEntries RPC from the current leader resets the election timeout too.
     [Fact]
     public void Hearing_the_leader_begins_the_election_timeout_anew()
     {
@@ -115,7 +116,7 @@ public sealed class PaperRulesTests
         Assert.Equal(new LogPosition(new Term(3), founded.Index + 2), Last(member));
     }
 
-    // Figure 2, AppendEntries 3 and 4: only a conflict deletes. A request that was late must not shorten the log.
+    // Figure 2, AppendEntries 3 and 4: only a conflict deletes entries. A delayed request must not truncate the log.
     [Fact]
     public void A_request_whose_entries_are_all_there_shortens_nothing()
     {
@@ -188,7 +189,7 @@ public sealed class PaperRulesTests
         Assert.Equal(snapshot, Taken(member));
     }
 
-    // §7, figure 13: a snapshot that is older than what is committed here is old news.
+    // §7, figure 13: a snapshot older than the follower's commit index is ignored.
     [Fact]
     public void A_checkpoint_of_the_past_changes_nothing()
     {
@@ -200,7 +201,7 @@ public sealed class PaperRulesTests
         Assert.Null(Taken(member));
     }
 
-    // §10.2.1 of the thesis (pipelining needs a bound): no more than so many bytes are on their way to one follower.
+    // Thesis §10.2.1: pipelining needs a limit on the bytes in flight to one follower.
     [Fact]
     public void A_follower_that_does_not_answer_is_sent_no_more_than_the_bound()
     {
@@ -250,7 +251,7 @@ public sealed class PaperRulesTests
         return member;
     }
 
-    /// <summary>The follower has all that it was sent.</summary>
+    /// <summary>Acknowledges, as the given follower, all entries that the leader has sent to it.</summary>
     private static void Answer(TestMember leader, MemberId from, Term term)
     {
         AppendRequest? last = leader.Outbox.OfType<AppendRequest>().LastOrDefault(a => a.To == from && a.Entries.Count > 0);

@@ -4,8 +4,8 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Raft;
 
 /// <summary>
-/// The rules of the Raft paper (extended version) and of Ongaro's thesis, each with the test that shows it. A rule is given in a few words
-/// of ours; the section says where the sentence stands.
+/// Maps the rules of the Raft paper (extended version) and of Ongaro's thesis to their tests. Each rule is paraphrased; the section locates
+/// the original sentence.
 /// </summary>
 public sealed class PaperTable
 {

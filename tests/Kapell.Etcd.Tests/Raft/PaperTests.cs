@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>One sentence of the Raft paper (or of Ongaro's thesis) each, with its section.</summary>
+/// <summary>Each test checks one sentence of the Raft paper or of Ongaro's thesis, cited by section.</summary>
 public sealed class PaperTests
 {
     // §5.1: "If one server's current term is smaller than the other's, then it updates its current term to the larger value."
@@ -25,9 +25,8 @@ public sealed class PaperTests
         Assert.Equal(other, member.Node.Leader);
     }
 
-    // §5.1: "If a server receives a request with a stale term number, it rejects the request."
     /// <summary>
-    /// Both living members of three ask at the same time, both are encouraged, and each votes for itself (§5.2, "split vote").
+    /// §5.2, "split vote": the two surviving members of three campaign at once, both win the pre-vote, and each votes for itself.
     /// </summary>
     [Theory]
     [InlineData(1)]
@@ -52,7 +51,7 @@ public sealed class PaperTests
         Assert.All(others, static m => Assert.Equal(Role.Candidate, m.Node.Role));
         for (int ticks = 0; ticks < 9 && others.All(static m => m.Node.Role != Role.Leader); ticks++)
         {
-            // One after the other, as in life.
+            // Tick the members one after the other: real clocks are not synchronized.
             foreach (TestMember other in others)
             {
                 other.Node.Tick();
@@ -63,6 +62,7 @@ public sealed class PaperTests
         Assert.Contains(others, static m => m.Node.Role == Role.Leader);
     }
 
+    // §5.1: "If a server receives a request with a stale term number, it rejects the request."
     [Fact]
     public void A_request_of_an_older_term_changes_nothing_and_is_answered_with_ours()
     {
@@ -303,7 +303,8 @@ public sealed class PaperTests
         Assert.Equal(2 * 2, network.Carried.Count(static m => m is Heartbeat));
     }
 
-    // The same: none of them is confirmed by an answer to what was sent before it came, and a lost round delays them to the clock's next.
+    // Thesis §6.4: only a heartbeat sent after a read arrived can confirm it. If that round is lost, the read waits for the next periodic
+    // heartbeat.
     [Fact]
     public void Reads_behind_a_round_that_is_lost_go_with_the_next_heartbeat_of_the_clock()
     {
@@ -362,7 +363,7 @@ public sealed class PaperTests
         Assert.Equal(Role.Leader, leader.Node.Role);
     }
 
-    // Thesis §3.10.
+    // Thesis §3.10: leadership transfer.
     [Fact]
     public void Leadership_is_handed_over_without_waiting_for_a_timeout()
     {

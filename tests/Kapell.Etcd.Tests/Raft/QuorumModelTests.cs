@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>Majorities and configurations against counts that are slow and plain.</summary>
+/// <summary>Checks quorum decisions and configuration changes against brute-force counting.</summary>
 public sealed class QuorumModelTests
 {
     private const int Cases = 400;
@@ -70,7 +70,7 @@ public sealed class QuorumModelTests
         }
     }
 
-    /// <summary>Thesis §4.1, §4.3: two majorities that could decide differently would be a split brain.</summary>
+    /// <summary>Thesis §4.1, §4.3: two disjoint quorums could decide differently, which would be a split brain.</summary>
     [Fact]
     public void Majorities_before_and_after_any_change_meet()
     {
@@ -105,7 +105,7 @@ public sealed class QuorumModelTests
             : Role.Candidate;
     }
 
-    /// <summary>All sets of members, as bits, that can decide alone.</summary>
+    /// <summary>Enumerates all quorums of the configuration as bit sets of member IDs.</summary>
     private static IEnumerable<int> Deciding(ConfState conf)
     {
         for (int set = 1; set < 1 << 8; set++)

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>One member with a disk that forgets what was not flushed, and a state machine that is the list of what was applied.</summary>
+/// <summary>A test Raft member. Its disk loses unflushed writes in a crash, and its state machine is the list of applied entries.</summary>
 internal sealed class TestMember
 {
     private readonly Prng _prng;
@@ -36,17 +36,17 @@ internal sealed class TestMember
 
     public Func<RaftConfig, RaftConfig> Configure { get; }
 
-    /// <summary>Everything applied, in order; checkpoints carry it to others.</summary>
+    /// <summary>All applied entries, in order. This list is also the content of a checkpoint.</summary>
     public List<Entry> Applied { get; private set; } = [];
 
     public List<ReadState> Reads { get; } = [];
 
     public List<Message> Outbox { get; } = [];
 
-    /// <summary>The newest content of our checkpoints, by index, as a host would keep the files.</summary>
+    /// <summary>The content of this member's newest checkpoint; stands in for the checkpoint file.</summary>
     public List<Entry> CheckpointContent => _snapshotContent;
 
-    /// <summary>The content of a checkpoint that was sent to us, to be installed when Ready asks.</summary>
+    /// <summary>The content of a received checkpoint, installed when a <c>Ready</c> asks for it.</summary>
     public List<Entry> Arrived { get; set; } = [];
 
     public int Writing => _writing.Count;
@@ -70,7 +70,7 @@ internal sealed class TestMember
         }
     }
 
-    /// <summary>The disk finishes the oldest write; false when there is none.</summary>
+    /// <summary>Completes the oldest pending disk write. Returns false if there is none.</summary>
     public bool FlushOne()
     {
         if (!_writing.TryDequeue(out Ready? ready))
@@ -103,7 +103,9 @@ internal sealed class TestMember
         }
     }
 
-    /// <summary>The process dies: what was not flushed is lost, or part of it survives by chance (a whole Ready at a time).</summary>
+    /// <summary>
+    /// Simulates a crash and restart. A random prefix of the unflushed writes survives, in units of whole <c>Ready</c> batches.
+    /// </summary>
     public void Restart()
     {
         while (_writing.Count > 0 && _prng.Chance(0.5))
@@ -145,7 +147,7 @@ internal sealed class TestMember
             _disk.RemoveAll(e => e.Index >= ready.Entries[0].Index);
             foreach (Entry entry in ready.Entries)
             {
-                // Through the bytes, as on a real disk.
+                // Encode and decode the entry, as a real disk would require.
                 Assert.True(RaftCodec.TryDecode(RaftCodec.Encode(entry), out Entry? read));
                 _disk.Add(read!);
             }

@@ -6,7 +6,9 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>Members and the messages between them, all from one seed, with the promises of Raft figure 3 checked after each step.</summary>
+/// <summary>
+/// A deterministic, seeded network of Raft members that checks the safety properties of the paper's figure 3 after each step.
+/// </summary>
 internal sealed class TestNetwork
 {
     private readonly Prng _prng;
@@ -28,14 +30,14 @@ internal sealed class TestNetwork
 
     public List<TestMember> Members { get; }
 
-    /// <summary>What <see cref="Settle"/> has taken from the wire, in that order.</summary>
+    /// <summary>The messages that <see cref="Settle"/> has taken from the wire, in order.</summary>
     public List<Message> Carried { get; } = [];
 
     public double DropChance { get; set; }
 
     public double DuplicateChance { get; set; }
 
-    /// <summary>Random steps also add, promote, demote and remove members.</summary>
+    /// <summary>True if random steps also add, promote, demote and remove members.</summary>
     public bool ChangesMembership { get; set; }
 
     public TestMember this[int id] => Members.Single(m => m.Id.Value == (ulong)id);
@@ -59,7 +61,7 @@ internal sealed class TestNetwork
 
     public void Heal() => _cut.Clear();
 
-    /// <summary>Delivers, and lets disks finish, until nothing moves.</summary>
+    /// <summary>Delivers messages and completes disk writes until the network is quiescent.</summary>
     public void Settle()
     {
         bool moved = true;
@@ -96,7 +98,7 @@ internal sealed class TestNetwork
         }
     }
 
-    /// <summary>Ticks until there is a leader that all connected members follow.</summary>
+    /// <summary>Ticks until a leader is elected, and returns it.</summary>
     public TestMember Elect()
     {
         for (int i = 0; i < 400 && Leader is null; i++)
@@ -113,7 +115,7 @@ internal sealed class TestNetwork
         Settle();
     }
 
-    /// <summary>One random event.</summary>
+    /// <summary>Performs one random event, such as a tick, a proposal or a message delivery.</summary>
     public void RandomStep(int proposal)
     {
         Collect();
@@ -163,7 +165,7 @@ internal sealed class TestNetwork
         return new ConfChange(steps, ConfChangeTransition.Auto, default);
     }
 
-    /// <summary>For the message of a failure.</summary>
+    /// <summary>Describes the state of all members for a failure message.</summary>
     public string Describe()
     {
         StringBuilder text = new();
@@ -241,7 +243,7 @@ internal sealed class TestNetwork
         }
     }
 
-    /// <summary>The contract of a transport: it says so when a checkpoint did not arrive.</summary>
+    /// <summary>Reports a lost checkpoint to its sender, as the transport contract requires.</summary>
     private void SnapshotLost(Message message)
     {
         if (message is InstallSnapshot)
@@ -250,7 +252,10 @@ internal sealed class TestNetwork
         }
     }
 
-    /// <summary>The bytes of a checkpoint travel beside the message; a newer one of the sender may have replaced it.</summary>
+    /// <summary>
+    /// Transfers the checkpoint's content, which travels out of band. Fails if the sender has replaced it with a newer one or the receiver
+    /// has pending writes.
+    /// </summary>
     private static bool CarryCheckpoint(InstallSnapshot message, TestMember from, TestMember to)
     {
         List<Entry> content = from.CheckpointContent;
@@ -292,7 +297,7 @@ internal sealed class TestNetwork
         }
     }
 
-    /// <summary>Log matching and leader completeness, when all has come to rest (Raft §5.3, §5.4).</summary>
+    /// <summary>Checks Log Matching and Leader Completeness once the network is quiescent (Raft §5.3, §5.4).</summary>
     public void CheckConverged()
     {
         TestMember leader = Leader!;

@@ -8,18 +8,18 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Replication;
 
-/// <summary>Which transactions write a key twice, held to a look at each pair of their operations.</summary>
+/// <summary>Checks the detection of duplicate keys in a transaction against a pairwise comparison of its operations.</summary>
 public sealed class DisjointRangesTests
 {
     private static readonly Gen<ByteString> AnyKey = Gen.String[Gen.Char['a', 'd'], 1, 2].Select(ByteString.CopyFromUtf8);
     private static readonly Gen<ByteString> AnyEnd = Gen.OneOf(Gen.Const(ByteString.Empty), Gen.Const(ByteString.CopyFrom(0)), AnyKey);
 
     [Fact]
-    public void A_put_among_deletes_is_refused_when_one_of_them_has_its_key() => Gen.Select(
+    public void A_put_is_refused_when_a_delete_of_the_same_transaction_covers_its_key() => Gen.Select(
         Gen.Select(AnyKey, AnyEnd).Array[0, 12], AnyKey, Gen.Int[0, 12]).Sample(
         (deletes, put, nestedFrom) =>
         {
-            // Some of the deletes lie in a transaction within, so that two sets become one.
+            // Some of the deletes are in a nested transaction, so that two range sets must be merged.
             TxnRequest inner = new();
             TxnRequest txn = new();
             for (int i = 0; i < deletes.Length; i++)
@@ -36,7 +36,7 @@ public sealed class DisjointRangesTests
         });
 
     [Fact]
-    public async Task A_hundred_thousand_of_each_are_looked_through_in_no_time()
+    public async Task A_hundred_thousand_operations_are_checked_quickly()
     {
         TxnRequest txn = Nested(levels: 3, first: 0, out int count);
         Assert.True(count > 100_000);

@@ -16,7 +16,7 @@ public sealed class EtcdErrorTests
     [InlineData("3.6.0-alpha.0", StatusCode.FailedPrecondition)]
     [InlineData("3.10.0", StatusCode.FailedPrecondition)]
     [InlineData("4.0.0", StatusCode.FailedPrecondition)]
-    public void A_learner_refuses_with_the_code_that_the_client_knows(string? version, StatusCode code)
+    public void The_learner_error_code_depends_on_the_client_version(string? version, StatusCode code)
     {
         EtcdError refusal = EtcdError.NotSupportedForLearner(version);
         Assert.Equal(code, refusal.Code);

@@ -23,7 +23,7 @@ public sealed class ForcedMembershipTests
             ? (e.Index.Value, change.Steps.Single().Kind, change.Steps.Single().Member.Value) : default);
 
     [Fact]
-    public void All_others_go_voters_and_learners()
+    public void All_other_voters_and_learners_are_removed()
     {
         Entry[] log = [Entry(1, ConfChangeKind.AddVoter, 1), Entry(2, ConfChangeKind.AddVoter, 2), Entry(3, ConfChangeKind.AddLearner, 3)];
         IReadOnlyList<Entry> forced = ForcedMembership.Changes(new MemberId(2), null, log,
@@ -32,7 +32,7 @@ public sealed class ForcedMembershipTests
     }
 
     [Fact]
-    public void Those_of_the_checkpoint_go_too_and_one_that_is_gone_is_not_put_out_again()
+    public void Members_in_the_checkpoint_are_removed_too_but_none_is_removed_twice()
     {
         CheckpointHead head = new() { Index = 9 };
         head.Voters.AddRange([1ul, 2, 3]);
@@ -44,7 +44,7 @@ public sealed class ForcedMembershipTests
     }
 
     [Fact]
-    public void A_learner_votes_before_the_last_voter_goes()
+    public void A_learner_is_promoted_before_the_last_voter_is_removed()
     {
         Entry[] log = [Entry(1, ConfChangeKind.AddVoter, 1), Entry(2, ConfChangeKind.AddLearner, 2)];
         IReadOnlyList<Entry> forced = ForcedMembership.Changes(new MemberId(2), null, log,
@@ -53,7 +53,7 @@ public sealed class ForcedMembershipTests
     }
 
     [Fact]
-    public void One_that_was_put_out_does_not_go_on_alone()
+    public void A_removed_member_cannot_force_a_new_cluster()
     {
         Entry[] log = [Entry(1, ConfChangeKind.AddVoter, 1), Entry(2, ConfChangeKind.AddVoter, 2), Entry(3, ConfChangeKind.Remove, 2)];
         HardState state = new(new Term(2), MemberId.None, new LogIndex(3));
@@ -61,7 +61,7 @@ public sealed class ForcedMembershipTests
     }
 
     [Fact]
-    public void The_log_says_so_at_the_next_start_too()
+    public void The_forced_membership_survives_a_restart()
     {
         MemoryDisk disk = new(new Prng(9));
         ReplicaSettings settings = new() { DataDirectory = "/data",

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Replication;
 
-/// <summary>A cluster of one without threads: what is proposed is written, committed and applied at once.</summary>
+/// <summary>A single-member cluster without threads: a proposal is written, committed and applied synchronously.</summary>
 internal sealed class LoneReplica : IReplicaWaiters, IDisposable
 {
     private readonly Dictionary<ulong, ApplyOutcome> _outcomes = [];

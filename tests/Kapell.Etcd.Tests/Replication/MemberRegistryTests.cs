@@ -13,7 +13,7 @@ public sealed class MemberRegistryTests
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(3)]
-    public void As_many_learners_are_taken_in_as_who_was_asked_allows(int max)
+    public void The_learner_limit_of_the_proposing_member_applies(int max)
     {
         MemberRegistry members = new();
         members.Set(new Member { ID = 1, Name = "one", PeerURLs = { "http://p:1" } });
@@ -27,7 +27,7 @@ public sealed class MemberRegistryTests
     }
 
     [Fact]
-    public void The_bound_is_in_the_log_and_older_versions_read_the_member_all_the_same()
+    public void The_learner_limit_is_encoded_so_that_older_versions_still_read_the_member()
     {
         Member member = new() { ID = 7, PeerURLs = { "http://p:7" }, IsLearner = true };
         byte[] plain = new MembershipContext(5, member).Encode();

@@ -13,7 +13,7 @@ namespace Kapell.Etcd.Tests.Replication;
 public sealed class ReplicaTests
 {
     [Fact]
-    public void A_write_is_answered_with_the_revision_it_made()
+    public void A_write_returns_the_revision_that_it_created()
     {
         using LoneReplica one = new();
         ApplyOutcome outcome = one.Propose(CommandKind.Put, Put("a", "1"));
@@ -25,7 +25,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void A_leader_renews_no_lease_before_it_has_carried_out_all_that_its_predecessor_proposed()
+    public void A_new_leader_renews_no_lease_before_it_has_applied_the_entries_of_its_predecessor()
     {
         (MemberId self, MemberId other) = (new MemberId(1), new MemberId(2));
         using ReplicaMachine replica = OneOfThree(self);
@@ -42,7 +42,7 @@ public sealed class ReplicaTests
         Assert.Equal(0, replica.RenewLease(7, out bool proven));
         Assert.False(proven, "nobody has answered a heartbeat");
 
-        // The proof is as old as the beginning of the round, however late its answer comes.
+        // A proof of leadership dates from the start of the heartbeat round, however late the response arrives.
         replica.Tick(1000);
         Heartbeat beat = replica.TakeReady().Messages.OfType<Heartbeat>().Single(m => m.To == other);
         replica.Work(new Nobody());
@@ -55,9 +55,11 @@ public sealed class ReplicaTests
         Assert.Equal((0, false), (replica.RenewLease(7, out proven), proven));
     }
 
-    /// <summary>Found by the simulator, seed 1795862453474033: a renewal that was answered, and then the lease ended.</summary>
+    /// <summary>
+    /// Found by the simulator, seed 1795862453474033: a renewal was acknowledged, and then the lease was revoked by an earlier log entry.
+    /// </summary>
     [Fact]
-    public void A_lease_whose_end_lies_in_the_log_is_not_renewed()
+    public void A_lease_with_an_unapplied_revocation_in_the_log_is_not_renewed()
     {
         (MemberId self, MemberId other) = (new MemberId(1), new MemberId(2));
         using ReplicaMachine replica = OneOfThree(self);
@@ -81,7 +83,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void A_proof_of_leadership_is_of_its_term()
+    public void A_proof_of_leadership_is_valid_only_in_its_term()
     {
         (MemberId self, MemberId other) = (new MemberId(1), new MemberId(2));
         using ReplicaMachine replica = OneOfThree(self);
@@ -100,7 +102,7 @@ public sealed class ReplicaTests
             raft.Step(new HeartbeatResponse(other, self, raft.Term, beat.ReadPosition));
             Assert.Equal((0, true), (replica.RenewLease(7, out proven), proven));
 
-            // Deposed, and back in a later term.
+            // Depose the leader; the next iteration elects it again in a later term.
             raft.Step(new Heartbeat(other, self, raft.Term.Next(), LogIndex.Zero, 0));
             replica.Work(new Nobody());
             Assert.Null(replica.RenewLease(7, out _));
@@ -108,7 +110,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void Entries_that_nobody_lacks_are_not_kept_for_a_checkpoint_that_takes_long()
+    public void A_slow_checkpoint_does_not_retain_entries_that_no_follower_needs()
     {
         using LoneReplica one = new();
         one.Replica.CheckpointBegun();
@@ -121,7 +123,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void A_member_that_is_alone_keeps_few_entries_and_with_another_as_many_as_are_asked_for()
+    public void A_single_member_retains_few_entries_and_a_larger_cluster_the_configured_number()
     {
         using LoneReplica one = new();
         RaftNode raft = one.Replica.Raft;
@@ -145,11 +147,11 @@ public sealed class ReplicaTests
     }
 
     /// <summary>
-    /// They were all kept until as many had come anew, and with hundreds of thousands of them
-    /// there was much to collect when clients had come.
+    /// Regression: replayed entries stayed in memory until as many new ones had arrived. Hundreds of thousands of them then had to be
+    /// garbage-collected while clients were being served.
     /// </summary>
     [Fact]
-    public void What_a_start_reads_from_the_log_does_not_stay_in_memory_when_it_is_applied()
+    public void Entries_replayed_at_startup_are_released_once_applied()
     {
         const int count = 2000;
         Term term = Term.Zero.Next();
@@ -208,7 +210,7 @@ public sealed class ReplicaTests
         one.Propose(CommandKind.DeleteRange, new DeleteRangeRequest { Key = Bytes("k1"), RangeEnd = Bytes("k2") });
         one.Propose(CommandKind.Compact, new CompactionRequest { Revision = 100 });
 
-        // Elsewhere nobody waits for an answer, and memory is tidied at other times.
+        // The second applier builds no responses and runs maintenance at other times.
         using Applier other = new(new MvccStore(), leaseTtlSecondsMin: 2);
         foreach (Kapell.Raft.Entry entry in one.Applied.Where(e => e.Kind == Kapell.Raft.EntryKind.Normal && !e.Data.IsEmpty))
         {
@@ -222,7 +224,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void Leases_end_by_the_clock_that_is_told_and_take_their_keys()
+    public void Leases_expire_by_the_injected_clock_and_delete_their_keys()
     {
         using LoneReplica one = new();
         one.Tick(1000);
@@ -236,14 +238,14 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void Leases_read_at_the_start_live_their_whole_time_from_then_however_long_the_machine_is_up()
+    public void Leases_loaded_at_startup_get_their_full_TTL_regardless_of_system_uptime()
     {
         MvccStore store = new();
         store.Leases.Grant(5, 3, now: 0);
         using LoneReplica one = new(startedAt: 9_000_000, store: store);
         one.Tick(9_003_999);
         Assert.True(one.Store.Leases.Contains(5));
-        one.Tick(9_004_000); // With the grace of a leader that was just elected.
+        one.Tick(9_004_000); // Includes the grace period of a newly elected leader.
         Assert.False(one.Store.Leases.Contains(5));
     }
 
@@ -263,14 +265,14 @@ public sealed class ReplicaTests
         one.Tick(200);
         one.Tick(300);
         one.Tick(10_299);
-        Assert.True(one.Replica.Applier.HasAlarm(AlarmType.Nospace)); // Time for who made the space to end it.
+        Assert.True(one.Replica.Applier.HasAlarm(AlarmType.Nospace)); // The operator gets time to disarm it first.
         one.Tick(10_300);
         Assert.False(one.Replica.Applier.HasAlarm(AlarmType.Nospace));
         Assert.Null(one.Propose(CommandKind.Put, Put("b", "1")).Error);
     }
 
     [Fact]
-    public void A_quota_that_was_raised_ends_the_alarm_of_the_one_before()
+    public void Raising_the_quota_clears_an_earlier_NOSPACE_alarm()
     {
         using LoneReplica one = new(quotaBytes: 11_000);
         one.Propose(CommandKind.Put, Put("a", new string('v', 9_800)));
@@ -280,7 +282,7 @@ public sealed class ReplicaTests
         one.Tick(10_100);
         Assert.False(one.Replica.Applier.HasAlarm(AlarmType.Nospace));
 
-        // Raised while it leads, it stays until something has gone: one large request must not make it come and go.
+        // An alarm raised under this leader stays until space is freed: one large request must not make it flap.
         one.Propose(CommandKind.Alarm,
             new AlarmRequest { Action = AlarmRequest.Types.AlarmAction.Activate, MemberID = 1, Alarm = AlarmType.Nospace });
         one.Tick(10_200);
@@ -289,7 +291,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void A_corrupt_cluster_takes_nothing_but_the_end_of_the_alarm()
+    public void A_CORRUPT_alarm_refuses_all_writes_until_it_is_disarmed()
     {
         using LoneReplica one = new();
         AlarmRequest alarm = new() { Action = AlarmRequest.Types.AlarmAction.Activate, MemberID = 1, Alarm = AlarmType.Corrupt };
@@ -302,7 +304,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
-    public void Members_say_their_names_and_strangers_are_not_heard()
+    public void Attributes_of_a_member_are_applied_and_those_of_a_non_member_ignored()
     {
         using LoneReplica one = new();
         Member attributes = new() { ID = 1, Name = "renamed", ClientURLs = { "http://c" } };
@@ -316,14 +318,14 @@ public sealed class ReplicaTests
     [InlineData(new byte[0])]
     [InlineData(new byte[] { 1, 2, 3 })]
     [InlineData(new byte[] { 1, 0, 0, 0, 0, 0, 0, 0, 99 })]
-    public void An_entry_that_is_no_command_is_refused_by_name(byte[] data) =>
+    public void A_malformed_command_is_refused(byte[] data) =>
         Assert.Throws<InvalidDataException>(() => Command.Decode(data));
 
     private static PutRequest Put(string key, string value) => new() { Key = Bytes(key), Value = ByteString.CopyFromUtf8(value) };
 
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
-    /// <summary>A voter of three, with its founding entries written and applied.</summary>
+    /// <summary>Creates one voter of a three-member cluster, with its bootstrap entries written and applied.</summary>
     private static ReplicaMachine OneOfThree(MemberId self)
     {
         RaftNode raft = new(new RaftConfig { Id = self, Prng = new Prng(1), PreVote = false }, new RaftStart());
@@ -334,7 +336,7 @@ public sealed class ReplicaTests
         return replica;
     }
 
-    /// <summary>The other member has the whole log: what is in it is carried out.</summary>
+    /// <summary>Lets the other member acknowledge the whole log, so that all entries are committed and applied.</summary>
     private static void Acknowledge(ReplicaMachine replica, MemberId other)
     {
         replica.Raft.Step(new AppendResponse(other, replica.Raft.Id, replica.Raft.Term, true, replica.Raft.LastIndex, default));
@@ -347,7 +349,7 @@ public sealed class ReplicaTests
 
         public void Complete(ulong requestId, ApplyOutcome outcome)
         {
-            // Nobody waits.
+            // No request waits for an outcome in these tests.
         }
     }
 }

@@ -13,11 +13,11 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Sockets;
 
-/// <summary>The transport with sockets of this machine; bytes instead of frames.</summary>
+/// <summary>Tests the event-loop transport over loopback sockets, with plain bytes instead of HTTP/2 frames.</summary>
 public sealed class LoopTransportTests : IAsyncDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
-    private const int FullRoom = 128 << 10; // All that the transport reads at once.
+    private const int FullRoom = 128 << 10; // The size of the transport's read buffer.
     private static readonly byte[] Preface = "PRI "u8.ToArray();
     private readonly FakeTimeProvider _time = new();
     private readonly LoopTransport _transport;
@@ -39,7 +39,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task What_comes_is_given_in_order_and_what_is_left_comes_again()
+    public async Task Bytes_are_delivered_in_order_and_unconsumed_bytes_are_delivered_again()
     {
         using Socket client = await ConnectAsync();
         await client.SendAsync(Preface, Cancellation);
@@ -59,7 +59,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Large_pieces_of_many_connections_lose_nothing()
+    public async Task Large_writes_on_many_connections_lose_nothing()
     {
         List<Task> clients = [];
         for (int number = 0; number < 20; number++)
@@ -95,7 +95,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task The_first_bytes_may_come_one_by_one()
+    public async Task The_preface_may_arrive_byte_by_byte()
     {
         using Socket client = await ConnectAsync();
         foreach (byte one in Preface.SkipLast(1))
@@ -112,7 +112,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     [InlineData("GET / HTTP/1.1\r\n")]
     [InlineData("PRx")]
     [InlineData("\x16\x03\x01")]
-    public async Task What_is_not_HTTP_2_is_another_transports_with_all_that_came(string first)
+    public async Task A_connection_that_is_not_HTTP_2_is_handed_to_another_transport_with_its_first_bytes(string first)
     {
         using Socket client = await ConnectAsync();
         await client.SendAsync(Encoding.Latin1.GetBytes(first), Cancellation);
@@ -126,7 +126,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Who_says_nothing_for_half_a_minute_is_ended()
+    public async Task A_connection_without_a_preface_is_closed_after_half_a_minute()
     {
         using Socket silent = await ConnectAsync();
         using Socket half = await ConnectAsync();
@@ -145,7 +145,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Who_does_not_read_gets_all_of_it_later()
+    public async Task A_slow_reader_receives_everything()
     {
         using Socket client = await ConnectAsync();
         await client.SendAsync(Preface, Cancellation);
@@ -166,7 +166,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task An_abort_ends_who_reads_and_who_waits_for_room()
+    public async Task An_abort_ends_the_pending_read_and_write()
     {
         using Socket client = await ConnectAsync();
         await client.SendAsync(Preface, Cancellation);
@@ -180,7 +180,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_connection_that_is_given_up_while_it_waits_for_room_keeps_nobody()
+    public async Task Disposing_a_connection_fails_its_blocked_write()
     {
         using Socket client = await ConnectAsync();
         await client.SendAsync(Preface, Cancellation);
@@ -194,7 +194,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     [Theory]
     [InlineData(1)]
     [InlineData(FullRoom)]
-    public async Task What_the_taker_throws_ends_its_connection_alone(int afterBytes)
+    public async Task An_exception_in_the_reader_closes_only_its_connection(int afterBytes)
     {
         using Socket first = await ConnectAsync();
         using Socket second = await ConnectAsync();
@@ -215,7 +215,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_reader_is_woken_with_what_it_left()
+    public async Task A_woken_reader_sees_its_unconsumed_bytes()
     {
         using Socket client = await ConnectAsync();
         await client.SendAsync("PRI half"u8.ToArray(), Cancellation);
@@ -230,7 +230,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_client_that_leaves_before_anybody_reads_is_noticed()
+    public async Task A_disconnect_before_the_first_read_is_noticed()
     {
         Socket client = await ConnectAsync();
         await client.SendAsync(Preface, Cancellation);
@@ -240,7 +240,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_transport_that_ends_takes_its_connections_along()
+    public async Task Disposing_the_listener_closes_its_connections()
     {
         using Socket client = await ConnectAsync();
         using Socket silent = await ConnectAsync();
@@ -257,7 +257,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_port_that_is_taken_is_said_to_be()
+    public async Task Binding_a_port_in_use_throws()
     {
         using Socket client = await ConnectAsync();
         await Assert.ThrowsAsync<AddressInUseException>(() => _transport.BindAsync(_listener!.EndPoint, Cancellation).AsTask());
@@ -269,7 +269,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
         await Task.Delay(Timeout.Infinite, connection.ConnectionClosed).WaitAsync(Patience, Cancellation).ContinueWith(
             t => Assert.True(t.IsCanceled), Cancellation, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
 
-    /// <summary>The server has ended it, one way or the other.</summary>
+    /// <summary>Asserts that the server has closed the connection, by FIN or by reset.</summary>
     private static async Task EndAsync(Socket client)
     {
         try
@@ -291,14 +291,14 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     /// <summary>
-    /// At what had come before: this machine's kernel has it with the receiver when it is sent, and a
-    /// connection that was made later has been served.
+    /// Waits until the event loops have seen all bytes sent so far. Loopback delivery is synchronous, so that holds once each loop has
+    /// served a connection that was opened later.
     /// </summary>
     private async Task LoopHasLookedAsync()
     {
         for (int i = 0; i < Environment.ProcessorCount; i++)
         {
-            // One for each loop.
+            // One connection per event loop.
             using Socket later = await ConnectAsync();
             await later.SendAsync(Preface, Cancellation);
             await (await AcceptAsync()).DisposeAsync();
@@ -309,7 +309,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
         await _listener!.AcceptAsync(Cancellation).AsTask().WaitAsync(Patience, Cancellation)
             ?? throw new InvalidOperationException("the listener has ended");
 
-    /// <summary>Takes words that a space ends.</summary>
+    /// <summary>A reader that consumes space-terminated words.</summary>
     private sealed class Words : IByteTaker
     {
         public List<string> Taken { get; } = [];
@@ -331,7 +331,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
         }
     }
 
-    /// <summary>Leaves everything until there is so much.</summary>
+    /// <summary>A reader that consumes nothing and throws once <c>afterBytes</c> bytes are buffered.</summary>
     private sealed class Throws(int afterBytes) : IByteTaker
     {
         public bool Take(ref ReadOnlySequence<byte> bytes, bool isWake) =>

@@ -43,7 +43,7 @@ public sealed class CheckpointFileTests
     }
 
     [Fact]
-    public void A_damaged_checkpoint_is_skipped_and_named()
+    public void A_damaged_checkpoint_is_skipped_and_reported()
     {
         MemoryDisk disk = new(new Prng(3));
         Write(disk, 1, Content(1000));
@@ -61,7 +61,7 @@ public sealed class CheckpointFileTests
     }
 
     [Fact]
-    public void A_checkpoint_cut_off_at_any_length_is_not_whole()
+    public void A_checkpoint_truncated_at_any_length_fails_verification()
     {
         MemoryDisk disk = new(new Prng(4));
         CheckpointInfo info = Write(disk, 5, Content(300));
@@ -74,7 +74,7 @@ public sealed class CheckpointFileTests
     }
 
     [Fact]
-    public void Only_the_newest_are_kept()
+    public void Only_the_newest_checkpoints_are_kept()
     {
         MemoryDisk disk = new(new Prng(5));
         for (ulong tag = 1; tag <= 5; tag++)
@@ -88,7 +88,7 @@ public sealed class CheckpointFileTests
     }
 
     [Fact]
-    public void An_old_one_is_deleted_in_steps_and_who_is_stopped_goes_on_next_time()
+    public void An_old_checkpoint_is_deleted_in_steps_and_an_interrupted_deletion_resumes()
     {
         MemoryDisk disk = new(new Prng(6));
         Write(disk, 1, Content(9 << 20));
@@ -103,7 +103,7 @@ public sealed class CheckpointFileTests
         Assert.Empty(damaged);
         Assert.Equal(2, disk.Paths.Count());
 
-        // No half block is left, which the file system would read to fill it with zeros.
+        // Truncation stops at a block boundary: the file system would have to read a partial block to zero its tail.
         Assert.Equal(8 << 20, disk.Paths.Max(p => disk.Content(p).Length));
         CheckpointFile.DeleteOld(disk, Directory, keep: 1, () => steps++);
         Assert.Equal(4, steps);
@@ -111,7 +111,7 @@ public sealed class CheckpointFileTests
     }
 
     [Fact]
-    public void What_was_read_of_one_that_is_damaged_further_on_is_given_back()
+    public void Content_read_from_a_checkpoint_that_turns_out_damaged_is_discarded()
     {
         MemoryDisk disk = new(new Prng(7));
         Write(disk, 1, Content(1000));

@@ -14,7 +14,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Storage;
 
-/// <summary><c>etcdutl verify</c>, and what <c>etcdutl snapshot restore</c> makes of a directory.</summary>
+/// <summary>Tests <c>etcdutl verify</c> and the data directory that <c>etcdutl snapshot restore</c> creates.</summary>
 public sealed class DirectoryCheckTests : IDisposable
 {
     private const ulong Cluster = 9;
@@ -30,7 +30,7 @@ public sealed class DirectoryCheckTests : IDisposable
     private string Checkpoint => Path.Combine(_settings.CheckpointDirectory, CheckpointFile.NameOf(3));
 
     [Fact]
-    public async Task What_a_whole_directory_holds_is_said_and_nothing_is_changed()
+    public async Task An_intact_directory_is_summarized_and_left_unchanged()
     {
         (long revision, uint hash) = Write([Put(4, "c"), Put(5, "d"), Put(6, "e")], commit: 5);
         Dictionary<string, byte[]> before = Files();
@@ -50,7 +50,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task A_flipped_byte_of_the_log_is_named()
+    public async Task A_flipped_byte_in_the_log_is_reported()
     {
         Write([Put(4, "c"), Put(5, "d")], commit: 5);
         Flip(Segment, 110); // In the payload of the first record.
@@ -62,7 +62,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task A_flipped_byte_of_a_checkpoint_is_named()
+    public async Task A_flipped_byte_in_a_checkpoint_is_reported()
     {
         Write([Put(4, "c"), Put(5, "d")], commit: 5);
         File.Copy(Checkpoint, Path.Combine(_root, "kept"));
@@ -72,7 +72,7 @@ public sealed class DirectoryCheckTests : IDisposable
         Assert.Contains($"Error: {Checkpoint} is damaged at offset ", said, StringComparison.Ordinal);
         Assert.Contains("the log begins at entry 4, but the newest checkpoint ends at 0", said, StringComparison.Ordinal);
 
-        // An older one, when a newer one and the log have all.
+        // A damaged older checkpoint is reported too, although the newer one and the log are sufficient.
         File.Move(Checkpoint, Path.Combine(_settings.CheckpointDirectory, CheckpointFile.NameOf(2)));
         File.Copy(Path.Combine(_root, "kept"), Checkpoint);
         (code, said) = await VerifyAsync("--write-out=json");
@@ -84,7 +84,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task A_cut_tail_is_no_fault()
+    public async Task A_torn_log_tail_is_not_an_error()
     {
         Write([Put(4, "c"), Put(5, "d")], commit: 5);
         using (WriteAheadLog log = WriteAheadLog.Open(_disk, _settings.WalDirectory, new WalOptions(), static _ => { }))
@@ -101,7 +101,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task What_was_committed_and_is_gone_is_missed()
+    public async Task Missing_committed_entries_are_reported()
     {
         Write([Put(4, "c"), Put(5, "d")], commit: 7);
         (int code, string said) = await VerifyAsync();
@@ -110,7 +110,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task A_log_of_another_member_is_seen()
+    public async Task A_log_with_records_of_another_member_is_reported()
     {
         Write([Put(4, "c")], commit: 4);
         using (WriteAheadLog log = WriteAheadLog.Open(_disk, _settings.WalDirectory, new WalOptions(), static _ => { }))
@@ -125,7 +125,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task What_is_no_directory_of_a_member_and_one_in_use_are_refused()
+    public async Task An_empty_a_foreign_and_a_locked_directory_are_refused()
     {
         (int code, string said) = await VerifyAsync();
         Assert.Equal(1, code);
@@ -143,7 +143,7 @@ public sealed class DirectoryCheckTests : IDisposable
     }
 
     [Fact]
-    public async Task A_restored_directory_knows_its_token_and_has_its_log_where_it_was_wanted()
+    public async Task A_restored_directory_keeps_its_cluster_token_and_honors_wal_dir()
     {
         string wal = Path.Combine(_root, "wal");
         RestoreSettings restore = new()
@@ -181,7 +181,8 @@ public sealed class DirectoryCheckTests : IDisposable
         new(0, CommandKind.Put, new PutRequest { Key = ByteString.CopyFromUtf8(key), Value = ByteString.CopyFromUtf8("v") });
 
     /// <summary>
-    /// A member with a checkpoint of two keys at entry 3, and these entries after it. Gives what it must hold when they are carried out.
+    /// Writes a member directory with a checkpoint of two keys at entry 3, followed by these entries. Returns the expected revision and
+    /// hash after they are applied.
     /// </summary>
     private (long Revision, uint Hash) Write(Entry[] entries, ulong commit)
     {
@@ -219,7 +220,7 @@ public sealed class DirectoryCheckTests : IDisposable
         File.WriteAllBytes(path, bytes);
     }
 
-    /// <summary>As a crash in the middle of a write leaves it: the end is zeros still.</summary>
+    /// <summary>Zeroes the last written bytes of a file, as a crash in the middle of a write would leave them.</summary>
     private static void Cut(string path, int bytes)
     {
         byte[] all = File.ReadAllBytes(path);

@@ -36,7 +36,7 @@ public sealed class FileDiskTests : IDisposable
     }
 
     [Fact]
-    public void What_is_never_flushed_is_lost_with_the_power_and_not_with_the_process()
+    public void Unsynced_data_survives_a_process_crash_but_not_a_power_loss()
     {
         MemoryDisk below = new(new Prng(1));
         UnsyncedDisk disk = new(below);
@@ -55,7 +55,7 @@ public sealed class FileDiskTests : IDisposable
     }
 
     [Fact]
-    public void A_flush_of_new_content_makes_that_range_certain_and_no_other()
+    public void A_content_flush_makes_only_its_range_durable()
     {
         MemoryDisk disk = new(new Prng(1));
         using (IDiskFile file = disk.Open("/m/a", DiskOpen.Create))
@@ -72,9 +72,9 @@ public sealed class FileDiskTests : IDisposable
         Assert.Equal("--bcd-----"u8.ToArray(), disk.Content("/m/a"));
     }
 
-    /// <summary>Whatever way this file system has of it.</summary>
+    /// <summary>Covers whichever flush mechanism the file system of the test machine supports.</summary>
     [Fact]
-    public void A_flush_of_new_content_works_on_the_real_disk_and_fails_with_words()
+    public void A_content_flush_works_on_the_real_disk_and_its_error_names_the_file()
     {
         string path = Path.Combine(_directory, "a");
         FileDisk disk = new();
@@ -93,7 +93,7 @@ public sealed class FileDiskTests : IDisposable
 
         if (!Platform.IsLinux)
         {
-            return; // The runtime takes a device that cannot be flushed for one that need not be.
+            return; // .NET ignores the flush error of a device that does not support flushing.
         }
 
         using IDiskFile device = disk.Open("/dev/full", DiskOpen.ReadWrite);

@@ -7,7 +7,9 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Storage;
 
-/// <summary>Files of a newer version are refused with words, are not called damaged, and are left as they are.</summary>
+/// <summary>
+/// Files of a newer format version are refused with a clear message, are not reported as damaged, and are left unchanged.
+/// </summary>
 public sealed class FormatVersionTests
 {
     private const int VersionAt = 8;
@@ -34,7 +36,7 @@ public sealed class FormatVersionTests
     }
 
     [Fact]
-    public void A_checkpoint_of_a_newer_format_is_not_passed_over_for_an_older_one()
+    public void A_checkpoint_of_a_newer_format_is_not_skipped_for_an_older_one()
     {
         MemoryDisk disk = new(new Prng(1));
         foreach (ulong tag in (ulong[])[1, 2])

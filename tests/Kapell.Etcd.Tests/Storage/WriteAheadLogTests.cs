@@ -12,7 +12,7 @@ public sealed class WriteAheadLogTests
     private static readonly WalOptions Small = new() { SegmentBytes = 4096, RecordBytesMax = 100_000 };
 
     [Fact]
-    public void What_was_synced_is_replayed_in_order_with_type_and_tag()
+    public void Synced_records_are_replayed_in_order_with_type_and_tag()
     {
         MemoryDisk disk = new(new Prng(1));
         using (WriteAheadLog log = Open(disk, out _))
@@ -29,7 +29,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void What_was_not_synced_is_lost_in_a_crash_and_the_log_goes_on()
+    public void Unsynced_records_are_lost_in_a_crash_and_the_log_stays_usable()
     {
         MemoryDisk disk = new(new Prng(2));
         WriteAheadLog log = Open(disk, out _);
@@ -48,9 +48,9 @@ public sealed class WriteAheadLogTests
         Assert.Equal(["1:kept", "2:new"], Texts(all));
     }
 
-    /// <summary>Who copied the log may have made holes of its zeros: what is written into a hole is found by its inode alone.</summary>
+    /// <summary>A copied log may be sparse, and data written into a hole is durable only after the inode is flushed too.</summary>
     [Fact]
-    public void Only_a_segment_of_our_own_zeros_is_flushed_without_its_inode()
+    public void Only_a_segment_preallocated_by_this_process_is_flushed_without_its_inode()
     {
         FlushCounts disk = new(new MemoryDisk(new Prng(2)));
         (int Whole, int Content) SyncOf(WriteAheadLog log, WalRecord record)
@@ -88,7 +88,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void A_last_record_torn_at_any_byte_is_cut_and_reported()
+    public void A_last_record_torn_at_any_byte_is_truncated_and_reported()
     {
         (byte[] whole, int start, int end) = ThreeRecords(synced: false);
         for (int cut = start + 1; cut < end; cut++)
@@ -98,7 +98,7 @@ public sealed class WriteAheadLogTests
             MemoryDisk disk = With(torn);
             using WriteAheadLog log = Open(disk, out List<WalRecord> records);
             Assert.Equal(["1:first", "2:second"], Texts(records));
-            // Torn in the middle of a record that begins with zeros only, nothing shows.
+            // A torn record whose surviving prefix is all zeros cannot be detected.
             Assert.Equal(torn.AsSpan(start, end - start).IndexOfAnyExcept((byte)0) >= 0, log.Recovery.TornFile is not null);
             Assert.True(disk.Content(SegmentPath(1)).AsSpan(start).IndexOfAnyExcept((byte)0) < 0);
         }
@@ -126,7 +126,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void A_flipped_bit_in_the_last_record_is_refused_too_for_no_torn_write_looks_like_it()
+    public void A_flipped_bit_in_the_last_record_is_not_mistaken_for_a_torn_write()
     {
         (byte[] whole, int start, _) = ThreeRecords(synced: true);
         whole[start + 34] ^= 1;
@@ -143,7 +143,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void Records_go_on_in_new_segments_and_old_ones_are_released_below_a_tag()
+    public void The_log_rolls_over_to_new_segments_and_releases_old_ones_below_a_tag()
     {
         MemoryDisk disk = ManySegments(out ulong last);
         using WriteAheadLog log = Open(disk, out List<WalRecord> records);
@@ -157,10 +157,10 @@ public sealed class WriteAheadLogTests
     }
 
     /// <summary>
-    /// Its file is deleted later and in steps: whatever is left of it is nothing to the log, and the next start removes it.
+    /// A released segment's file is deleted later, in steps. The log ignores whatever remains of it, and the next start removes it.
     /// </summary>
     [Fact]
-    public void A_released_segment_is_none_any_more_however_much_of_it_is_there()
+    public void A_partly_deleted_released_segment_is_ignored_and_removed()
     {
         MemoryDisk disk = ManySegments(out ulong last);
         string? released;
@@ -216,7 +216,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void A_failed_flush_is_fatal_for_good()
+    public void After_a_failed_flush_the_log_refuses_all_writes()
     {
         MemoryDisk disk = new(new Prng(5));
         using WriteAheadLog log = Open(disk, out _);
@@ -229,7 +229,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void A_full_disk_says_so()
+    public void A_full_disk_is_reported_as_no_space_left()
     {
         MemoryDisk disk = new(new Prng(6)) { CapacityBytes = 10_000 };
         using WriteAheadLog log = Open(disk, out _);
@@ -244,7 +244,7 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
-    public void After_any_crash_everything_synced_is_there_and_what_is_there_is_a_prefix()
+    public void After_any_crash_the_log_is_a_prefix_that_contains_all_synced_records()
     {
         for (ulong seed = 1; seed <= 300; seed++)
         {
@@ -320,7 +320,7 @@ public sealed class WriteAheadLogTests
         return (bytes, Segment1RecordOffset(bytes, 2), bytes.AsSpan().LastIndexOfAnyExcept((byte)0) + 1);
     }
 
-    /// <summary>Where the n-th record of the first segment begins: each is marked "KREC" 28 bytes in.</summary>
+    /// <summary>Returns the offset of the n-th record in the first segment; each record has the marker "KREC" at byte 28.</summary>
     private static int Segment1RecordOffset(byte[] bytes, int n)
     {
         int place = 0;
@@ -332,7 +332,7 @@ public sealed class WriteAheadLogTests
         return place - 32;
     }
 
-    /// <summary>The zeros between a payload and the end mark mean nothing.</summary>
+    /// <summary>True for the zero padding between a payload and its end mark, which the reader ignores.</summary>
     private static bool IsPadding(byte[] whole, int place, int recordEnd) =>
         place > recordEnd - 8 && whole.AsSpan(place, recordEnd - 1 - place).IndexOfAnyExcept((byte)0) < 0 && place < recordEnd - 1;
 

@@ -8,7 +8,7 @@ using Kapell.Storage.Bolt;
 
 namespace Kapell.Etcd.Tests.Takeover;
 
-/// <summary>Writes a data directory as etcd does: by the format, not by our reader.</summary>
+/// <summary>Writes an etcd data directory from the format's specification, independently of Kapell's reader.</summary>
 internal sealed class EtcdDirectory : IDisposable
 {
     public const ulong Cluster = 0xc1;
@@ -46,7 +46,7 @@ internal sealed class EtcdDirectory : IDisposable
 
     public ReplicaSettings Settings => new() { DataDirectory = Path, SegmentBytes = 1 << 20 };
 
-    /// <summary>Where the next record will begin.</summary>
+    /// <summary>The offset at which the next record will be written.</summary>
     public int Offset => _segment.Count;
 
     public static byte[] Put(string key, string value, string? user = null, ulong authRevision = 0)
@@ -59,7 +59,7 @@ internal sealed class EtcdDirectory : IDisposable
 
     public static ByteString Text(string text) => ByteString.CopyFromUtf8(text);
 
-    /// <summary>The first entry of every cluster of one: its founder.</summary>
+    /// <summary>Writes the first entry of a single-member cluster: the configuration change that adds the member.</summary>
     public void Found() => Entry(1, 1,
         ConfChange(0, Member, $$"""{"id":{{Member}},"peerURLs":["http://127.0.0.1:2380"],"name":"default"}"""), type: 1);
 
@@ -84,7 +84,7 @@ internal sealed class EtcdDirectory : IDisposable
         _segment.AddRange(new byte[padding]);
     }
 
-    /// <summary>The log, with prepared space behind it unless it was cut.</summary>
+    /// <summary>Writes the log segment, followed by preallocated zeros unless it is truncated at <paramref name="cutAt"/>.</summary>
     public void WriteLog(int? cutAt = null, Action<byte[]>? damage = null)
     {
         byte[] bytes = [.. _segment.Take(cutAt ?? _segment.Count), .. new byte[cutAt is null ? 4096 : 0]];
@@ -92,7 +92,7 @@ internal sealed class EtcdDirectory : IDisposable
         File.WriteAllBytes(FirstSegment, bytes);
     }
 
-    /// <summary>A database with these puts, one a revision from 2 on.</summary>
+    /// <summary>Writes a bbolt database with one put per key, at consecutive revisions from 2.</summary>
     public void WriteDatabase(ulong consistentIndex, params string[] keys)
     {
         using IDiskFile file = new FileDisk().Open(System.IO.Path.Combine(Snap, "db"), DiskOpen.Create);
@@ -123,7 +123,7 @@ internal sealed class EtcdDirectory : IDisposable
         file.Flush();
     }
 
-    /// <summary>A snapshot file of one voter, and the log's word of it.</summary>
+    /// <summary>Writes a snapshot file with one voter and appends its snapshot record to the log.</summary>
     public void WriteSnapshot(ulong index, ulong term)
     {
         string json = VersionTwoStore.Replace("ID", $"{Member:x}", StringComparison.Ordinal);
@@ -136,7 +136,7 @@ internal sealed class EtcdDirectory : IDisposable
         Record(5, new EtcdLogSnapshot { Index = index, Term = term }.ToByteArray());
     }
 
-    /// <summary>leasepb.Lease: number, time to live and what is left of it in seconds, as fields 1 to 3.</summary>
+    /// <summary>A <c>leasepb.Lease</c>: ID, TTL and remaining TTL in seconds, as fields 1 to 3.</summary>
     private readonly record struct LeaseOnDisk(byte Id, ushort Ttl, byte Left)
     {
         public byte[] Encode() => [1 << 3, Id, 2 << 3, (byte)((Ttl & 0x7F) | 0x80), (byte)(Ttl >> 7), 3 << 3, Left];

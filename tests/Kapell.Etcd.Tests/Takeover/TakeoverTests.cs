@@ -11,13 +11,13 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Takeover;
 
-/// <summary>Directories that were written as etcd writes them become ours, or are refused and stay as they are.</summary>
+/// <summary>An etcd data directory is converted to Kapell's format, or is refused and left unchanged.</summary>
 public sealed class TakeoverTests
 {
     private static readonly FileDisk Disk = new();
 
     [Fact]
-    public void What_was_applied_is_the_checkpoint_and_all_entries_after_it_are_the_log()
+    public void Applied_state_becomes_the_checkpoint_and_later_entries_become_the_log()
     {
         using EtcdDirectory etcd = Usual();
         Run(etcd);
@@ -25,7 +25,7 @@ public sealed class TakeoverTests
         using ReplicaMachine replica = loaded.Replica;
         using IDisposable log = loaded.Log;
 
-        // Term and vote exactly; the commit is what was applied although the log said less.
+        // Term and vote are preserved; the commit index is raised to the applied index, although the log recorded a lower one.
         Assert.Equal((new Term(3), new MemberId(0xb2), new LogIndex(4)),
             (loaded.HardState.Term, loaded.HardState.Vote, loaded.HardState.Commit));
         Assert.Equal((EtcdDirectory.Cluster, EtcdDirectory.Member), (replica.ClusterId, replica.Raft.Id.Value));
@@ -47,12 +47,12 @@ public sealed class TakeoverTests
         string old = Path.Combine(etcd.Path, "member.etcd");
         Assert.Equal(before, File.ReadAllBytes(Path.Combine(old, "wal", Path.GetFileName(etcd.FirstSegment))));
         Assert.True(File.Exists(Path.Combine(old, "snap", "db")));
-        Run(etcd); // Nothing is left to do.
+        Run(etcd); // A second run is a no-op.
         Assert.Equal(["member", "member.etcd"], Directory.GetDirectories(etcd.Path).Select(Path.GetFileName).Order());
     }
 
     [Fact]
-    public void The_members_are_those_of_the_snapshot_and_of_the_entries_since()
+    public void Membership_comes_from_the_snapshot_and_later_entries()
     {
         using EtcdDirectory etcd = new();
         etcd.WriteSnapshot(10, 2);
@@ -72,7 +72,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void A_write_that_a_crash_stopped_at_the_end_is_passed_over()
+    public void A_torn_last_record_is_ignored()
     {
         using EtcdDirectory etcd = Usual(out int last);
         etcd.WriteLog(cutAt: last + 20);
@@ -96,7 +96,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void Impossible_logs_are_refused()
+    public void Inconsistent_logs_are_refused()
     {
         Refused("max entry size limit exceeded", static etcd => etcd.WriteLog(damage: static bytes => bytes[20] = 0xFF), atFirst: true);
         Refused("wal: slice bounds out of range: entry 9 after entry 6", static etcd => etcd.Entry(9, 3, []));
@@ -113,7 +113,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void An_interrupted_takeover_is_begun_anew_or_brought_to_its_end()
+    public void An_interrupted_takeover_is_restarted_or_completed()
     {
         using EtcdDirectory etcd = Usual();
         Directory.CreateDirectory(Path.Combine(etcd.Path, "member.takeover", "snap"));
@@ -121,7 +121,7 @@ public sealed class TakeoverTests
         Run(etcd);
         Assert.False(Directory.Exists(Path.Combine(etcd.Path, "member.takeover")));
 
-        // A crash after the first renaming: there is no member, and the new one waits.
+        // Simulate a crash between the two renames: "member" is missing, and "member.takeover" is complete.
         Directory.Move(Path.Combine(etcd.Path, "member"), Path.Combine(etcd.Path, "member.takeover"));
         File.WriteAllText(Path.Combine(etcd.Path, "member.takeover", "complete"), "member.etcd\n\n");
         Run(etcd);
@@ -132,7 +132,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void A_log_in_a_directory_of_its_own_changes_there()
+    public void A_dedicated_WAL_directory_is_converted_in_place()
     {
         using EtcdDirectory etcd = Usual();
         string dedicated = Path.Combine(etcd.Path, "log");
@@ -147,7 +147,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void A_database_that_a_running_etcd_holds_is_left_alone()
+    public void A_database_locked_by_a_running_etcd_is_refused()
     {
         using EtcdDirectory etcd = Usual();
         using FileStream running = new(Path.Combine(etcd.Snap, "db"), FileMode.Open, FileAccess.ReadWrite, FileShare.None);
@@ -156,7 +156,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void A_password_in_the_log_has_one_hash_at_every_member()
+    public void A_password_in_the_log_gets_the_same_hash_on_every_member()
     {
         string hash = PasswordHash.Of("secret", 0xc1, 17);
         Assert.Equal(hash, PasswordHash.Of("secret", 0xc1, 17));
@@ -164,7 +164,9 @@ public sealed class TakeoverTests
         Assert.True(BCrypt.Net.BCrypt.Verify("secret", System.Text.Encoding.ASCII.GetString(Convert.FromBase64String(hash))));
     }
 
-    /// <summary>Applied to entry 4 of 6; of the last two one was written again by the leader of the next term.</summary>
+    /// <summary>
+    /// Creates the default directory: six entries, four of them applied; the next term's leader has overwritten one of the last two.
+    /// </summary>
     private static EtcdDirectory Usual() => Usual(out _);
 
     private static EtcdDirectory Usual(out int last)
