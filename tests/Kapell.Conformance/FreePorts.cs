@@ -4,19 +4,19 @@ using System.Net.Sockets;
 namespace Kapell.Conformance;
 
 /// <summary>
-/// Ports of the loopback for programs that are told theirs before they run. None of those that the system gives to outgoing connections
-/// and to listeners that ask for any: one of them would take it meanwhile.
+/// Allocates loopback ports for child processes that need their port before they start. The ports are outside the ephemeral range, where an
+/// outgoing connection or a bind to port 0 could take one in the meantime.
 /// </summary>
 internal static class FreePorts
 {
-    // Linux gives 32768 and more (ip_local_port_range), Kubernetes' node ports begin at 30000.
+    // Linux's ephemeral ports start at 32768 (ip_local_port_range), and Kubernetes' node ports at 30000.
     private const int First = 20_000;
     private const int Count = 10_000;
 
-    // Another run of the tests most likely began elsewhere.
+    // A random start makes collisions with a concurrent test run unlikely.
     private static int _next = Random.Shared.Next(Count);
 
-    /// <summary>One where nobody listens; never the same twice, before all are through.</summary>
+    /// <summary>Returns a port that is not in use. No port is returned twice until the range wraps around.</summary>
     public static int Next()
     {
         for (int attempt = 0; attempt < Count; attempt++)
@@ -30,7 +30,7 @@ internal static class FreePorts
             }
             catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
             {
-                // The next one.
+                // The port is in use: try the next one.
             }
         }
 

@@ -3,6 +3,6 @@ using Xunit;
 using Xunit.Sdk;
 using Xunit.v3;
 
-// The tests share two stores, and the machine is small: one after another is quicker and does not fail under load.
+// The tests share two stores. On a small machine, running them serially is faster and avoids failures under load.
 [assembly: Parallelization(Mode = ParallelMode.None)]
 [assembly: AssemblyFixture(typeof(StorePair))]

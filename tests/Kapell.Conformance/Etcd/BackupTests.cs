@@ -5,13 +5,13 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Backups of a store that is written to all the time, and what is restored from them.</summary>
+/// <summary>Tests backup and restore of a store under continuous writes.</summary>
 public sealed class BackupTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task A_revision_and_a_time_are_restored_while_somebody_writes()
+    public async Task A_revision_and_a_point_in_time_are_restored_from_a_backup_taken_under_writes()
     {
         string backups = StoreProcess.NewDirectory();
         try
@@ -47,7 +47,7 @@ public sealed class BackupTests
     }
 
     [Fact]
-    public async Task What_is_older_than_the_retention_is_deleted()
+    public async Task Backups_older_than_the_retention_are_deleted()
     {
         string backups = StoreProcess.NewDirectory();
         try
@@ -85,8 +85,8 @@ public sealed class BackupTests
                 cancellationToken: Cancellation);
             written.Add((put.Header.Revision, value, time.GetUtcNow(), hash.Hash));
 
-            // So that the next write is later by a clock that only knows milliseconds: a delay of three may be over at once, for timers go
-            // by one that moves every four.
+            // The next write needs a later millisecond timestamp. Poll the clock: timers have a resolution of 4 ms, so a 3 ms delay may end
+            // at once.
             while (time.GetUtcNow().ToUnixTimeMilliseconds() <= written[^1].At.ToUnixTimeMilliseconds() + 1)
             {
                 await Task.Delay(TimeSpan.FromMilliseconds(1), Cancellation);

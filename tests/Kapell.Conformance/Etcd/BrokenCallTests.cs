@@ -5,7 +5,8 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>
-/// Requests that are nearly gRPC. The words are those of etcd 3.6, whose library differs from that of older ones, so it is asked only here.
+/// Tests malformed gRPC requests. The expected messages are those of etcd 3.6; older versions use another gRPC library, so only Kapell is
+/// run.
 /// </summary>
 public sealed class BrokenCallTests
 {
@@ -15,7 +16,7 @@ public sealed class BrokenCallTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task What_breaks_the_protocol_is_refused_in_words()
+    public async Task Protocol_violations_are_refused_with_a_message()
     {
         using StoreProcess store = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         Assert.Equal("200 0", await AskAsync(store, HttpMethod.Post, "application/grpc", KeyA));
@@ -40,7 +41,7 @@ public sealed class BrokenCallTests
             await AskAsync(store, HttpMethod.Post, "application/grpc", [2, .. KeyA[1..]]));
     }
 
-    /// <summary>Status of HTTP, status of gRPC and its words.</summary>
+    /// <summary>Sends a raw request and returns the HTTP status, the gRPC status and the gRPC message.</summary>
     private static async Task<string> AskAsync(StoreProcess store, HttpMethod method, string type, byte[] body,
         params (string Name, string Value)[] headers)
     {

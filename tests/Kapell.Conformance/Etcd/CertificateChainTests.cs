@@ -6,9 +6,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>
-/// An authority that signs through another one, as issuers of certificates in clusters do, and its list of what it has revoked.
-/// </summary>
+/// <summary>Tests TLS with an intermediate CA, as certificate issuers in clusters use, and with a certificate revocation list.</summary>
 public sealed class CertificateChainTests : IDisposable
 {
     private static readonly DateTimeOffset From = DateTimeOffset.UtcNow.AddDays(-1);
@@ -41,7 +39,7 @@ public sealed class CertificateChainTests : IDisposable
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Who_knows_the_root_alone_believes_either_side(StoreKind kind)
+    public async Task Client_and_server_verify_a_chain_with_only_the_root_CA(StoreKind kind)
     {
         string url = $"https://127.0.0.1:{FreePorts.Next()}";
         using StoreProcess store = await StartAsync(kind, url);
@@ -51,7 +49,7 @@ public sealed class CertificateChainTests : IDisposable
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_list_of_revoked_certificates_counts_as_it_is_now(StoreKind kind)
+    public async Task Changes_of_the_revocation_list_apply_without_a_restart(StoreKind kind)
     {
         string url = $"https://127.0.0.1:{FreePorts.Next()}";
         WriteRevoked();
@@ -100,7 +98,7 @@ public sealed class CertificateChainTests : IDisposable
             "--listen-metrics-urls", url, "--cert-file", InDirectory("server.crt"), "--key-file", InDirectory("server.key"),
             "--trusted-ca-file", InDirectory("root.crt"), "--client-cert-auth", .. more]);
 
-    /// <summary>Over a connection of its own.</summary>
+    /// <summary>True if the server answers a request on a new TLS connection.</summary>
     private async Task<bool> IsServedAsync(string url, bool withChain = true)
     {
         using X509Certificate2 own = X509Certificate2.CreateFromPemFile(InDirectory("client.crt"), InDirectory("client.key"));

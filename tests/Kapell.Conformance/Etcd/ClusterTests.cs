@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Three members: what a cluster promises when members come, go and die.</summary>
+/// <summary>Tests the guarantees of a three-member cluster while members join, leave and crash.</summary>
 public sealed class ClusterTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -31,7 +31,7 @@ public sealed class ClusterTests
                 cluster.Start(i);
             }
 
-            // Nobody reads where the first is: it calls the others, and says so.
+            // The file omits the first member's new address: that member dials the others and announces it.
             await File.WriteAllTextAsync(addresses, $"{cluster.PeerUrl(1)}\n{cluster.PeerUrl(2)}\n", Cancellation);
             await cluster.LeaderAsync();
             Assert.Equal("before", await cluster.GetAsync(2, "k"));
@@ -44,7 +44,7 @@ public sealed class ClusterTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_leader_may_die_and_nothing_acknowledged_is_lost(StoreKind kind)
+    public async Task No_acknowledged_write_is_lost_when_the_leader_dies(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         for (int i = 0; i < 3; i++)
@@ -76,12 +76,12 @@ public sealed class ClusterTests
             }
             catch (RpcException)
             {
-                // Not acknowledged: it may be there or not.
+                // The write was not acknowledged, so its outcome is unknown.
                 continue;
             }
         }
 
-        // The watch of a surviving member goes on, in order, and misses none of them.
+        // A watch on a surviving member delivers every acknowledged write, in order.
         HashSet<string> missing = [.. acknowledged];
         long last = 0;
         while (missing.Count > 0)
@@ -102,7 +102,7 @@ public sealed class ClusterTests
             Assert.Equal("v", await cluster.GetAsync(leader, key));
         }
 
-        // Leases live through the change of leaders, and any member tells of them.
+        // Leases survive the leader change, and any member reports their TTL.
         LeaseTimeToLiveResponse life = await cluster.Leases(leader).LeaseTimeToLiveAsync(new LeaseTimeToLiveRequest { ID = lease },
             cancellationToken: Cancellation);
         Assert.InRange(life.TTL, 1, 60);
@@ -126,14 +126,14 @@ public sealed class ClusterTests
             int here = node;
             ulong self = (await cluster.StatusAsync(node)).Header.MemberId;
 
-            // All at once, and one that is not there among them.
+            // Renew all leases concurrently, including one that does not exist.
             long[] asked = [.. leases, 0x77];
             LeaseKeepAliveResponse[] kept = await Task.WhenAll(asked.Select(id => KeepAliveAsync(cluster, here, id)));
             Assert.Equal(asked.Zip([.. leases.Select(static (_, i) => 60L + i), 0L]), kept.Select(static k => (k.ID, k.TTL)));
             Assert.All(kept, k => Assert.Equal((self, true), (k.Header.MemberId, k.Header.Revision > 0)));
         }
 
-        // Whoever leads next renews them too.
+        // The next leader renews the leases too.
         cluster.Kill(leader);
         int other = (leader + 1) % 3;
         long begun = Environment.TickCount64;
@@ -146,16 +146,16 @@ public sealed class ClusterTests
             }
             catch (RpcException) when (Environment.TickCount64 - begun < 30_000)
             {
-                continue; // Nobody leads yet.
+                continue; // No leader is elected yet.
             }
         }
     }
 
     /// <summary>
-    /// What was under way to it, and what came behind that, is asked of the next leader, and not when some bound of time is over.
+    /// Renewals in flight to a frozen leader, and those queued behind them, are retried at the next leader without waiting for a timeout.
     /// </summary>
     [Fact]
-    public async Task A_leader_that_stands_still_does_not_hold_up_renewals()
+    public async Task A_frozen_leader_does_not_block_renewals()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3);
         int leader = await cluster.LeaderAsync();
@@ -170,10 +170,10 @@ public sealed class ClusterTests
     }
 
     /// <summary>
-    /// Those of builds that know no such messages on the streams, while a cluster is brought to this one member by member.
+    /// During a rolling upgrade, older members forward renewals by HTTP requests, because they lack the stream messages for that.
     /// </summary>
     [Fact]
-    public async Task Members_of_older_builds_ask_for_renewals_by_requests_of_HTTP()
+    public async Task Older_members_forward_renewals_over_HTTP()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3);
         int leader = await cluster.LeaderAsync();
@@ -187,7 +187,7 @@ public sealed class ClusterTests
         (code, body) = await AskPeerAsync(cluster, leader, "/leases", new LeaseKeepAliveRequest { ID = lease }, from);
         Assert.Equal((HttpStatusCode.OK, 60), (code, LeaseKeepAliveResponse.Parser.ParseFrom(body).TTL));
 
-        // Who does not lead, and who is no member.
+        // A follower refuses the request, and so does the leader if the cluster ID is wrong.
         (code, body) = await AskPeerAsync(cluster, other, "/kapell/leases", two, from);
         Assert.Equal((HttpStatusCode.Conflict, "etcdserver: not leader"), (code, System.Text.Encoding.UTF8.GetString(body)));
         (code, _) = await AskPeerAsync(cluster, leader, "/kapell/leases", two, from, clusterMore: 1);
@@ -218,7 +218,7 @@ public sealed class ClusterTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_minority_serves_only_what_it_has(StoreKind kind)
+    public async Task A_minority_serves_only_serializable_reads(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         await cluster.PutAsync(0, "a", "1");
@@ -244,7 +244,7 @@ public sealed class ClusterTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Members_come_as_learners_and_go_for_good(StoreKind kind)
+    public async Task Members_join_as_learners_and_are_removed_permanently(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         await cluster.PutAsync(0, "a", "1");
@@ -253,7 +253,7 @@ public sealed class ClusterTests
         int fourth = cluster.Add();
         MemberAddRequest add = new() { PeerURLs = { cluster.PeerUrl(fourth) }, IsLearner = true };
 
-        // Changes are refused for some seconds after the start, until a member has seen its peers for long enough.
+        // Membership changes are refused for a few seconds after startup, until the peer connections have been up long enough.
         Assert.Equal("Unavailable: etcdserver: unhealthy cluster", await StoreClient.RefusalAsync(members.MemberAddAsync(add)));
         MemberAddResponse added = new();
         await cluster.UntilAsync("the learner is taken in", async () =>
@@ -263,7 +263,7 @@ public sealed class ClusterTests
         });
         ulong id = added.Member.ID;
         Assert.Equal(4, added.Members.Count);
-        // Upstream makes the number of addresses and second: the same again within a second is the same member.
+        // etcd derives the member ID from the peer URLs and the time in seconds, so a repeat within one second has the same ID.
         string again = await StoreClient.RefusalAsync(members.MemberAddAsync(add));
         Assert.Contains(again, (string[])["FailedPrecondition: etcdserver: Peer URLs already exists",
             "FailedPrecondition: etcdserver: member ID already exist"]);
@@ -285,7 +285,7 @@ public sealed class ClusterTests
             "FailedPrecondition: etcdserver: can only promote a learner member",
             await StoreClient.RefusalAsync(members.MemberPromoteAsync(new MemberPromoteRequest { ID = id })));
 
-        // It may vote before its client port is open.
+        // The new member may vote before its client port is open.
         await cluster.UntilAsync("the new member serves", async () => await cluster.GetAsync(fourth, "a") == "1");
         await cluster.Maintenance(leader).MoveLeaderAsync(new MoveLeaderRequest { TargetID = id }, cancellationToken: Cancellation);
         Assert.Equal(fourth, await cluster.LeaderAsync());
@@ -304,7 +304,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task A_learner_that_keeps_up_votes_by_itself_when_asked_to()
+    public async Task A_learner_that_has_caught_up_is_promoted_automatically_when_enabled()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--auto-promote-learners", "--auto-promote-after",
             "2s");
@@ -346,19 +346,19 @@ public sealed class ClusterTests
         Assert.Equal(1, code);
         Assert.Contains("3 voting members, fewer than --min-voters=4", said, StringComparison.Ordinal);
 
-        // Without a word about whose place it takes, a learner comes only when the others could do without it, as in etcd.
+        // As in etcd, adding a learner that is not marked as a replacement is refused while the cluster is unhealthy.
         MemberAddRequest learner = new() { PeerURLs = { "http://127.0.0.1:1" }, IsLearner = true };
         Assert.Equal("Unavailable: etcdserver: unhealthy cluster",
             await StoreClient.RefusalAsync(cluster.Members(alive).MemberAddAsync(learner)));
 
-        // Interrupted while it waits for the new member: nothing is lost by that.
+        // The command times out while it waits for the new member; it can safely be run again.
         (code, said) = await ProgramRun.CompleteAsync(Programs.Kapell, [.. replace, cluster.PeerUrl(fresh), "--timeout", "4s"], "",
             Cancellation);
         Assert.Equal(1, code);
         Assert.Contains("the same command takes it up again", said, StringComparison.Ordinal);
         await cluster.UntilAsync("the others go on", async () => await cluster.PutAsync(alive, "b", "2") > 0);
 
-        // The members themselves refuse as well.
+        // The members enforce --min-voters too.
         string refused = await StoreClient.RefusalAsync(cluster.Members(alive).MemberRemoveAsync(new MemberRemoveRequest { ID = deadId }));
         Assert.Contains("fewer than --min-voters=3", refused, StringComparison.Ordinal);
         cluster.Start(fresh, "existing");
@@ -372,7 +372,7 @@ public sealed class ClusterTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Whom_a_change_is_about_is_looked_for_before_its_addresses(StoreKind kind)
+    public async Task The_member_ID_is_checked_before_the_peer_URLs(StoreKind kind)
     {
         using StoreClient store = new(await StoreProcess.StartAsync(kind, Cancellation));
         const string unknown = "NotFound: etcdserver: member not found";
@@ -386,7 +386,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task A_directory_of_another_cluster_is_not_run_in_silence()
+    public async Task A_directory_with_another_cluster_token_is_refused()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 1, "--initial-cluster-token", "one");
         await cluster.PutAsync(0, "a", "1");
@@ -408,7 +408,7 @@ public sealed class ClusterTests
         int behind = (leader + 1) % 3;
         cluster.Kill(behind);
 
-        // More than are kept in memory.
+        // Write more entries than the leader retains in memory.
         await Parallel.ForEachAsync(Enumerable.Range(0, 2000),
             new ParallelOptions { MaxDegreeOfParallelism = 64, CancellationToken = Cancellation }, async (i, _) =>
             await cluster.PutAsync(leader, $"k/{i % 500}", $"{i}"));
@@ -423,7 +423,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task A_founder_that_lost_its_data_does_not_vote_again()
+    public async Task An_initial_member_that_lost_its_data_cannot_bootstrap_again()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3);
         await cluster.PutAsync(0, "a", "1");

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>KV.Compact and what it takes away.</summary>
+/// <summary>Tests <c>KV.Compact</c>.</summary>
 public sealed class CompactionTests(StorePair stores)
 {
     private const string Compacted = "OutOfRange: etcdserver: mvcc: required revision has been compacted";
@@ -11,7 +11,7 @@ public sealed class CompactionTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Revisions_below_are_gone_and_the_state_at_it_stays(StoreKind kind)
+    public async Task Earlier_revisions_are_removed_and_the_state_at_the_compaction_revision_stays(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long first = (await store.PutAsync("a", "1")).Header.Revision;
@@ -33,7 +33,7 @@ public sealed class CompactionTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task It_goes_forward_only_and_not_beyond_now(StoreKind kind)
+    public async Task The_compaction_revision_must_increase_and_not_exceed_the_current_one(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long now = (await store.PutAsync("a", "1")).Header.Revision;
@@ -52,7 +52,7 @@ public sealed class CompactionTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_deleted_key_begins_anew_after_it(StoreKind kind)
+    public async Task A_key_recreated_after_a_compaction_starts_at_version_one(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         await store.PutAsync("a", "1");

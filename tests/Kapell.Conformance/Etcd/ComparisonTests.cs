@@ -6,13 +6,13 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Members whose content is not the same.</summary>
+/// <summary>Tests the detection of members whose data has diverged.</summary>
 public sealed class ComparisonTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task A_value_that_is_another_on_one_member_is_found_and_named()
+    public async Task A_value_that_differs_on_one_member_is_found_and_reported()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--corrupt-check-time", "1s");
         long revision = await FillAsync(cluster);
@@ -47,7 +47,7 @@ public sealed class ComparisonTests
     }
 
     [Fact]
-    public async Task A_member_that_differs_does_not_start_with_the_initial_check()
+    public async Task A_diverged_member_fails_the_initial_corruption_check()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--compare-members=false");
         long revision = await FillAsync(cluster);
@@ -68,7 +68,7 @@ public sealed class ComparisonTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_peer_port_tells_the_hash_at_a_revision(StoreKind kind)
+    public async Task The_peer_port_serves_the_hash_at_a_revision(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 1);
         await cluster.PutAsync(0, "a", "1");

@@ -5,10 +5,10 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Changes what a member that does not run has written, checksums included: damage that no checksum can see.</summary>
+/// <summary>Corrupts the log of a stopped member and recomputes the checksums, so that no checksum detects the damage.</summary>
 internal static class DamagedLog
 {
-    /// <summary>In every record of the log the one text gives way to the other, of the same length.</summary>
+    /// <summary>Replaces <paramref name="text"/> in every log record with <paramref name="by"/>, which must have the same length.</summary>
     public static void Replace(string dataDirectory, string text, string by)
     {
         Assert.Equal(text.Length, by.Length);

@@ -5,14 +5,14 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>
-/// The real etcdctl, given the same commands in the same order with both stores, prints the same. What is each store's own (ports,
-/// sizes, times, terms, versions) is made alike first.
+/// The real etcdctl prints the same output for the same commands against Kapell and etcd. Values that must differ (ports, sizes, times,
+/// terms, versions) are normalized first.
 /// </summary>
 public sealed partial class EtcdctlTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
-    /// <summary>Commands of one session; "&lt;" gives what follows as input, lines parted by "|".</summary>
+    /// <summary>The commands of one session. Text after "&lt;" is standard input, with "|" separating its lines.</summary>
     private static readonly string[] Session =
     [
         "put foo bar", "put foo1 bar1 --prev-kv", "put foo bar2 --prev-kv", "put empty <", "get foo", "get foo --print-value-only",
@@ -37,7 +37,9 @@ public sealed partial class EtcdctlTests
         "get --prefix '' -w json", "get foo --hex -w json", "get --prefix '' --sort-by=VERSION --order=DESCEND --print-value-only",
     ];
 
-    /// <summary>Users and roles: made, enabled, used and refused, revoked, disabled.</summary>
+    /// <summary>
+    /// A session that creates users and roles, enables auth, tries permitted and denied requests, revokes, and disables auth.
+    /// </summary>
     private static readonly string[] UserSession =
     [
         "user add root:r", "user add root:r", "user add bob:b", "user add certain --no-password", "user add '' --interactive=false <x|",
@@ -76,7 +78,7 @@ public sealed partial class EtcdctlTests
     public Task Every_command_prints_and_exits_the_same() => RunsTheSameAsync(Session);
 
     [Fact]
-    public Task Users_and_roles_are_kept_and_refused_in_the_same_words() => RunsTheSameAsync(UserSession);
+    public Task User_and_role_commands_print_the_same() => RunsTheSameAsync(UserSession);
 
     private static async Task RunsTheSameAsync(string[] session)
     {
@@ -95,7 +97,7 @@ public sealed partial class EtcdctlTests
     }
 
     [Fact]
-    public async Task A_watch_prints_what_happens()
+    public async Task A_watch_prints_the_same_events()
     {
         (string ours, string theirs) = await BothAsync(async store =>
         {
@@ -154,7 +156,7 @@ public sealed partial class EtcdctlTests
             Cancellation);
     }
 
-    /// <summary>What must differ between two processes is replaced by a word.</summary>
+    /// <summary>Replaces values that differ between any two processes with placeholders.</summary>
     private static string AtRest(string said, StoreProcess store)
     {
         string text = said.Replace($"127.0.0.1:{store.Port}", "ENDPOINT", StringComparison.Ordinal);

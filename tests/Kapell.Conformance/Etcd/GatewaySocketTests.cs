@@ -5,14 +5,14 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>The API as JSON over a WebSocket: a message is a request, and an answer.</summary>
+/// <summary>Tests the JSON gateway over WebSocket, where requests and responses are messages.</summary>
 public sealed class GatewaySocketTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Watches_come_and_go_on_one_socket(StoreKind kind)
+    public async Task Watches_are_created_and_cancelled_on_one_socket(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         using ClientWebSocket socket = await ConnectAsync(store, "watch");
@@ -23,7 +23,7 @@ public sealed class GatewaySocketTests
             """{"result":{"header":{HEADER},"watch_id":"1","events":[{"kv":{"key":"dw==","create_revision":"2","mod_revision":"2","version":"1","value":"MQ=="}}]}}""",
             await HearAsync(socket));
 
-        // Two in one message, and one in two pieces of a message.
+        // Send two requests in one message, then one request in two fragments.
         await SayAsync(socket, """{"cancel_request":{"watch_id":"1"}} {"create_request":{"key":"eA==","watch_id":"2"}}""");
         Assert.Equal("""{"result":{"header":{HEADER},"watch_id":"1","canceled":true}}""", await HearAsync(socket));
         Assert.Equal("""{"result":{"header":{HEADER},"watch_id":"2","created":true}}""", await HearAsync(socket));
@@ -36,7 +36,7 @@ public sealed class GatewaySocketTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_call_with_one_answer_ends_the_socket_after_it(StoreKind kind)
+    public async Task A_unary_call_closes_the_socket_after_its_response(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         foreach ((string path, string request, string answer) in new[]
@@ -45,7 +45,7 @@ public sealed class GatewaySocketTests
             ("kv/range", """{"key":"Zm9v"}""",
                 """{"header":{HEADER},"kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}],"count":"1"}"""),
             ("kv/range", """{"key":""}""", "code=3 error=etcdserver: key is not provided message=etcdserver: key is not provided"),
-            // As of 3.5, and as of 3.4.
+            // Kapell answers like etcd 3.5 and later; the other text is that of 3.4.
             ("nothing", "{}", kind == StoreKind.Kapell ? "code=5 error=Not Found message=Not Found" : "Not Found"),
             ("watch", """{"create_request":{"key":7}}""", ""),
         })
@@ -54,7 +54,7 @@ public sealed class GatewaySocketTests
             await SayAsync(socket, request);
             string? said = await HearAsync(socket);
 
-            // The words of what parses JSON are each program's own; upstream's says nothing of a stream's.
+            // JSON parse errors are worded differently by each program, and etcd sends none on a stream.
             Assert.Equal((path, answer), (path, answer.Length == 0 ? "" : GatewayTests.InOrder(said ?? "")));
             if (answer.Length > 0 || kind == StoreKind.Kapell)
             {
@@ -65,7 +65,7 @@ public sealed class GatewaySocketTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_token_comes_as_a_protocol_or_as_a_cookie(StoreKind kind)
+    public async Task A_token_is_accepted_as_a_subprotocol_or_a_cookie(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         await GatewayTests.PostAsync(store, "auth/user/add", """{"name":"root","password":"r"}""");
@@ -86,7 +86,7 @@ public sealed class GatewaySocketTests
             }),
         ];
 
-        // Before 3.5 etcd took the word Bearer for a part of the token.
+        // Before 3.5, etcd treated the word "Bearer" as part of the token.
         Assert.All(said, s => Assert.True(
             s == """{"header":{HEADER}}"""
                 || (kind == StoreKind.Upstream && s?.Contains("invalid auth token", StringComparison.Ordinal) == true), s));
@@ -99,9 +99,11 @@ public sealed class GatewaySocketTests
         }
     }
 
-    /// <summary>A page may open one to everybody, and the browser sends the cookies along. etcd: takes them all.</summary>
+    /// <summary>
+    /// Any web page can open a WebSocket to any host, with the browser's cookies. Unlike Kapell, etcd accepts every origin.
+    /// </summary>
     [Fact]
-    public async Task Pages_of_other_origins_are_kept_out()
+    public async Task Other_origins_are_refused()
     {
         using StoreProcess store = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, null, "--cors", "http://good:81");
         WebSocketException refused =
@@ -113,9 +115,9 @@ public sealed class GatewaySocketTests
         Assert.Equal("""{"header":{HEADER}}""", await HearAsync(socket));
     }
 
-    /// <summary>Whoever says more than a request may be is refused, and the server does not keep it.</summary>
+    /// <summary>A message above the request size limit is refused instead of being buffered.</summary>
     [Fact]
-    public async Task A_request_without_end_is_refused()
+    public async Task An_oversized_request_is_refused()
     {
         using StoreProcess store = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using ClientWebSocket socket = await ConnectAsync(store, "kv/put");
@@ -130,7 +132,7 @@ public sealed class GatewaySocketTests
             }
             catch (WebSocketException)
             {
-                break; // It has hung up.
+                break; // The server has closed the socket.
             }
         }
 
@@ -157,7 +159,7 @@ public sealed class GatewaySocketTests
     private static Task SayAsync(ClientWebSocket socket, string json, bool isEnd = true) =>
         socket.SendAsync(Encoding.UTF8.GetBytes(json), WebSocketMessageType.Text, isEnd, Cancellation);
 
-    /// <summary>The next message; null at the end.</summary>
+    /// <summary>Receives the next message; returns null when the socket is closed.</summary>
     private static async Task<string?> HearAsync(ClientWebSocket socket)
     {
         byte[] buffer = new byte[1 << 16];
@@ -182,7 +184,7 @@ public sealed class GatewaySocketTests
         }
         catch (WebSocketException)
         {
-            return null; // Upstream's says no farewell.
+            return null; // etcd closes the connection without a close frame.
         }
     }
 }

@@ -9,12 +9,12 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>The API as JSON over HTTP, and the services of gRPC that tools know every server by.</summary>
+/// <summary>Tests the JSON gateway over HTTP and the standard gRPC health and reflection services.</summary>
 public sealed partial class GatewayTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
-    /// <summary>Path and body, in this order; keys and values are base64.</summary>
+    /// <summary>The requests of one session as path and body; keys and values are base64.</summary>
     private static readonly (string Path, string Body)[] Session =
     [
         ("kv/put", """{"key":"Zm9v","value":"YmFy"}"""), ("kv/put", """{"key":"Zm9v","value":"YmFyMg==","prev_kv":true}"""),
@@ -46,10 +46,10 @@ public sealed partial class GatewayTests
             (int status, string said) = await PostAsync(ours, path, body);
             (int expected, string known) = await PostAsync(theirs, path, body);
 
-            // Older gateways said 412 for what newer ones say 400.
+            // Older gateways return 412 where newer ones return 400.
             expected = expected == 412 ? 400 : expected;
 
-            // The words of what parses JSON are each program's own.
+            // JSON parse errors are worded differently by each program.
             bool parser = known.Contains("EOF", StringComparison.Ordinal);
             Assert.Equal($"{path} {body}: {expected} {(parser ? "" : InOrder(known))}",
                 $"{path} {body}: {status} {(parser ? "" : InOrder(said))}");
@@ -74,7 +74,7 @@ public sealed partial class GatewayTests
     [InlineData("/debug/vars")]
     [InlineData("/version")]
     [InlineData("/health")]
-    public async Task What_is_no_call_is_answered_over_both_versions_of_HTTP(string path)
+    public async Task Plain_HTTP_endpoints_answer_over_HTTP_1_and_HTTP_2(string path)
     {
         using StoreProcess store = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         foreach (Version version in new[] { HttpVersion.Version11, HttpVersion.Version20 })
@@ -89,7 +89,7 @@ public sealed partial class GatewayTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_watch_is_a_line_an_answer(StoreKind kind)
+    public async Task A_watch_streams_one_response_per_line(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         using StringContent body = new("""{"create_request":{"key":"dw==","start_revision":"1"}}""");
@@ -102,7 +102,7 @@ public sealed partial class GatewayTests
             """{"result":{"header":{HEADER},"events":[{"kv":{"key":"dw==","create_revision":"2","mod_revision":"2","version":"1","value":"MQ=="}}]}}""",
             AtRest(await lines.ReadLineAsync(Cancellation)));
 
-        // Not before: both may come in one answer.
+        // Delete only after the put was received: otherwise both events may arrive in one response.
         await PostAsync(store, "kv/deleterange", """{"key":"dw=="}""");
         Assert.Equal(
             """{"result":{"header":{HEADER},"events":[{"type":"DELETE","kv":{"key":"dw==","mod_revision":"3"}}]}}""",
@@ -111,7 +111,7 @@ public sealed partial class GatewayTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_token_comes_in_the_header_of_authorization(StoreKind kind)
+    public async Task A_token_is_accepted_in_the_Authorization_header(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         await PostAsync(store, "auth/user/add", """{"name":"root","password":"r"}""");
@@ -128,7 +128,7 @@ public sealed partial class GatewayTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_call_has_the_time_that_its_client_gives_it(StoreKind kind)
+    public async Task The_grpc_timeout_header_sets_the_deadline(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         foreach ((string timeout, string path, string body, int status, string said) in new[]
@@ -149,7 +149,7 @@ public sealed partial class GatewayTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Where_there_is_nothing_it_is_said_so(StoreKind kind)
+    public async Task Unknown_paths_and_methods_return_404_and_405(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation);
         foreach ((HttpMethod method, string path, int status, string said) in new[]
@@ -167,7 +167,7 @@ public sealed partial class GatewayTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Unknown_hosts_and_origins_are_kept_out(StoreKind kind)
+    public async Task Unknown_hosts_and_origins_are_refused(StoreKind kind)
     {
         using StoreProcess store = await StoreProcess.StartAsync(kind, Cancellation, null, "--host-whitelist", "127.0.0.1", "--cors",
             "http://good:81");
@@ -185,7 +185,7 @@ public sealed partial class GatewayTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_health_service_says_that_it_serves(StoreKind kind)
+    public async Task The_health_service_reports_serving(StoreKind kind)
     {
         using StoreClient store = new(await StoreProcess.StartAsync(kind, Cancellation));
         Health.HealthClient health = new(store.Channel);
@@ -233,7 +233,7 @@ public sealed partial class GatewayTests
         return ((int)response.StatusCode, AtRest(await response.Content.ReadAsStringAsync(Cancellation)));
     }
 
-    /// <summary>Refusals have the same fields in an order that changed from version to version.</summary>
+    /// <summary>Sorts the fields of an error response, whose order differs between etcd versions.</summary>
     internal static string InOrder(string said)
     {
         if (!said.StartsWith("{\"error\":\"", StringComparison.Ordinal))

@@ -3,7 +3,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>A history with all kinds of changes, in parts, the same each time.</summary>
+/// <summary>A fixed sequence of writes of every kind, divided into named parts.</summary>
 internal static class History
 {
     public const long Lease = 0x1234;

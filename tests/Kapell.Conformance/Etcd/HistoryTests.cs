@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>The same history given to both leaves the same state: every revision, and the numbers of HashKV.</summary>
+/// <summary>The same writes leave Kapell and etcd with the same content and the same <c>HashKV</c> results.</summary>
 public sealed class HistoryTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Members that have no leader, no vote, or no others any more.</summary>
+/// <summary>Tests members without a leader, learners, and the last survivor of a cluster.</summary>
 public sealed class LeaderlessTests
 {
     private const string NoLeader = "Unavailable: etcdserver: no leader";
@@ -16,7 +16,7 @@ public sealed class LeaderlessTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Who_asks_for_a_leader_is_told_when_there_is_none(StoreKind kind)
+    public async Task Requests_that_require_a_leader_fail_when_there_is_none(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         await cluster.PutAsync(0, "a", "1");
@@ -38,7 +38,7 @@ public sealed class LeaderlessTests
             cancellationToken: Cancellation);
         Assert.Equal(NoLeader, await StoreClient.RefusalAsync(() => late.ResponseStream.MoveNext(Cancellation)));
 
-        // Who did not ask is served what is there, and its watch goes on when there is a leader again.
+        // Without "hasleader", serializable reads still work, and the watch resumes once there is a leader again.
         Assert.Equal("1", await cluster.GetAsync(survivor, "a", serializable: true));
         cluster.Start((survivor + 1) % 3);
         await cluster.UntilAsync("writes are taken again", async () => await cluster.PutAsync(survivor, "a", "2") > 0);
@@ -48,7 +48,7 @@ public sealed class LeaderlessTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Who_asks_for_a_leader_is_served_while_the_next_is_elected(StoreKind kind)
+    public async Task Requests_that_require_a_leader_are_served_during_an_election(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         await cluster.PutAsync(0, "a", "1");
@@ -57,7 +57,7 @@ public sealed class LeaderlessTests
         RangeRequest read = new() { Key = ByteString.CopyFromUtf8("a"), Serializable = true };
         Task? killed = null;
 
-        // Less than an election timeout: a follower of etcd's believes in its leader still.
+        // Stay below the election timeout, during which an etcd follower still assumes that its leader is alive.
         Stopwatch since = Stopwatch.StartNew();
         for (int i = 0; since.Elapsed < TimeSpan.FromMilliseconds(700); i++)
         {
@@ -77,7 +77,7 @@ public sealed class LeaderlessTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Nobody_is_served_by_a_member_that_has_not_joined_yet(StoreKind kind)
+    public async Task A_member_that_has_not_joined_yet_serves_no_requests(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         await cluster.PutAsync(0, "a", "1");
@@ -87,7 +87,7 @@ public sealed class LeaderlessTests
             cluster.Kill(i);
         }
 
-        // What it would say of itself is older than what it has said, or nothing at all.
+        // A wiped member could only report state that is empty or older than what it reported before.
         cluster.Wipe(alone);
         cluster.Start(alone);
         string refusal = "";
@@ -101,13 +101,13 @@ public sealed class LeaderlessTests
             return;
         }
 
-        // Its pages tell how it is all the same.
+        // Kapell still serves its HTTP health endpoint.
         using HttpClient web = new();
         HttpResponseMessage health = await web.GetAsync(new Uri(cluster.Url(alone) + "/health"), Cancellation);
         Assert.Contains("\"health\":\"false\"", await health.Content.ReadAsStringAsync(Cancellation), StringComparison.Ordinal);
         cluster.Kill(alone);
 
-        // One that was a member before gives what it has to whoever wants no more, after some moments.
+        // A member that still has its data serves serializable reads after waiting a few seconds for a leader.
         int second = (alone + 1) % 3;
         cluster.Start(second);
         await cluster.UntilAsync("it serves alone", async () => await cluster.GetAsync(second, "a", serializable: true) == "1");
@@ -116,7 +116,7 @@ public sealed class LeaderlessTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_learner_serves_its_status_and_what_it_has_and_nothing_else(StoreKind kind)
+    public async Task A_learner_serves_only_status_and_serializable_reads(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 1);
         await cluster.PutAsync(0, "a", "1");
@@ -137,11 +137,11 @@ public sealed class LeaderlessTests
         Assert.Equal(NotForLearners, await StoreClient.RefusalAsync(() => watch.ResponseStream.MoveNext(Cancellation)));
         if (kind == StoreKind.Upstream)
         {
-            // The installed one may be of before snapshots of learners.
+            // The installed etcd may predate snapshots from learners.
             return;
         }
 
-        // Clients of 3.6 and later ask another member when they are told the code that etcd has had since.
+        // Clients of 3.6 and later retry on another member when they get FailedPrecondition, etcd's code since 3.6.
         Metadata later = new() { { "client-api-version", "3.6.1" } };
         Assert.Equal(
             "FailedPrecondition: etcdserver: rpc not supported for learner",
@@ -156,7 +156,7 @@ public sealed class LeaderlessTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_last_member_of_a_lost_majority_can_be_made_the_only_one(StoreKind kind)
+    public async Task Force_new_cluster_makes_the_last_survivor_the_only_member(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         for (int i = 0; i < 20; i++)
@@ -179,11 +179,11 @@ public sealed class LeaderlessTests
             (await cluster.Members(last).MemberListAsync(new MemberListRequest(), cancellationToken: Cancellation)).Members);
         Assert.Equal((id, clusterId), (alone.ID, (await cluster.StatusAsync(last)).Header.ClusterId));
 
-        // Etcd drops what this member did not know to be committed yet.
+        // etcd drops entries that this member did not yet know to be committed.
         string newest = kind == StoreKind.Kapell ? "19" : "0";
         Assert.Equal(newest, await cluster.GetAsync(last, "k/" + newest));
 
-        // Once more, with and without the flag: it is alone already.
+        // Restart with and without the flag: both are no-ops for a member that is already alone.
         foreach (string[] more in (string[][])[["--force-new-cluster"], []])
         {
             cluster.Kill(last);
@@ -191,7 +191,7 @@ public sealed class LeaderlessTests
             await cluster.UntilAsync("it is back", async () => await cluster.GetAsync(last, "after") == "1");
         }
 
-        // It grows again.
+        // The cluster can grow again.
         int second = cluster.Add();
         await cluster.UntilAsync("another one is taken in", async () => (await cluster.Members(last).MemberAddAsync(
             new MemberAddRequest { PeerURLs = { cluster.PeerUrl(second) } }, cancellationToken: Cancellation)).Members.Count == 2);
@@ -200,7 +200,7 @@ public sealed class LeaderlessTests
     }
 
     [Fact]
-    public async Task A_downgrade_is_refused_in_the_words_of_the_protocol()
+    public async Task A_downgrade_is_refused_with_the_errors_of_etcd()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 1);
         Maintenance.MaintenanceClient maintenance = cluster.Maintenance(0);
@@ -217,7 +217,7 @@ public sealed class LeaderlessTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_write_that_its_client_has_given_up_while_nobody_led_is_not_made_later(StoreKind kind)
+    public async Task A_write_that_timed_out_without_a_leader_is_not_applied_later(StoreKind kind)
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         int alone = (await cluster.LeaderAsync() + 1) % 3;

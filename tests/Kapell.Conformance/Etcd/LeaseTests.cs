@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Lease.</summary>
+/// <summary>Tests the <c>Lease</c> service.</summary>
 public sealed class LeaseTests(StorePair stores)
 {
     private const string NotFound = "NotFound: etcdserver: requested lease not found";
@@ -13,7 +13,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Granted_with_a_number_or_without(StoreKind kind)
+    public async Task A_lease_is_granted_with_a_chosen_or_a_generated_ID(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         LeaseGrantResponse chosen = await store.GrantAsync(0x5001, 60);
@@ -28,7 +28,7 @@ public sealed class LeaseTests(StorePair stores)
         LeaseGrantResponse longest = await store.GrantAsync(0, 9_000_000_000);
         Assert.Equal(9_000_000_000, longest.TTL);
 
-        // Less than the shortest is the shortest: one and a half election timeouts.
+        // Shorter TTLs are raised to the minimum: one and a half election timeouts.
         Assert.Equal(2, (await store.GrantAsync(0, 1)).TTL);
         Assert.Equal(2, (await store.GrantAsync(0, 0)).TTL);
         Assert.Equal(2, (await store.GrantAsync(0, -7)).TTL);
@@ -36,7 +36,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Revoked_it_takes_its_keys_along_in_one_revision(StoreKind kind)
+    public async Task Revoking_a_lease_deletes_its_keys_in_one_revision(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long lease = (await store.GrantAsync(0, 60)).ID;
@@ -62,7 +62,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Its_time_and_its_keys_can_be_asked(StoreKind kind)
+    public async Task TimeToLive_returns_the_TTL_and_the_keys(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long lease = (await store.GrantAsync(0, 100)).ID;
@@ -81,7 +81,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task All_are_listed(StoreKind kind)
+    public async Task All_leases_are_listed(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long[] ids = [(await store.GrantAsync(0, 60)).ID, (await store.GrantAsync(0, 60)).ID];
@@ -94,7 +94,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task It_is_kept_alive_through_a_stream(StoreKind kind)
+    public async Task A_lease_is_kept_alive_through_a_stream(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long lease = (await store.GrantAsync(0, 60)).ID;
@@ -118,7 +118,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Not_kept_alive_it_ends_and_its_keys_with_it(StoreKind kind)
+    public async Task An_expired_lease_deletes_its_keys(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long lease = (await store.GrantAsync(0, 1)).ID;
@@ -136,7 +136,7 @@ public sealed class LeaseTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task A_key_can_move_from_one_to_another(StoreKind kind)
+    public async Task A_key_can_move_to_another_lease(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long one = (await store.GrantAsync(0, 60)).ID;

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Watches on one stream that begin and end while keys change, and what each of them was told, in order.</summary>
+/// <summary>Creates and cancels watches on one stream while keys change, and records each watch's responses in order.</summary>
 internal sealed class LiveWatches : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
@@ -25,14 +25,16 @@ internal sealed class LiveWatches : IDisposable
         _reading = ReadAsync();
     }
 
-    /// <summary>Asks for a watch, or for the end of one, and waits until the store says that it has begun or ended.</summary>
+    /// <summary>Sends a create or cancel request and waits for its confirmation.</summary>
     public async Task<WatchResponse> AskAsync(WatchRequest request)
     {
         await _call.RequestStream.WriteAsync(request, _ended.Token);
         return await _answers.Reader.ReadAsync(_ended.Token).AsTask().WaitAsync(Patience, _ended.Token);
     }
 
-    /// <summary>A line for each answer and event of each watch, when nothing more has come for this long.</summary>
+    /// <summary>
+    /// Waits until the stream has been idle for <paramref name="silence"/>, then returns one line per response and event of each watch.
+    /// </summary>
     public async Task<string> ToldAsync(TimeSpan silence)
     {
         int before;
@@ -69,7 +71,7 @@ internal sealed class LiveWatches : IDisposable
                     _told[response.WatchId] = told = [];
                 }
 
-                // Whether events come in one answer or in two is not promised, nor how new the store is by then.
+                // Record events one by one and without headers: neither their batching nor the header's revision is guaranteed.
                 if (response.Created || response.Canceled)
                 {
                     told.Add(string.Create(
@@ -82,7 +84,7 @@ internal sealed class LiveWatches : IDisposable
 
             Interlocked.Increment(ref _responses);
 
-            // What was compacted before a watch could read it ends that watch later, and answers nothing that was asked.
+            // A cancellation due to compaction is unsolicited, so it is not the reply to a request.
             if (response.Created || (response.Canceled && response.CompactRevision == 0))
             {
                 _answers.Writer.TryWrite(response);

@@ -7,14 +7,14 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>The services of locks and elections.</summary>
+/// <summary>Tests the <c>Lock</c> and <c>Election</c> services.</summary>
 public sealed class LockTests(StorePair stores)
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task A_lock_is_held_by_one_and_goes_to_the_next(StoreKind kind)
+    public async Task A_lock_has_one_holder_and_passes_to_the_next_waiter(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long one = (await store.GrantAsync(0, 60)).ID;
@@ -35,7 +35,7 @@ public sealed class LockTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Who_gives_up_waiting_leaves_nothing_behind(StoreKind kind)
+    public async Task A_cancelled_waiter_removes_its_key(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long one = (await store.GrantAsync(0, 60)).ID;
@@ -65,7 +65,7 @@ public sealed class LockTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task An_election_has_one_leader_who_can_speak_and_resign(StoreKind kind)
+    public async Task An_election_has_one_leader_that_can_proclaim_and_resign(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         LeaderRequest ask = new() { Name = store.Key("vote") };
@@ -94,9 +94,9 @@ public sealed class LockTests(StorePair stores)
         Assert.Equal(["one", "one more", "two"], seen);
     }
 
-    // With upstream the first call takes the key of both away.
+    // Kapell only: in etcd, cancelling the first call deletes the key that both calls share.
     [Fact]
-    public async Task Who_gives_up_a_campaign_and_stands_again_with_its_lease_keeps_its_place()
+    public async Task A_campaign_that_is_cancelled_and_retried_with_the_same_lease_keeps_its_place()
     {
         StoreClient store = await stores.ClientAsync(StoreKind.Kapell);
         CampaignResponse won = await CampaignAsync(store, "one");
@@ -118,7 +118,7 @@ public sealed class LockTests(StorePair stores)
     }
 
     [Fact]
-    public async Task Who_gives_up_waiting_and_asks_again_with_its_lease_holds_what_it_is_told_it_holds()
+    public async Task A_lock_call_that_is_cancelled_and_retried_with_the_same_lease_really_holds_the_lock()
     {
         StoreClient store = await stores.ClientAsync(StoreKind.Kapell);
         long two = (await store.GrantAsync(0, 60)).ID;
@@ -140,7 +140,7 @@ public sealed class LockTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Who_does_not_lead_is_told_so(StoreKind kind)
+    public async Task Proclaim_by_a_non_leader_is_refused(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         CampaignResponse won = await CampaignAsync(store, "one");

@@ -11,7 +11,7 @@ public sealed class LogCommandTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Each_record_is_a_line_with_what_it_asks_for_and_without_passwords()
+    public async Task Each_record_is_printed_as_a_line_with_its_request_and_without_passwords()
     {
         using StoreClient store = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation));
         await store.PutAsync("a\n", "1");
@@ -23,7 +23,7 @@ public sealed class LogCommandTests
         await store.Kv.TxnAsync(txn, cancellationToken: Cancellation);
         await store.Users.UserAddAsync(new AuthUserAddRequest { Name = "eve", Password = "secret" }, cancellationToken: Cancellation);
 
-        // Beside the member, which has not ended.
+        // Read the log while the member is still running.
         string[] lines = (await RunAsync(["--data-dir", store.Process.DataDirectory])).Split('\n', StringSplitOptions.RemoveEmptyEntries);
         Assert.Contains(lines, static l => l.EndsWith("Put key=\"a\\x0a\" value=\"1\"", StringComparison.Ordinal));
         Assert.Contains(lines, static l => l.Contains("Txn compare={key=\"a\" version=0} success={request_delete_range={key=\"b\"}}",
@@ -45,7 +45,7 @@ public sealed class LogCommandTests
     }
 
     [Fact]
-    public async Task What_is_no_log_is_named()
+    public async Task A_missing_or_foreign_log_is_reported()
     {
         (int exit, string said) = await ProgramRun.CompleteAsync(Programs.Kapell, ["etcdutl", "log", "--data-dir", "/nowhere"], "",
             Cancellation);

@@ -5,14 +5,14 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Cluster, Maintenance, and what is served over plain HTTP.</summary>
+/// <summary>Tests the <c>Cluster</c> and <c>Maintenance</c> services and the plain HTTP endpoints.</summary>
 public sealed class MaintenanceTests(StorePair stores)
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_member_has_an_address_with_a_port_and_nothing_behind_it(StoreKind kind)
+    public async Task A_peer_URL_needs_an_HTTP_scheme_a_port_and_no_path(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         foreach (string url in (string[])["http://127.0.0.1", "http://[::1]", "http://127.0.0.1:1/", "http://127.0.0.1:1/a", "127.0.0.1:1",
@@ -26,7 +26,7 @@ public sealed class MaintenanceTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_members_are_listed_with_the_numbers_derived_from_the_same_settings(StoreKind kind)
+    public async Task The_same_settings_yield_the_same_member_and_cluster_IDs(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         MemberListResponse list = await store.Cluster.MemberListAsync(new MemberListRequest(), cancellationToken: Cancellation);
@@ -37,13 +37,13 @@ public sealed class MaintenanceTests(StorePair stores)
         Assert.False(member.IsLearner);
         Assert.Equal(member.ID, list.Header.MemberId);
 
-        // SHA-1 of the peer address and the token: what etcd has derived since its first version.
+        // etcd has always derived these IDs from the SHA-1 of the peer URLs and the cluster token.
         Assert.Equal((13195394291058371180UL, 2037210783374497686UL), (member.ID, list.Header.ClusterId));
     }
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task The_status_tells_leader_term_index_and_sizes(StoreKind kind)
+    public async Task The_status_reports_leader_term_index_and_sizes(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         StatusResponse before = await store.StatusAsync();
@@ -88,9 +88,9 @@ public sealed class MaintenanceTests(StorePair stores)
         Assert.Equal(later, whole.Header.Revision);
     }
 
-    /// <summary>Etcd since 3.6 remembers the hashes of its compactions, also when nobody asked before.</summary>
+    /// <summary>Since 3.6, etcd remembers the hash of each compaction, even if it was never requested before.</summary>
     [Fact]
-    public async Task A_hash_that_was_taken_is_remembered_when_its_revision_has_been_compacted()
+    public async Task A_computed_hash_is_remembered_after_its_revision_is_compacted()
     {
         StoreClient store = await stores.ClientAsync(StoreKind.Kapell);
         await store.PutAsync("h", "1");
@@ -117,7 +117,7 @@ public sealed class MaintenanceTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Leadership_cannot_go_to_whom_there_is_not(StoreKind kind)
+    public async Task Leadership_cannot_move_to_an_unknown_member(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         Assert.Equal(

@@ -5,11 +5,11 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>What monitoring reads: upstream's metrics by their names and kinds, and that they count.</summary>
+/// <summary>Kapell exports etcd's metrics with the same names and types, and their values change as expected.</summary>
 public sealed class MetricsTests
 {
-    // Of Go's runtime and libraries, of its database's inner workings, of the v2 store, of the proxy that every member of 3.4 counts along
-    // with itself, and names of before 3.4 that have others now.
+    // Metrics that Kapell does not export: those of the Go runtime and libraries, bbolt internals, the v2 store, the gRPC proxy (which
+    // every 3.4 member registers too), and pre-3.4 names that have been replaced.
     private static readonly string[] NotOurs =
     [
         "go_", "promhttp_", "process_virtual_memory_max_bytes", "etcd_server_go_version", "etcd_debugging_disk_backend_commit_",
@@ -23,7 +23,7 @@ public sealed class MetricsTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Every_metric_of_upstream_is_there_and_of_its_kind()
+    public async Task Every_etcd_metric_exists_with_the_same_type()
     {
         using StoreCluster ours = await StoreCluster.StartAsync(StoreKind.Kapell, 3);
         using StoreCluster theirs = await StoreCluster.StartAsync(StoreKind.Upstream, 3);
@@ -33,9 +33,9 @@ public sealed class MetricsTests
         Assert.Empty(missing);
     }
 
-    /// <summary>With 0, for a rate of refusals that begins at the first one shows nothing of it.</summary>
+    /// <summary>Counters start at 0: a rate over a series that first appears with an error would miss that error.</summary>
     [Fact]
-    public async Task Methods_that_nobody_called_are_there_too()
+    public async Task Methods_that_were_never_called_have_series_too()
     {
         using StoreCluster ours = await StoreCluster.StartAsync(StoreKind.Kapell, 1);
         using StoreCluster theirs = await StoreCluster.StartAsync(StoreKind.Upstream, 1);
@@ -44,7 +44,7 @@ public sealed class MetricsTests
     }
 
     [Fact]
-    public async Task They_count()
+    public async Task The_metrics_reflect_the_requests_made()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--metrics", "extensive");
         int leader = await cluster.LeaderAsync();
@@ -59,7 +59,7 @@ public sealed class MetricsTests
         await cluster.Maintenance(leader).DefragmentAsync(new DefragmentRequest(), cancellationToken: Cancellation);
         await cluster.Kv(leader).CompactAsync(new CompactionRequest { Revision = 5, Physical = true }, cancellationToken: Cancellation);
 
-        // The way to the others is measured every five seconds, from the second time on.
+        // The peer round-trip time is measured every five seconds, starting with the second probe.
         Dictionary<string, double> sums = [];
         await cluster.UntilAsync("a round trip is measured", async () =>
         {
@@ -97,7 +97,7 @@ public sealed class MetricsTests
         });
     }
 
-    /// <summary>Names with their labels.</summary>
+    /// <summary>Returns the <c>grpc_server_*</c> series as names with labels.</summary>
     private static async Task<HashSet<string>> CallsAsync(StoreCluster cluster) =>
         [.. (await TextAsync(cluster, 0)).Split('\n').Where(static l => l.StartsWith("grpc_server_", StringComparison.Ordinal))
             .Select(static l => l[..l.LastIndexOf(' ')])];
@@ -124,7 +124,7 @@ public sealed class MetricsTests
         return await http.GetStringAsync(cluster.Url(node) + "/metrics", Cancellation);
     }
 
-    /// <summary>Over all labels.</summary>
+    /// <summary>Sums each metric over all its labels.</summary>
     private static Dictionary<string, double> SumsOf(string text)
     {
         Dictionary<string, double> sums = [];

@@ -5,10 +5,10 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>What an older Kapell left on the disk is what this one begins with.</summary>
+/// <summary>Kapell starts from a data directory written by an older version.</summary>
 public sealed class OlderVersionTests
 {
-    // Zeros that the log has behind its records, left out of the archive.
+    // The segment's full size; the archive omits its trailing zeros.
     private const long SegmentBytes = 32 << 20;
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -65,7 +65,7 @@ public sealed class OlderVersionTests
         Assert.Equal("OutOfRange: etcdserver: mvcc: required revision has been compacted",
             await StoreClient.RefusalAsync(() => client.GetAsync("after", revision: 7)));
 
-        // As that version told it at the same revision.
+        // The hash that version 0.1.0 reported at this revision.
         HashKVResponse hash = await client.Maintenance.HashKVAsync(new HashKVRequest { Revision = 97 }, cancellationToken: Cancellation);
         Assert.Equal(3397760626u, hash.Hash);
     }

@@ -5,7 +5,7 @@ using System.Text;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>
-/// A child process whose output is kept. Killed with this object, or at the latest when the test process ends in order.
+/// A child process with captured output. The process is killed on dispose, or at the latest when the test process exits normally.
 /// </summary>
 internal sealed class ProgramRun : IDisposable
 {
@@ -27,7 +27,7 @@ internal sealed class ProgramRun : IDisposable
 
     public int Id => _process.Id;
 
-    /// <summary>What it said so far: its output, then its errors.</summary>
+    /// <summary>The output so far: standard output followed by standard error.</summary>
     public string Said
     {
         get
@@ -61,7 +61,7 @@ internal sealed class ProgramRun : IDisposable
         return run;
     }
 
-    /// <summary>Runs to the end; the exit code and all that it said.</summary>
+    /// <summary>Runs a program to completion and returns its exit code and output.</summary>
     public static async Task<(int Code, string Said)> CompleteAsync(
         string program, IEnumerable<string> args, string input, CancellationToken cancellation)
     {
@@ -80,7 +80,7 @@ internal sealed class ProgramRun : IDisposable
         return _process.ExitCode;
     }
 
-    /// <summary>Waits some seconds for it to have said this; whether it has.</summary>
+    /// <summary>Waits up to ten seconds for the text to appear in the output; returns whether it did.</summary>
     public async Task<bool> SaysAsync(string text, CancellationToken cancellation)
     {
         using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(50));
@@ -92,10 +92,10 @@ internal sealed class ProgramRun : IDisposable
         return Said.Contains(text, StringComparison.Ordinal);
     }
 
-    /// <summary>Asks it to end (SIGTERM).</summary>
+    /// <summary>Sends SIGTERM.</summary>
     public void Terminate() => Signal("-TERM");
 
-    /// <summary>It stands still from now on (SIGSTOP), its connections stay.</summary>
+    /// <summary>Sends SIGSTOP: the process freezes, but its connections stay open.</summary>
     public void Freeze() => Signal("-STOP");
 
     public void Kill()

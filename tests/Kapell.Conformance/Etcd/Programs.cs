@@ -1,9 +1,9 @@
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Where the programs lie.</summary>
+/// <summary>Paths of the executables under test.</summary>
 internal static class Programs
 {
-    /// <summary>Our program: the one built beside these tests; <c>KAPELL_PROGRAM</c> names another one.</summary>
+    /// <summary>The kapell executable built with these tests, unless <c>KAPELL_PROGRAM</c> names another.</summary>
     public static string Kapell { get; } = Environment.GetEnvironmentVariable("KAPELL_PROGRAM") is { Length: > 0 } named
         ? named
         : Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", "..", "src", "Kapell", "bin", "Release",

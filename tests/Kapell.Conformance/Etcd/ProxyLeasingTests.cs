@@ -6,7 +6,9 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary><c>grpc-proxy --experimental-leasing-prefix</c>: keys that are read in the proxy, and asked back by who writes them.</summary>
+/// <summary>
+/// Tests <c>grpc-proxy --experimental-leasing-prefix</c>: the proxy caches keys under a lease, and a writer revokes that lease first.
+/// </summary>
 public sealed class ProxyLeasingTests
 {
     private const string Prefix = "leases/";
@@ -14,7 +16,7 @@ public sealed class ProxyLeasingTests
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
-    /// <summary>Who may hold the key beside Kapell's proxy: one of its kind, one of etcd's; and whose store it is.</summary>
+    /// <summary>All combinations of Kapell and etcd for the second proxy and for the store behind both proxies.</summary>
     public static TheoryData<StoreKind, StoreKind> Others => new()
     {
         { StoreKind.Kapell, StoreKind.Kapell },
@@ -24,7 +26,7 @@ public sealed class ProxyLeasingTests
     };
 
     [Fact]
-    public async Task A_key_that_was_read_is_read_again_without_a_member()
+    public async Task A_cached_key_is_read_without_a_member()
     {
         using Proxied one = await Proxied.StartAsync(StoreKind.Kapell);
         await one.Client.PutAsync("a", "1");
@@ -33,7 +35,7 @@ public sealed class ProxyLeasingTests
         Assert.Equal(3, (await one.Direct.RangeAsync(
             new RangeRequest { Key = StoreClient.Bytes(Prefix), RangeEnd = StoreClient.Bytes("leases0") })).Count);
 
-        // A transaction that only reads them is as a member says, wherever it is answered.
+        // A read-only transaction over cached keys returns the same result as from the member.
         foreach (TxnRequest request in RandomReads(one.Client, new Random(1)))
         {
             TxnResponse expected = await one.Direct.TxnAsync(request);
@@ -42,14 +44,14 @@ public sealed class ProxyLeasingTests
                 r => Assert.Equal(new ResponseHeader { Revision = actual.Header.Revision }, r.ResponseRange.Header));
             foreach (ResponseHeader header in actual.Responses.Select(static r => r.ResponseRange.Header).Append(actual.Header))
             {
-                // The newest of the keys', which others have passed since.
+                // The proxy reports the newest revision of its cached keys, which may be behind the store's.
                 header.Revision = expected.Header.Revision;
             }
 
             Assert.Equal($"{request}: {expected}", $"{request}: {actual}");
         }
 
-        // Its own writes are seen, and still without a member.
+        // The proxy's own writes update the cache, which still answers after the member is killed.
         await one.Client.PutAsync("a", "2");
         await one.Client.PutAsync("none", "3");
         await one.Client.DeleteAsync("a");
@@ -67,7 +69,7 @@ public sealed class ProxyLeasingTests
         Assert.Empty((await one.Client.RangeAsync(new RangeRequest { Key = one.Client.Key("none"), CountOnly = true })).Kvs);
         Assert.Empty((await one.Client.RangeAsync(new RangeRequest { Key = one.Client.Key("none"), MinModRevision = 1_000_000 })).Kvs);
 
-        // What was not read cannot be, nor can anything be written.
+        // Uncached reads and all writes fail.
         Assert.StartsWith("Unavailable: ", await StoreClient.RefusalAsync(() => one.Client.GetAsync("b")), StringComparison.Ordinal);
         Assert.StartsWith("Unavailable: ", await StoreClient.RefusalAsync(() => one.Client.PutAsync("none", "4")),
             StringComparison.Ordinal);
@@ -75,7 +77,7 @@ public sealed class ProxyLeasingTests
 
     [Theory]
     [MemberData(nameof(Others))]
-    public async Task Who_writes_through_another_proxy_asks_the_key_back(StoreKind store, StoreKind kind)
+    public async Task A_write_through_another_proxy_revokes_the_cached_key(StoreKind store, StoreKind kind)
     {
         using Proxied one = await Proxied.StartAsync(store);
         using ProxyProcess second = await ProxyProcess.StartAsync(kind, one.Member.Url, Cancellation, Flag);
@@ -95,7 +97,7 @@ public sealed class ProxyLeasingTests
             }
         }
 
-        // Deleted, one by one and together.
+        // A range delete through either proxy invalidates the caches of both.
         await Task.Delay(TimeSpan.FromSeconds(2.1), Cancellation);
         foreach (StoreClient client in both)
         {
@@ -113,12 +115,13 @@ public sealed class ProxyLeasingTests
     }
 
     /// <summary>
-    /// Two proxies, writers that count up through either, readers of both: nobody sees less than was confirmed before it asked.
+    /// Linearizability with two proxies: a counter is incremented through either, and no reader sees less than the value acknowledged
+    /// before its read began.
     /// </summary>
     [Theory]
     [InlineData(StoreKind.Kapell)]
     [InlineData(StoreKind.Upstream)]
-    public async Task Nobody_reads_what_is_no_longer_so(StoreKind store)
+    public async Task No_reader_sees_a_stale_value(StoreKind store)
     {
         using Proxied one = await Proxied.StartAsync(store);
         using ProxyProcess second = await ProxyProcess.StartAsync(one.Member.Url, Cancellation, Flag);
@@ -138,7 +141,7 @@ public sealed class ProxyLeasingTests
         })];
         for (int value = 1; value <= 60; value++)
         {
-            // Now and then so long that the key is held again.
+            // Occasionally pause beyond the back-off, so that the key is cached again.
             await WriteAsync(both[value % 5 / 3], "n", value, value % 3);
             Volatile.Write(ref confirmed, value);
             await Task.Delay(value % 20 == 0 ? 2_200 : 5, Cancellation);
@@ -150,7 +153,7 @@ public sealed class ProxyLeasingTests
     }
 
     [Fact]
-    public async Task A_key_that_goes_with_its_lease_is_not_held()
+    public async Task A_key_attached_to_a_lease_is_not_cached()
     {
         using Proxied one = await Proxied.StartAsync(StoreKind.Kapell);
         await one.Client.GrantAsync(7, 600);
@@ -165,7 +168,7 @@ public sealed class ProxyLeasingTests
     }
 
     [Fact]
-    public async Task What_is_wrong_is_said_as_without_leases()
+    public async Task Errors_are_the_same_as_without_leasing()
     {
         using Proxied one = await Proxied.StartAsync(StoreKind.Kapell);
         await ReadAsync(one.Client, "a");
@@ -187,11 +190,11 @@ public sealed class ProxyLeasingTests
         Assert.Equal("still", await ReadAsync(one.Client, "a"));
     }
 
-    /// <summary>Somebody who knows nothing of leases deletes or writes a leasing key, and the key too.</summary>
+    /// <summary>A client that bypasses the leasing protocol deletes or overwrites the leasing key, and changes the key too.</summary>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_leasing_key_that_was_meddled_with_holds_nothing(bool delete)
+    public async Task Tampering_with_a_leasing_key_invalidates_the_cache(bool delete)
     {
         using Proxied one = await Proxied.StartAsync(StoreKind.Kapell);
         await one.Client.PutAsync("a", "1");
@@ -218,9 +221,9 @@ public sealed class ProxyLeasingTests
         Assert.Equal(("3", "3"), (await ReadAsync(one.Client, "a"), await ReadAsync(one.Direct, "a")));
     }
 
-    /// <summary>One proxy in a namespace, one that names it: keys and leasing keys are the same.</summary>
+    /// <summary>A proxy with <c>--namespace</c> stores its leasing keys inside that namespace.</summary>
     [Fact]
-    public async Task A_namespace_has_its_own_leases()
+    public async Task A_namespace_has_its_own_leasing_keys()
     {
         StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using StoreClient direct = new(member) { Prefix = "n/" };
@@ -234,7 +237,7 @@ public sealed class ProxyLeasingTests
     }
 
     [Fact]
-    public async Task Who_may_not_read_a_key_does_not_read_it_here()
+    public async Task The_cache_does_not_bypass_permissions()
     {
         using Proxied one = await Proxied.StartAsync(StoreKind.Kapell);
         await one.Client.PutAsync("secret", "v");
@@ -260,7 +263,7 @@ public sealed class ProxyLeasingTests
         Assert.Equal("v", await ReadAsAsync("root"));
         Assert.Equal("PermissionDenied: etcdserver: permission denied", await StoreClient.RefusalAsync(() => ReadAsAsync("nobody")));
 
-        // Without a user: as soon as the proxy has heard that there are users now.
+        // Anonymous reads are refused as soon as the proxy has learned that auth is enabled.
         using CancellationTokenSource late = new(TimeSpan.FromSeconds(25));
         string refusal = "";
         while (refusal.Length == 0)
@@ -279,7 +282,7 @@ public sealed class ProxyLeasingTests
         Assert.Equal("etcdserver: user name is empty", refusal);
     }
 
-    /// <summary>Until the proxy has its lease and a key with it.</summary>
+    /// <summary>Waits until the proxy has its session lease and has cached a first key.</summary>
     private static async Task LeasesAsync(StoreClient client, StoreClient direct, string before)
     {
         RangeRequest leasing = new() { Key = StoreClient.Bytes(before + "first") };
@@ -291,7 +294,7 @@ public sealed class ProxyLeasingTests
         while ((await direct.RangeAsync(leasing)).Count == 0);
     }
 
-    /// <summary>Comparisons of all kinds of a key that is there and of one that is not, and reads of both.</summary>
+    /// <summary>Generates read-only transactions with all kinds of comparisons, on one existing and one missing key.</summary>
     private static IEnumerable<TxnRequest> RandomReads(StoreClient client, Random random)
     {
         ByteString Key() => client.Key(random.Next(2) == 0 ? "a" : "none");
@@ -332,7 +335,7 @@ public sealed class ProxyLeasingTests
     private static async Task<string?> ReadAsync(StoreClient client, string key) =>
         (await client.GetAsync(key)).Kvs is [var pair] ? pair.Value.ToStringUtf8() : null;
 
-    /// <summary>In one of the ways there are.</summary>
+    /// <summary>Writes the value by a put (way 0), a transaction (1) or a nested transaction (2).</summary>
     private static async Task WriteAsync(StoreClient client, string key, int value, int way)
     {
         ByteString bytes = StoreClient.Bytes(value.ToString(CultureInfo.InvariantCulture));
@@ -356,7 +359,7 @@ public sealed class ProxyLeasingTests
             Assert.Single(done.Responses).ResponseCase);
     }
 
-    /// <summary>A member, a proxy with leases before it, and clients of both.</summary>
+    /// <summary>A member, a leasing proxy in front of it, and a client for each.</summary>
     private sealed class Proxied : IDisposable
     {
         private readonly ProxyProcess _proxy;
@@ -374,7 +377,7 @@ public sealed class ProxyLeasingTests
 
         public StoreClient Client { get; }
 
-        /// <summary>Started, and the proxy has its lease.</summary>
+        /// <summary>Starts both and waits until the proxy has its session lease.</summary>
         public static async Task<Proxied> StartAsync(StoreKind kind)
         {
             StoreProcess member = await StoreProcess.StartAsync(kind, Cancellation);

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>A <c>kapell etcd grpc-proxy</c>, or one of etcd's, as a child process, on a free port of the loopback.</summary>
+/// <summary>Runs Kapell's or etcd's <c>grpc-proxy</c> as a child process on a free loopback port.</summary>
 internal sealed class ProxyProcess : IDisposable
 {
     private const int Attempts = 4;
@@ -18,11 +18,11 @@ internal sealed class ProxyProcess : IDisposable
 
     public string Url { get; }
 
-    /// <summary>Started, and the members behind it answer.</summary>
+    /// <summary>Starts Kapell's proxy and waits until the members behind it answer.</summary>
     public static Task<ProxyProcess> StartAsync(string endpoints, CancellationToken cancellation, params string[] more) =>
         StartAsync(StoreKind.Kapell, endpoints, cancellation, more);
 
-    /// <summary>Of either program.</summary>
+    /// <summary>Starts the proxy of the given program and waits until the members behind it answer.</summary>
     public static async Task<ProxyProcess> StartAsync(StoreKind kind, string endpoints, CancellationToken cancellation,
         params string[] more)
     {
@@ -72,7 +72,7 @@ internal sealed class ProxyProcess : IDisposable
             }
             catch (HttpRequestException)
             {
-                // Not yet.
+                // The proxy is not listening yet.
             }
         }
 

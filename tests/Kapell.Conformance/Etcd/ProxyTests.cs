@@ -5,16 +5,18 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>What <c>grpc-proxy</c> does beyond passing on: the tests that run against <see cref="StoreKind.Proxied"/> show that.</summary>
+/// <summary>
+/// Tests what <c>grpc-proxy</c> does beyond forwarding; the tests that run against <see cref="StoreKind.Proxied"/> cover forwarding.
+/// </summary>
 public sealed class ProxyTests
 {
     private const int Clients = 40;
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
-    /// <summary>Clients that begin at different times and revisions, while keys change: one watch at the member in the end.</summary>
+    /// <summary>Clients start at different times and revisions while keys change; in the end they share one watch at the member.</summary>
     [Fact]
-    public async Task Many_watches_of_a_range_are_one_at_the_member()
+    public async Task Watches_of_one_range_share_one_upstream_watch()
     {
         StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using StoreClient direct = new(member) { Prefix = "p/" };
@@ -23,7 +25,7 @@ public sealed class ProxyTests
         List<(Watcher Watcher, int Expected)> watchers = [];
         for (int i = 0; i < Clients; i++)
         {
-            // Every other one from the very beginning.
+            // Every second client replays the whole history.
             bool whole = i % 2 == 0;
             await direct.PutAsync("k", $"{i}");
             Watcher watcher = new(channel);
@@ -53,7 +55,7 @@ public sealed class ProxyTests
                 "etcd_debugging_mvcc_watcher_total") == "0");
     }
 
-    /// <summary>A watch of somebody who may is nothing for somebody who may not.</summary>
+    /// <summary>An unauthorized client must not receive events by joining an authorized client's watch.</summary>
     [Fact]
     public async Task Watches_are_shared_only_by_the_same_caller()
     {
@@ -86,7 +88,7 @@ public sealed class ProxyTests
     }
 
     [Fact]
-    public async Task The_end_of_the_member_is_told_as_such()
+    public async Task A_member_shutdown_is_passed_on_as_server_stopped()
     {
         using StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using ProxyProcess proxy = await ProxyProcess.StartAsync(member.Url, Cancellation);
@@ -98,9 +100,9 @@ public sealed class ProxyTests
         Assert.Equal("Unavailable: etcdserver: server stopped", $"{end.StatusCode}: {end.Status.Detail}");
     }
 
-    /// <summary>What never reached a member is not lost: a write may go to the next one too.</summary>
+    /// <summary>A request that never reached a member is safe to retry on the next one, even a write.</summary>
     [Fact]
-    public async Task A_member_that_is_down_is_passed_over_and_named_when_there_is_no_other()
+    public async Task A_member_that_is_down_is_skipped_and_reported_when_no_other_is_left()
     {
         using StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         string dead = $"http://127.0.0.1:{FreePorts.Next()}";
@@ -112,7 +114,7 @@ public sealed class ProxyTests
         {
             await keys.PutAsync(put, cancellationToken: Cancellation);
 
-            // For longer than the dead one is avoided.
+            // Wait until the proxy no longer avoids the dead endpoint.
             await Task.Delay(TimeSpan.FromSeconds(1.1), Cancellation);
         }
 
@@ -123,10 +125,11 @@ public sealed class ProxyTests
     }
 
     /// <summary>
-    /// etcd's client takes a stream that ends before it has sent anything for an end without a reason, and does not try again.
+    /// etcd's client does not retry a stream that fails before its first request is sent, so the proxy reports the error only after that
+    /// request.
     /// </summary>
     [Fact]
-    public async Task A_stream_learns_that_the_member_is_down_when_it_has_asked()
+    public async Task A_stream_fails_for_a_down_member_only_after_its_first_request()
     {
         StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using ProxyProcess proxy = await ProxyProcess.StartAsync(member.Url, Cancellation);
@@ -153,7 +156,7 @@ public sealed class ProxyTests
     }
 
     [Fact]
-    public async Task A_namespace_is_one_for_watches_too()
+    public async Task A_namespace_applies_to_watches_too()
     {
         StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using StoreClient direct = new(member) { Prefix = "n/" };
@@ -176,7 +179,7 @@ public sealed class ProxyTests
         }
     }
 
-    /// <summary>Clients that keep leases alive cost the member one stream, and one that says nothing more is let go by itself.</summary>
+    /// <summary>All clients' keep-alives share one stream to the member, and a client that half-closes ends only its own call.</summary>
     [Fact]
     public async Task Keep_alives_of_many_clients_are_one_stream_at_the_member()
     {
@@ -207,7 +210,7 @@ public sealed class ProxyTests
         Assert.Contains("\ngrpc_server_started_total{grpc_method=\"LeaseKeepAlive\",grpc_service=\"etcdserverpb.Lease\","
             + "grpc_type=\"bidi_stream\"} 1\n", metrics, StringComparison.Ordinal);
 
-        // Of a lease that is gone the answer is no error, and nobody else's matter.
+        // A revoked lease is answered with TTL 0, not with an error, and does not affect other clients.
         await leases.LeaseRevokeAsync(new LeaseRevokeRequest { ID = calls[0].Lease }, cancellationToken: Cancellation);
         await calls[0].Call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = calls[0].Lease }, Cancellation);
         Assert.True(await calls[0].Call.ResponseStream.MoveNext(Cancellation));

@@ -4,12 +4,12 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>KV.Put and KV.DeleteRange.</summary>
+/// <summary>Tests <c>KV.Put</c> and <c>KV.DeleteRange</c>.</summary>
 public sealed class PutDeleteTests(StorePair stores)
 {
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Put_tells_the_pair_before_when_asked(StoreKind kind)
+    public async Task Put_returns_the_previous_pair_on_request(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         PutResponse first = await store.PutAsync(new PutRequest { Key = store.Key("a"), Value = StoreClient.Bytes("1"), PrevKv = true });
@@ -66,7 +66,7 @@ public sealed class PutDeleteTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task A_request_beyond_the_limit_of_size_is_refused(StoreKind kind)
+    public async Task An_oversized_request_is_refused(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         await store.PutAsync(new PutRequest { Key = store.Key("large"), Value = ByteString.CopyFrom(new byte[1536 * 1024 - 1000]) });
@@ -79,7 +79,7 @@ public sealed class PutDeleteTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Delete_counts_and_tells_what_was_there(StoreKind kind)
+    public async Task Delete_returns_the_count_and_the_previous_pairs(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         foreach (string key in (string[])["a", "b", "c", "d"])

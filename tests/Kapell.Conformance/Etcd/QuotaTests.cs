@@ -6,7 +6,7 @@ using Action = Kapell.Etcd.Protocol.AlarmRequest.Types.AlarmAction;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>The bound of space, with stores of their own that have a small one.</summary>
+/// <summary>Tests the space quota, each test with its own store and a small quota.</summary>
 public sealed class QuotaTests
 {
     private const string Full = "ResourceExhausted: etcdserver: mvcc: database space exceeded";
@@ -15,7 +15,7 @@ public sealed class QuotaTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Beyond_it_only_what_makes_space_is_taken_until_there_is_space(StoreKind kind)
+    public async Task Above_the_quota_only_requests_that_free_space_are_accepted(StoreKind kind)
     {
         using StoreClient store = new(await StoreProcess.StartAsync(kind, Cancellation, null, "--quota-backend-bytes", "8388608"));
         store.Prefix = "q/";

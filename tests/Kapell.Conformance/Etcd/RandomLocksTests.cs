@@ -9,14 +9,14 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>
-/// Random calls of the lock and election services to both programs, with few names and leases, stale keys and keys that others removed:
-/// who gets what, who waits, every refusal, and what the store holds after each of them are the same.
+/// Differential test of the lock and election services: Kapell and etcd get the same random calls, with few names and leases, stale keys
+/// and keys deleted by others. Results, blocking, errors and the stored keys must match after every call.
 /// </summary>
 public sealed class RandomLocksTests
 {
     private const int Calls = 150;
 
-    // Who has not got it by then waits for somebody.
+    // A call that has not returned by then counts as blocked.
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(150);
     private static readonly TimeSpan CleanUpMax = TimeSpan.FromSeconds(10);
     private static readonly long[] LeaseIds = [0x11, 0x12, 0x13, 0x99];
@@ -78,7 +78,7 @@ public sealed class RandomLocksTests
         }
     }
 
-    /// <summary>All keys of both, when who gave up waiting has taken back what it put.</summary>
+    /// <summary>Returns the keys of both stores, after cancelled waiters have had time to delete their keys.</summary>
     private static async Task<(string Theirs, string Ours)> ContentsAsync(StoreClient theirs, StoreClient ours)
     {
         ByteString all = StoreClient.Bytes("\0");

@@ -7,19 +7,19 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>
-/// The same random requests to both programs, one after another, with few keys and odd bounds, so that they meet: every answer, or refusal,
-/// is the same, header and all; so is what watchers are told, those that watch meanwhile and those that ask in the end, and the hash.
+/// Differential test: Kapell and etcd get the same sequence of random requests, with few keys and unusual range ends so that requests
+/// collide. Every response (including its header), error, live and historical watch event, and the final hash must match.
 /// </summary>
 public sealed class RandomRequestsTests
 {
     private const int Requests = 1500;
     private const int Watches = 5;
 
-    // Much longer than any answer takes to come.
+    // A stream counts as idle after this time, which is much longer than any response takes.
     private static readonly TimeSpan Silence = TimeSpan.FromSeconds(1);
 
-    // Upstream looks for the past of a watch ten times a second, and for the pair before when it sends an event: what is compacted by then
-    // it does not find. And who ends a watch need not be told what happened just before.
+    // The time that watches get to catch up. etcd syncs historical watches every 100 ms and looks up prev_kv only when it sends an event,
+    // so it misses what is compacted by then. A cancelled watch may also miss the most recent events.
     private static readonly TimeSpan UntilTold = TimeSpan.FromMilliseconds(150);
     private static readonly string[] Keys = ["a", "b", "ab", "b\0", "c", "zz", "a/1", "a/2", "a/3", new string('k', 40), "\0", ""];
     private static readonly string[] Values = ["", "1", "2", new string('v', 50)];
@@ -92,12 +92,12 @@ public sealed class RandomRequestsTests
         }
         catch (RpcException e)
         {
-            // Of several reasons to refuse a transaction upstream's versions name this one or that one first.
+            // If a transaction has several faults, the one reported first differs between etcd versions.
             return request is TxnRequest ? "refused" : $"{e.StatusCode} {e.Status.Detail}";
         }
     }
 
-    // In no order that is promised, and seconds pass.
+    // Normalizes the response: the order of keys is not guaranteed, and the TTL depends on timing.
     private static LeaseTimeToLiveResponse Timeless(LeaseTimeToLiveResponse response)
     {
         response.TTL = Math.Min(response.TTL, 1);
@@ -107,7 +107,7 @@ public sealed class RandomRequestsTests
         return response;
     }
 
-    /// <summary>What a watch of the past is told until nothing more comes: the same text for the same events.</summary>
+    /// <summary>Returns the events of a historical watch, up to the point where it goes idle, as normalized text.</summary>
     private static async Task<string> EventsAsync(StoreClient store, WatchCreateRequest create)
     {
         using CancellationTokenSource silence = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
@@ -120,7 +120,7 @@ public sealed class RandomRequestsTests
             told.AddRange(response.Events.Select(static e => e.ToString()));
         }
 
-        // Whether events come in one answer or in two is not promised.
+        // The batching of events into responses is not guaranteed.
         return string.Join('\n', told.Where(static t => t != "False False 0"));
     }
 
@@ -143,7 +143,7 @@ public sealed class RandomRequestsTests
         private const int DepthMax = 2;
         private readonly List<long> _watches = [];
 
-        /// <summary>The newest there is.</summary>
+        /// <summary>The store's current revision.</summary>
         public long Revision { get; set; } = 1;
 
         public long Compacted { get; private set; }
@@ -161,7 +161,7 @@ public sealed class RandomRequestsTests
             _ => new LeaseTimeToLiveRequest { ID = One(LeaseIds), Keys = Chance(50) },
         };
 
-        /// <summary>Of everything that is left, or of something, perhaps of what is compacted.</summary>
+        /// <summary>Generates a watch of the whole uncompacted history, or of a random range from a possibly compacted revision.</summary>
         public WatchCreateRequest Watch(bool all)
         {
             if (all)
@@ -176,14 +176,14 @@ public sealed class RandomRequestsTests
                 RangeEnd = End(),
                 PrevKv = Chance(50),
 
-                // Not at the compaction itself: of what was deleted there the versions of upstream tell, or do not.
+                // Avoid the compaction revision itself: etcd versions differ on whether deletions at that revision are reported.
                 StartRevision = One([1, Compacted + 1, Math.Max(Compacted + 1, Revision - 5), Revision + 1]),
             };
             watch.Filters.AddRange(Many(0, 2, () => (WatchCreateRequest.Types.FilterType)prng.NextInt(0, 2)));
             return watch;
         }
 
-        /// <summary>Of what is to come, or also of a little that has been; or the end of one.</summary>
+        /// <summary>Generates a request that creates a watch at or shortly before the current revision, or cancels one.</summary>
         private WatchRequest LiveWatch()
         {
             if (_watches.Count > 0 && Chance(30))

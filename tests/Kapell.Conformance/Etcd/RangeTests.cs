@@ -7,14 +7,14 @@ using SortTarget = Kapell.Etcd.Protocol.RangeRequest.Types.SortTarget;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>KV.Range.</summary>
+/// <summary>Tests <c>KV.Range</c>.</summary>
 public sealed class RangeTests(StorePair stores)
 {
     private static readonly ByteString Unbounded = ByteString.CopyFrom(0);
 
-    /// <summary>Of 3.7: the installed etcd may not have it.</summary>
+    /// <summary>Kapell only: <c>RangeStream</c> is new in etcd 3.7, and the installed etcd may be older.</summary>
     [Fact]
-    public async Task A_range_in_pieces_is_the_range_at_one_revision()
+    public async Task A_streamed_range_equals_the_range_at_one_revision()
     {
         StoreClient store = await stores.ClientAsync(StoreKind.Kapell);
         for (int i = 0; i < 300; i++)
@@ -42,7 +42,7 @@ public sealed class RangeTests(StorePair stores)
                 merged.MergeFrom(call.ResponseStream.Current.RangeResponse);
                 if (++pieces == 1)
                 {
-                    // What is written meanwhile does not show.
+                    // Writes during the stream are not visible in it.
                     await store.PutAsync("150", "later");
                 }
             }
@@ -61,7 +61,7 @@ public sealed class RangeTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task One_key_a_prefix_an_interval_and_from_a_key_on(StoreKind kind)
+    public async Task Single_key_prefix_interval_and_open_ended_ranges(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         foreach (string key in (string[])["a", "b", "b/1", "c"])
@@ -175,7 +175,7 @@ public sealed class RangeTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Bounds_of_revisions_filter_what_is_returned_but_not_what_is_counted(StoreKind kind)
+    public async Task Revision_filters_apply_to_the_returned_pairs_but_not_to_the_count(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long first = (await store.PutAsync("a", "v")).Header.Revision;
@@ -240,7 +240,7 @@ public sealed class RangeTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task What_makes_no_sense_is_refused(StoreKind kind)
+    public async Task Invalid_requests_are_refused(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         Assert.Equal(
@@ -277,7 +277,7 @@ public sealed class RangeTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Thousands_of_keys_are_answered_as_they_stood_at_one_moment(StoreKind kind)
+    public async Task A_range_over_thousands_of_keys_is_a_consistent_snapshot(StoreKind kind)
     {
         const int Keys = 8000;
         StoreClient store = await stores.ClientAsync(kind);
@@ -296,7 +296,7 @@ public sealed class RangeTests(StorePair stores)
         {
             for (int i = 1; !enough.IsCancellationRequested; i++)
             {
-                // The first and the last always have the same value; a key between comes and goes.
+                // The first and last key always have the same value; one more key is alternately created and deleted.
                 TxnRequest both = new();
                 both.Success.Add(Put(0, $"{i}"));
                 both.Success.Add(Put(Keys - 1, $"{i}"));

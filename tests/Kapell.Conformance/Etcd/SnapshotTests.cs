@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>A snapshot saved from one program is restored by the other, and nothing is lost on the way.</summary>
+/// <summary>A snapshot saved by Kapell or etcd can be restored by either without loss.</summary>
 public sealed class SnapshotTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -15,7 +15,7 @@ public sealed class SnapshotTests
 
     [Theory]
     [MemberData(nameof(Ways))]
-    public async Task Every_revision_key_and_lease_arrives(StoreKind from, StoreKind to)
+    public async Task Every_revision_key_and_lease_is_restored(StoreKind from, StoreKind to)
     {
         using Scratch scratch = new();
         HashKVResponse saved;
@@ -67,7 +67,7 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public async Task It_is_of_one_moment_though_writes_go_on()
+    public async Task A_snapshot_is_consistent_under_concurrent_writes()
     {
         using Scratch scratch = new();
         using StoreClient store = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation));
@@ -76,7 +76,7 @@ public sealed class SnapshotTests
             await store.PutAsync($"k{i:d3}", new string('v', 5000));
         }
 
-        // Two keys that every transaction gives the same value.
+        // Every transaction writes the same value to these two keys.
         await store.PutAsync("left", "");
         await store.PutAsync("right", "");
         using CancellationTokenSource enough = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
@@ -171,7 +171,7 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public async Task The_revision_may_be_raised_so_that_clients_see_it_go_forward()
+    public async Task A_restore_can_bump_the_revision()
     {
         using Scratch scratch = new();
         long before;
@@ -191,7 +191,7 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public async Task A_restored_member_has_its_log_where_it_was_wanted_and_runs_with_its_token_only()
+    public async Task A_restored_member_honors_wal_dir_and_requires_its_cluster_token()
     {
         using Scratch scratch = new();
         HashKVResponse saved;
@@ -226,7 +226,7 @@ public sealed class SnapshotTests
             restored.Process.Kill();
         }
 
-        // What it has written since is in the log.
+        // Verification includes the entries that the member has logged since the restore.
         said = await EtcdutlAsync(0, "verify", "--data-dir", scratch.Data, "--wal-dir", wal);
         Assert.Contains($"revision {saved.HashRevision}, compacted 0, 2 keys, hash {saved.Hash}", said, StringComparison.Ordinal);
     }
@@ -279,7 +279,7 @@ public sealed class SnapshotTests
         return said;
     }
 
-    /// <summary>A folder for one test: where the snapshot goes, and a data directory that is not there yet.</summary>
+    /// <summary>A temporary folder with paths for a snapshot file and for a data directory that does not exist yet.</summary>
     private sealed class Scratch : IDisposable
     {
         public string Folder { get; } = StoreProcess.NewDirectory();

@@ -5,12 +5,12 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>What keeps a member from starting is said in one clear line, with an exit code that is not zero.</summary>
+/// <summary>A member that cannot start prints the reason in one line and exits with a non-zero code.</summary>
 public sealed class StartupTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
-    /// <summary>Flags, what both programs say, and the exit code of both.</summary>
+    /// <summary>Invalid flags, with the message and exit code of both programs; code 0 stands for any non-zero code.</summary>
     public static TheoryData<string, string, int> WrongFlags => new()
     {
         { "--nope", "flag provided but not defined: -nope", 2 },
@@ -43,7 +43,7 @@ public sealed class StartupTests
 
     [Theory]
     [MemberData(nameof(WrongFlags))]
-    public async Task A_wrong_flag_is_named_in_upstreams_words_before_anything_is_written(string flags, string says, int code)
+    public async Task An_invalid_flag_is_reported_as_by_etcd_before_anything_is_written(string flags, string says, int code)
     {
         foreach (StoreKind kind in Enum.GetValues<StoreKind>().Where(k => k == StoreKind.Kapell || Programs.Etcd is not null))
         {
@@ -64,7 +64,7 @@ public sealed class StartupTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_port_that_is_taken_is_named(StoreKind kind)
+    public async Task A_port_in_use_is_reported(StoreKind kind)
     {
         using TcpListener taken = new(IPAddress.Loopback, 0);
         taken.Start();
@@ -77,11 +77,11 @@ public sealed class StartupTests
                 $"http://127.0.0.1:{FreePorts.Next()}"]);
         Assert.Equal(1, exit);
         Assert.Contains($"listen tcp 127.0.0.1:{port}: bind: address already in use", said, StringComparison.Ordinal);
-        Assert.DoesNotContain("   at ", said, StringComparison.Ordinal); // Of a stack of calls.
+        Assert.DoesNotContain("   at ", said, StringComparison.Ordinal); // No stack trace.
         Directory.Delete(folder, recursive: true);
     }
 
-    /// <summary>As etcd 3.6 says them; the installed one may be older.</summary>
+    /// <summary>Kapell only: these are the messages of etcd 3.6, and the installed etcd may be older.</summary>
     [Theory]
     [InlineData(
         "--warning-unary-request-duration=1s --experimental-warning-unary-request-duration=1s",
@@ -97,7 +97,7 @@ public sealed class StartupTests
         "tracing sampling rate must be less than 1000000")]
     [InlineData("--enable-distributed-tracing --distributed-tracing-address=nowhere:",
         "--distributed-tracing-address: \"nowhere:\" is not host:port")]
-    public async Task A_wrong_flag_of_a_newer_etcd_is_named_too(string flags, string says)
+    public async Task An_invalid_flag_of_a_newer_etcd_is_reported_too(string flags, string says)
     {
         (int exit, string said) = await RunAsync(StoreKind.Kapell, flags.Split(' '));
         Assert.Equal(1, exit);
@@ -107,7 +107,7 @@ public sealed class StartupTests
     [Theory]
     [InlineData("etcdctl", "etcd's own works with the store")]
     [InlineData("nothing", "next: kapell --help")]
-    public async Task A_command_that_is_none_is_not_said_to_have_help(string command, string says)
+    public async Task The_error_for_an_unknown_command_does_not_suggest_its_help(string command, string says)
     {
         (int exit, string said) = await ProgramRun.CompleteAsync(Programs.Kapell, [command], "", Cancellation);
         Assert.Equal(2, exit);
@@ -119,7 +119,7 @@ public sealed class StartupTests
     [InlineData("--warning-unary-request-duration", "1us", true)]
     [InlineData("--experimental-warning-unary-request-duration", "1us", true)]
     [InlineData("--warning-unary-request-duration", "1h", false)]
-    public async Task A_call_that_takes_longer_than_it_should_is_in_the_log_without_its_content(string flag, string time, bool logged)
+    public async Task A_slow_call_is_logged_without_its_content(string flag, string time, bool logged)
     {
         using StoreClient store = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, null, flag, time));
         await store.PutAsync("a", "not for the log");
@@ -132,7 +132,7 @@ public sealed class StartupTests
     [Theory]
     [InlineData("--warning-apply-duration", "1ns", true)]
     [InlineData("--experimental-warning-apply-duration", "1h", false)]
-    public async Task What_takes_long_to_apply_is_in_the_log(string flag, string time, bool logged)
+    public async Task A_slow_apply_is_logged_without_its_content(string flag, string time, bool logged)
     {
         using StoreClient store = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, null, flag, time));
         await store.PutAsync("a", "not for the log");
@@ -149,7 +149,7 @@ public sealed class StartupTests
     }
 
     [Fact]
-    public async Task Two_that_allow_it_share_a_port()
+    public async Task Two_members_share_a_port_if_both_set_socket_reuse_port()
     {
         using StoreProcess one = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, null, "--socket-reuse-port");
         string folder = StoreProcess.NewDirectory();
@@ -165,7 +165,7 @@ public sealed class StartupTests
     }
 
     [Fact]
-    public async Task A_second_one_on_the_same_directory_is_told_who_has_it()
+    public async Task A_locked_data_directory_is_reported_with_the_holding_process()
     {
         using StoreProcess first = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         (int exit, string said) = await StartOnAsync(first.DataDirectory);
@@ -174,7 +174,7 @@ public sealed class StartupTests
     }
 
     [Fact]
-    public async Task A_damaged_log_is_named_with_the_place_and_what_to_do()
+    public async Task A_damaged_log_is_reported_with_file_offset_and_advice()
     {
         using StoreClient store = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation));
         for (int i = 0; i < 20; i++)
@@ -207,7 +207,7 @@ public sealed class StartupTests
     }
 
     [Fact]
-    public async Task A_disk_too_small_to_start_on_is_said_to_be_full()
+    public async Task A_disk_too_small_to_start_on_is_reported_as_full()
     {
         using SmallDisk disk = await SmallDisk.MountAsync("8m", Cancellation);
         (int exit, string said) = await StartOnAsync(Path.Combine(disk.Path, "data"));
@@ -217,7 +217,7 @@ public sealed class StartupTests
     }
 
     [Fact]
-    public async Task A_disk_that_fills_up_stops_the_member_and_what_was_acknowledged_is_there_when_there_is_space()
+    public async Task A_full_disk_stops_the_member_and_loses_no_acknowledged_write()
     {
         using SmallDisk disk = await SmallDisk.MountAsync("48m", Cancellation);
         string data = Path.Combine(disk.Path, "data");
@@ -231,7 +231,7 @@ public sealed class StartupTests
             {
                 try
                 {
-                    // A full disk takes no new keys. Changes go on until there is no room at all.
+                    // Once the disk is nearly full, new keys are refused; keep overwriting one key until no space is left at all.
                     await store.PutAsync(refused is null ? $"{i}" : "0", value);
                     acknowledged++;
                 }
@@ -271,7 +271,7 @@ public sealed class StartupTests
             Cancellation);
     }
 
-    /// <summary>A file system in memory of a given size; needs root.</summary>
+    /// <summary>A tmpfs mount of a given size; needs root.</summary>
     private sealed class SmallDisk : IDisposable
     {
         private SmallDisk(string path) => Path = path;

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>A member that is asked to stop answers what it has been asked, and tells its clients.</summary>
+/// <summary>Graceful shutdown: a member completes the requests in flight and tells its clients that it is stopping.</summary>
 public sealed class StoppingTests
 {
     private const int Writers = 32;
@@ -15,7 +15,7 @@ public sealed class StoppingTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task No_write_is_made_that_its_client_does_not_hear_of()
+    public async Task Every_applied_write_is_acknowledged_during_shutdown()
     {
         string directory = StoreProcess.NewDirectory();
         long[] answered = new long[Writers];
@@ -48,7 +48,7 @@ public sealed class StoppingTests
     }
 
     [Fact]
-    public async Task Streams_without_end_do_not_keep_it_from_stopping()
+    public async Task Open_streams_do_not_delay_shutdown()
     {
         StoreProcess store = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
         using StoreClient client = new(store);
@@ -73,7 +73,7 @@ public sealed class StoppingTests
             (await json.Content.ReadAsStringAsync(Cancellation)).TrimEnd(), StringComparison.Ordinal);
         Assert.Equal(0, await store.ExitAsync(Cancellation));
 
-        // A call may take seven seconds; nobody waits for that here.
+        // Shutdown must not wait for the request timeout of seven seconds.
         Assert.InRange(Stopwatch.GetElapsedTime(begun), TimeSpan.Zero, TimeSpan.FromSeconds(6));
     }
 

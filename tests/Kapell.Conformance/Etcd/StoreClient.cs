@@ -8,9 +8,7 @@ using Version = System.Version;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>
-/// The generated clients for one store, and short forms for what tests say often. Keys are relative to <see cref="Prefix"/>.
-/// </summary>
+/// <summary>The generated gRPC clients for one store, with shortcuts for common calls. Keys are relative to <see cref="Prefix"/>.</summary>
 internal sealed class StoreClient : IDisposable
 {
     private readonly GrpcChannel _channel;
@@ -21,7 +19,7 @@ internal sealed class StoreClient : IDisposable
     {
     }
 
-    /// <param name="url">Where to ask it, when that is not its own address.</param>
+    /// <param name="url">The address to connect to instead of the store's own, such as a proxy's.</param>
     public StoreClient(StoreProcess process, string url)
     {
         Process = process;
@@ -45,7 +43,7 @@ internal sealed class StoreClient : IDisposable
 
     public StoreProcess Process { get; }
 
-    /// <summary>For clients that only some tests need.</summary>
+    /// <summary>The gRPC channel, for creating clients that only a few tests need.</summary>
     public GrpcChannel Channel => _channel;
 
     public KV.KVClient Kv { get; }
@@ -64,15 +62,15 @@ internal sealed class StoreClient : IDisposable
 
     public Kapell.Etcd.Protocol.Elections.Election.ElectionClient Elections { get; }
 
-    /// <summary>Of the test that runs now.</summary>
+    /// <summary>The key prefix of the current test.</summary>
     public string Prefix { get; set; } = "";
 
-    /// <summary>The key after all keys of the test.</summary>
+    /// <summary>The range end that covers all keys of the current test.</summary>
     public ByteString PrefixEnd => ByteString.CopyFromUtf8(Prefix[..^1] + (char)(Prefix[^1] + 1));
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
-    /// <summary>Switches rights on, with root and with bob, who may read and write the key "mine" and no other.</summary>
+    /// <summary>Enables auth with the users root and bob; bob may read and write only the key "mine".</summary>
     public async Task EnableUsersAsync()
     {
         await Users.UserAddAsync(new AuthUserAddRequest { Name = "root", Password = "r" });
@@ -85,7 +83,7 @@ internal sealed class StoreClient : IDisposable
         await Users.AuthEnableAsync(new AuthEnableRequest());
     }
 
-    /// <summary>Code and text of the refusal that must come.</summary>
+    /// <summary>Asserts that the call fails and returns its status as "code: message".</summary>
     public static async Task<string> RefusalAsync(Func<Task> call)
     {
         RpcException refused = await Assert.ThrowsAsync<RpcException>(call);
@@ -98,7 +96,9 @@ internal sealed class StoreClient : IDisposable
 
     public ByteString Key(string name) => ByteString.CopyFromUtf8(Prefix + name);
 
-    /// <summary>Whether the program is of this version or newer: a few answers changed since the oldest that tests are run with.</summary>
+    /// <summary>
+    /// True if the store has at least this version; a few responses have changed since the oldest etcd that the tests support.
+    /// </summary>
     public async Task<bool> IsAtLeastAsync(int major, int minor)
     {
         _version ??= Version.Parse((await StatusAsync()).Version);
@@ -119,7 +119,7 @@ internal sealed class StoreClient : IDisposable
     public async Task<RangeResponse> GetAsync(string key, long revision = 0) =>
         await RangeAsync(new RangeRequest { Key = Key(key), Revision = revision });
 
-    /// <summary>All keys of the test.</summary>
+    /// <summary>A range request for all keys of the current test.</summary>
     public RangeRequest All() => new() { Key = Bytes(Prefix), RangeEnd = PrefixEnd };
 
     public async Task<DeleteRangeResponse> DeleteAsync(DeleteRangeRequest request) =>
@@ -135,7 +135,7 @@ internal sealed class StoreClient : IDisposable
     public async Task CompactAsync(long revision, bool physical = false) =>
         await Kv.CompactAsync(new CompactionRequest { Revision = revision, Physical = physical }, cancellationToken: Cancellation);
 
-    /// <summary>The pairs in order as "key=value key=value", without the prefix.</summary>
+    /// <summary>Formats the pairs as "key=value key=value", without the prefix.</summary>
     public string Show(IEnumerable<KeyValue> pairs) =>
         string.Join(' ', pairs.Select(p => $"{Short(p.Key)}={p.Value.ToStringUtf8()}"));
 

@@ -7,9 +7,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>
-/// Several members of one store as child processes on free ports of the loopback; each can be killed, started again, or added.
-/// </summary>
+/// <summary>A cluster of child processes on free loopback ports, whose members can be killed, restarted and added.</summary>
 internal sealed class StoreCluster : IDisposable
 {
     private readonly StoreKind _kind;
@@ -77,7 +75,7 @@ internal sealed class StoreCluster : IDisposable
     public async Task<StatusResponse> StatusAsync(int node) =>
         await Maintenance(node).StatusAsync(new StatusRequest(), deadline: DateTime.UtcNow.AddSeconds(5), cancellationToken: Cancellation);
 
-    /// <summary>The revision that it made.</summary>
+    /// <summary>Puts a key through the given member and returns the new revision.</summary>
     public async Task<long> PutAsync(int node, string key, string value) => (await Kv(node).PutAsync(
         new PutRequest { Key = ByteString.CopyFromUtf8(key), Value = ByteString.CopyFromUtf8(value) },
         cancellationToken: Cancellation)).Header.Revision;
@@ -89,7 +87,7 @@ internal sealed class StoreCluster : IDisposable
         return found.Kvs.Count == 0 ? null : found.Kvs[0].Value.ToStringUtf8();
     }
 
-    /// <summary>Which member leads.</summary>
+    /// <summary>Waits for a leader and returns its index.</summary>
     public async Task<int> LeaderAsync()
     {
         int leader = -1;
@@ -110,7 +108,7 @@ internal sealed class StoreCluster : IDisposable
         return leader;
     }
 
-    /// <summary>All running members have the same content.</summary>
+    /// <summary>Waits until all running members have the same hash and revision.</summary>
     public async Task ConvergesAsync() => await UntilAsync("all members have the same content", async () =>
     {
         HashSet<(uint Hash, long Revision)> seen = [];
@@ -132,21 +130,21 @@ internal sealed class StoreCluster : IDisposable
         _nodes[node].Run = null;
     }
 
-    /// <summary>The next start of this member, which does not run now, listens at another peer address.</summary>
+    /// <summary>Gives a stopped member a new peer URL for its next start.</summary>
     public void Move(int node) => _nodes[node].PeerUrl = Node.FreeUrl();
 
     public void Freeze(int node) => _nodes[node].Run?.Freeze();
 
     public void Wipe(int node) => Directory.Delete(DataOf(node), recursive: true);
 
-    /// <summary>A further node, to be started when the cluster has been told of it.</summary>
+    /// <summary>Reserves a new node and returns its index. Start it after it has been added to the cluster.</summary>
     public int Add()
     {
         _nodes.Add(new Node(_nodes.Count));
         return _nodes.Count - 1;
     }
 
-    /// <summary>Joins a cluster that has only this one other member.</summary>
+    /// <summary>Starts a node that joins a cluster whose only member is <paramref name="other"/>.</summary>
     public void StartJoining(int node, int other) =>
         Start(node, [.. _nodes.Where(n => n.Index == node || n.Index == other)], "existing", []);
 
@@ -175,7 +173,7 @@ internal sealed class StoreCluster : IDisposable
         started.Run = ProgramRun.Start(_kind == StoreKind.Kapell ? Programs.Kapell : Programs.Etcd!, args);
     }
 
-    /// <summary>Tries until it is so; a member that does not answer counts as not yet.</summary>
+    /// <summary>Polls the condition for up to a minute; a gRPC error counts as false.</summary>
     public async Task UntilAsync(string what, Func<Task<bool>> condition)
     {
         using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);

@@ -1,11 +1,11 @@
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>What one body of tests is run against.</summary>
+/// <summary>The implementation that a test runs against.</summary>
 public enum StoreKind
 {
     Kapell,
     Upstream,
 
-    /// <summary>Kapell's store, through its grpc-proxy.</summary>
+    /// <summary>Kapell's store behind its <c>grpc-proxy</c>.</summary>
     Proxied,
 }

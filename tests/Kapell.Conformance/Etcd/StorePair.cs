@@ -3,9 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>
-/// Both programs, started when the first test asks for them and shared by all tests, which keep to prefixes of their own.
-/// </summary>
+/// <summary>One Kapell and one etcd store, started on first use and shared by all tests; each test uses its own key prefix.</summary>
 public sealed class StorePair : IDisposable
 {
     private readonly Dictionary<StoreKind, StoreClient> _clients = [];
@@ -14,12 +12,12 @@ public sealed class StorePair : IDisposable
 
     public static TheoryData<StoreKind> Both => [StoreKind.Kapell, StoreKind.Upstream];
 
-    /// <summary>And Kapell through a proxy, for what a proxy passes on.</summary>
+    /// <summary>Kapell, etcd, and Kapell behind its proxy; for tests of calls that the proxy forwards.</summary>
     public static TheoryData<StoreKind> All => [StoreKind.Kapell, StoreKind.Upstream, StoreKind.Proxied];
 
     internal async Task<StoreClient> ClientAsync(StoreKind kind)
     {
-        // Tests run one after another: nobody else starts one meanwhile.
+        // Tests run serially, so no lock is needed.
         if (!_clients.TryGetValue(kind, out StoreClient? client))
         {
             CancellationToken cancellation = TestContext.Current.CancellationToken;

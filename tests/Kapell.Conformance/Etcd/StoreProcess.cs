@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>One single-member store as a child process, on free ports of the loopback, with a data directory of its own.</summary>
+/// <summary>A single-member store as a child process, on free loopback ports and with its own data directory.</summary>
 internal sealed class StoreProcess : IDisposable
 {
     private const int Attempts = 4;
@@ -35,7 +35,7 @@ internal sealed class StoreProcess : IDisposable
 
     public static string NewDirectory() => Directory.CreateTempSubdirectory("kapell-conformance-").FullName;
 
-    /// <summary>Started and healthy. The test is skipped when the program is not installed.</summary>
+    /// <summary>Starts a store and waits until it is healthy. Skips the test if the program is not installed.</summary>
     public static async Task<StoreProcess> StartAsync(StoreKind kind, CancellationToken cancellation, string? directory = null,
         params string[] more)
     {
@@ -47,7 +47,7 @@ internal sealed class StoreProcess : IDisposable
         string data = directory ?? NewDirectory();
         for (int attempt = 1; ; attempt++)
         {
-            // Between the choice of a port and its use another program may take it: then once more.
+            // Another process may take the port before the store binds it: retry in that case.
             (ProgramRun run, int port) = Launch(kind, data, more);
             StoreProcess store = new(kind, data, directory is null, run, port);
             if (await store.IsHealthyAsync(cancellation))
@@ -62,10 +62,10 @@ internal sealed class StoreProcess : IDisposable
         }
     }
 
-    /// <summary>Ends it hard, as a power failure of the process.</summary>
+    /// <summary>Kills the process with SIGKILL.</summary>
     public void Kill() => _run.Dispose();
 
-    /// <summary>Asks it to end.</summary>
+    /// <summary>Sends SIGTERM.</summary>
     public void Terminate() => _run.Terminate();
 
     public void Dispose()
@@ -83,7 +83,7 @@ internal sealed class StoreProcess : IDisposable
         int port = FreePorts.Next();
         string client = string.Create(CultureInfo.InvariantCulture, $"http://127.0.0.1:{port}");
 
-        // The same for both, so that the numbers derived from it are the same; upstream listens elsewhere.
+        // Kapell and etcd advertise the same peer URL, so that they derive the same IDs; each really listens on a free port.
         const string peer = "http://127.0.0.1:2380";
         List<string> args =
         [
@@ -121,7 +121,7 @@ internal sealed class StoreProcess : IDisposable
             }
             catch (HttpRequestException)
             {
-                // Not yet.
+                // The store is not listening yet.
             }
         }
 

@@ -3,7 +3,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>`kapell etcd` in the place of an installed etcd, on the directory that this wrote.</summary>
+/// <summary>Tests <c>kapell etcd</c> on a data directory that the installed etcd has written.</summary>
 public sealed class TakeoverTests
 {
     private const int Writers = 8;
@@ -11,7 +11,7 @@ public sealed class TakeoverTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task What_etcd_held_is_held_after_it_under_the_same_numbers()
+    public async Task Data_revisions_and_IDs_are_the_same_after_the_takeover()
     {
         string directory = StoreProcess.NewDirectory();
         try
@@ -100,7 +100,7 @@ public sealed class TakeoverTests
         }
         catch (Grpc.Core.RpcException)
         {
-            // It was killed, as the test wants.
+            // Expected: the test has killed etcd.
         }
     }
 
@@ -132,7 +132,7 @@ public sealed class TakeoverTests
             cancellationToken: Cancellation);
     }
 
-    /// <summary>All that a client can see, but for terms and how long a lease still lives.</summary>
+    /// <summary>Describes all state that a client can see, except terms and remaining lease TTLs.</summary>
     private static async Task<string> TellAsync(StoreClient client)
     {
         List<string> said = [];

@@ -14,7 +14,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Spans go to a collector, which is a server of gRPC that keeps what it is sent.</summary>
+/// <summary>Tests distributed tracing against a fake OTLP collector, a gRPC server that records what it receives.</summary>
 public sealed class TracingTests
 {
     private const string TraceId = "0af7651916cd43dd8448eb211c80319c";
@@ -23,7 +23,7 @@ public sealed class TracingTests
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task A_call_leaves_a_span_in_the_trace_of_its_client()
+    public async Task A_call_adds_a_span_to_the_trace_of_its_client()
     {
         ConcurrentQueue<byte[]> sent = [];
         int port = FreePorts.Next();
@@ -36,7 +36,7 @@ public sealed class TracingTests
         PutRequest put = new() { Key = ByteString.CopyFromUtf8("a"), Value = ByteString.CopyFromUtf8("secret") };
         await kv.PutAsync(put, new Metadata { { "traceparent", $"00-{TraceId}-{ClientSpan}-01" } }, cancellationToken: Cancellation);
 
-        // Nobody has begun a trace of this one, and the rate is 0.
+        // The next call has no parent trace, and the sampling rate is 0, so it is not traced.
         await kv.DeleteRangeAsync(new DeleteRangeRequest { Key = put.Key }, cancellationToken: Cancellation);
         RangeRequest late = new() { Key = put.Key, Revision = 99 };
         await StoreClient.RefusalAsync(
@@ -58,7 +58,7 @@ public sealed class TracingTests
     }
 
     [Fact]
-    public async Task Nobody_waits_for_a_collector_that_is_not_there()
+    public async Task An_unreachable_collector_does_not_block_requests()
     {
         int nobody = FreePorts.Next();
         using StoreProcess store = await StoreProcess.StartAsync(

@@ -6,7 +6,7 @@ using Target = Kapell.Etcd.Protocol.Compare.Types.CompareTarget;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>KV.Txn.</summary>
+/// <summary>Tests <c>KV.Txn</c>.</summary>
 public sealed class TxnTests(StorePair stores)
 {
     [Theory]
@@ -34,7 +34,7 @@ public sealed class TxnTests(StorePair stores)
                     Compare compare = make(difference);
                     (compare.Key, compare.Result) = (store.Key("a"), result);
 
-                    // What is compared is the stored one with the given one, so a smaller given one makes it greater.
+                    // The stored value is the left operand, so a smaller given value satisfies Greater.
                     bool expected = result switch
                     {
                         Result.Equal => difference == 0,
@@ -52,7 +52,7 @@ public sealed class TxnTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task A_key_that_is_not_there_compares_as_zeros_and_has_no_value(StoreKind kind)
+    public async Task A_missing_key_compares_as_zero_and_fails_every_value_comparison(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         async Task<bool> Holds(Compare compare)
@@ -94,7 +94,7 @@ public sealed class TxnTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task All_writes_of_one_make_one_revision_and_reads_see_the_writes_before_them(StoreKind kind)
+    public async Task A_transaction_creates_one_revision_and_its_reads_see_its_earlier_writes(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long before = (await store.PutAsync("old", "v")).Header.Revision;
@@ -141,7 +141,7 @@ public sealed class TxnTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task The_comparisons_choose_the_branch_and_puts_tell_the_pair_before(StoreKind kind)
+    public async Task Comparisons_choose_the_branch_and_puts_return_the_previous_pair(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         TxnRequest create = new() { Compare = { new Compare { Key = store.Key("a"), Target = Target.Create, CreateRevision = 0 } } };
@@ -168,7 +168,7 @@ public sealed class TxnTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Nested_ones_choose_by_the_state_before_all_of_it(StoreKind kind)
+    public async Task Nested_comparisons_see_the_state_before_the_outer_transaction(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         TxnRequest inner = new() { Compare = { new Compare { Key = store.Key("a"), Target = Target.Version, Version = 0 } } };
@@ -222,7 +222,7 @@ public sealed class TxnTests(StorePair stores)
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
     public async Task The_number_of_operations_is_bounded(StoreKind kind)
     {
-        // Both are started with a bound of 16.
+        // Kapell and etcd both run with --max-txn-ops=16.
         StoreClient store = await stores.ClientAsync(kind);
         const string tooMany = "InvalidArgument: etcdserver: too many operations in txn request";
         RequestOp[] Reads(int count) => [.. Enumerable.Range(0, count).Select(_ => Range(store.All()))];
@@ -240,7 +240,7 @@ public sealed class TxnTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task What_cannot_be_done_is_refused_whole(StoreKind kind)
+    public async Task One_invalid_operation_fails_the_whole_transaction(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         await store.PutAsync("a", "1");
@@ -272,7 +272,7 @@ public sealed class TxnTests(StorePair stores)
             await StoreClient.RefusalAsync(() => store.TxnAsync(new TxnRequest { Compare = { new Compare() } })));
         Assert.Equal(before, await store.RevisionAsync());
 
-        // What is not on the chosen branch is not done, so it may be what cannot be done.
+        // The branch that is not taken is not executed, so it may name a lease that does not exist.
         TxnResponse other = await store.TxnAsync(new TxnRequest
         {
             Failure = { new RequestOp { RequestPut = new PutRequest { Key = store.Key("l"), Lease = 4242 } } },
@@ -295,11 +295,11 @@ public sealed class TxnTests(StorePair stores)
         _ => response.ResponseTxn.Header,
     };
 
-    // A range without an end may lie before a put of one of its keys. Upstream ends with a panic, at each start anew.
+    // An open-ended delete may precede a put of a key in its range. Kapell only: etcd panics here, and again at every restart.
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_put_that_keeps_what_its_transaction_deleted_before_is_refused(bool keepsValue)
+    public async Task A_put_that_keeps_the_value_or_lease_of_a_key_deleted_in_the_same_transaction_is_refused(bool keepsValue)
     {
         using StoreClient store = new(
             await StoreProcess.StartAsync(StoreKind.Kapell, TestContext.Current.CancellationToken)) { Prefix = "t/" };
@@ -317,9 +317,9 @@ public sealed class TxnTests(StorePair stores)
         Assert.True((await store.TxnAsync(txn)).Succeeded);
     }
 
-    // Upstream makes the answer, whatever it takes.
+    // Kapell only: etcd builds the response regardless of its size.
     [Fact]
-    public async Task An_answer_that_is_too_large_is_refused_and_what_was_asked_for_is_done()
+    public async Task An_oversized_response_is_refused_but_the_writes_are_applied()
     {
         using StoreClient store = new(
             await StoreProcess.StartAsync(StoreKind.Kapell, TestContext.Current.CancellationToken)) { Prefix = "t/" };

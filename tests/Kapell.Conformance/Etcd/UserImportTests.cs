@@ -5,14 +5,14 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Users in snapshots, both ways, and signed tokens of one program at the other.</summary>
+/// <summary>Users survive a snapshot restore between Kapell and etcd in both directions, and each accepts the other's JWTs.</summary>
 public sealed class UserImportTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Users_of_a_snapshot_of_one_come_in_at_the_other(StoreKind kind)
+    public async Task Users_from_a_snapshot_of_one_store_can_log_in_at_the_other(StoreKind kind)
     {
         StoreKind other = kind == StoreKind.Kapell ? StoreKind.Upstream : StoreKind.Kapell;
         string folder = StoreProcess.NewDirectory();
@@ -45,7 +45,7 @@ public sealed class UserImportTests
     [InlineData("PS384")]
     [InlineData("ES256")]
     [InlineData("HS512")]
-    public async Task A_signed_token_of_one_is_believed_by_the_other(string method)
+    public async Task A_JWT_of_one_store_is_accepted_by_the_other(string method)
     {
         string folder = StoreProcess.NewDirectory();
         string option = await WriteKeysAsync(folder, method);
@@ -58,7 +58,7 @@ public sealed class UserImportTests
         Metadata bob = await LoginAsync(theirs, "bob", "b");
         await ours.Kv.PutAsync(put, bob);
 
-        // Signed tokens carry the revision of the users: one of before a change is refused.
+        // A JWT carries the auth revision, so a token issued before an auth change is refused.
         await ours.Users.RoleAddAsync(new AuthRoleAddRequest { Name = "more" }, await LoginAsync(ours, "root", "r"));
         Assert.Equal("InvalidArgument: etcdserver: revision of auth store is old",
             await StoreClient.RefusalAsync(ours.Kv.PutAsync(put, bob)));

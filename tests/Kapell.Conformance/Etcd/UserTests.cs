@@ -5,7 +5,9 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Users over gRPC: tokens, rights of watches, leases and transactions, restarts. Each test has a store of its own.</summary>
+/// <summary>
+/// Tests auth over gRPC: tokens, permissions for watches, leases and transactions, and restarts. Each test has its own store.
+/// </summary>
 public sealed class UserTests
 {
     private const string Denied = "PermissionDenied: etcdserver: permission denied";
@@ -15,7 +17,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_token_is_good_until_the_password_changes(StoreKind kind)
+    public async Task A_token_is_valid_until_the_password_changes(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         await store.Users.UserAddAsync(new AuthUserAddRequest { Name = "eve", Password = "e" }, await RootAsync(store));
@@ -39,7 +41,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_watch_shows_only_what_may_be_read(StoreKind kind)
+    public async Task A_watch_requires_read_permission_for_its_range(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         await SkipIfOldAsync(store);
@@ -72,7 +74,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Who_is_to_end_the_alarm_of_a_corrupt_member_can_log_in(StoreKind kind)
+    public async Task Login_works_during_a_CORRUPT_alarm(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         ulong member = (await GetAsync(store, "mine", await RootAsync(store))).Header.MemberId;
@@ -88,7 +90,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_transaction_is_judged_in_all_its_parts(StoreKind kind)
+    public async Task Permissions_are_checked_for_every_part_of_a_transaction(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         await SkipIfOldAsync(store);
@@ -117,7 +119,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_lease_with_keys_of_others_is_not_to_be_touched(StoreKind kind)
+    public async Task A_lease_with_keys_of_other_users_is_denied(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         Metadata bob = await LoginAsync(store, "bob", "b");
@@ -152,7 +154,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task A_lease_that_is_not_there_is_no_matter_of_rights(StoreKind kind)
+    public async Task A_missing_lease_is_not_found_rather_than_denied(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         Metadata bob = await LoginAsync(store, "bob", "b");
@@ -173,7 +175,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Leases_end_by_themselves_also_with_users(StoreKind kind)
+    public async Task Leases_expire_with_auth_enabled(StoreKind kind)
     {
         using StoreClient store = await StartAsync(kind);
         Metadata root = await RootAsync(store);
@@ -190,7 +192,7 @@ public sealed class UserTests
 
     [Theory]
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
-    public async Task Users_survive_a_hard_end(StoreKind kind)
+    public async Task Users_survive_a_crash(StoreKind kind)
     {
         string directory = StoreProcess.NewDirectory();
         using (StoreClient first = await StartAsync(kind, directory))
@@ -206,7 +208,7 @@ public sealed class UserTests
         store.Process.Kill();
     }
 
-    /// <summary>Versions of upstream before its fixes let more through than these tests allow.</summary>
+    /// <summary>Skips the test for etcd before 3.6, which permits requests that these tests expect to be denied.</summary>
     private static async Task SkipIfOldAsync(StoreClient store)
     {
         if (!await IsNewAsync(store))
@@ -218,7 +220,7 @@ public sealed class UserTests
     private static async Task<bool> IsNewAsync(StoreClient store) =>
         Version.Parse((await store.Maintenance.StatusAsync(new StatusRequest(), await RootAsync(store))).Version) >= new Version(3, 6);
 
-    /// <summary>Enabled, with root and with bob, who may read and write the key "mine" and no other.</summary>
+    /// <summary>Starts a store with auth enabled and the users root and bob; bob may read and write only the key "mine".</summary>
     private static async Task<StoreClient> StartAsync(StoreKind kind, string? directory = null)
     {
         StoreClient store = new(await StoreProcess.StartAsync(kind, Cancellation, directory));

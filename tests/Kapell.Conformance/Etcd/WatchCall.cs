@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>One Watch stream; what must come is waited for, for no longer than a test may take.</summary>
+/// <summary>A Watch stream whose reads and writes time out 30 seconds after it was opened.</summary>
 internal sealed class WatchCall : IDisposable
 {
     private readonly AsyncDuplexStreamingCall<WatchRequest, WatchResponse> _call;
@@ -19,7 +19,7 @@ internal sealed class WatchCall : IDisposable
 
     public Task SendAsync(WatchRequest request) => _call.RequestStream.WriteAsync(request, _late.Token);
 
-    /// <summary>Asks for a watch and takes the answer.</summary>
+    /// <summary>Creates a watch and returns the confirmation.</summary>
     public async Task<WatchResponse> CreateAsync(WatchCreateRequest request)
     {
         await SendAsync(new WatchRequest { CreateRequest = request });
@@ -39,7 +39,7 @@ internal sealed class WatchCall : IDisposable
         return _call.ResponseStream.Current;
     }
 
-    /// <summary>This many events, in however many responses they come.</summary>
+    /// <summary>Reads exactly <paramref name="count"/> events, from as many responses as needed.</summary>
     public async Task<List<Event>> EventsAsync(int count)
     {
         List<Event> events = [];

@@ -6,7 +6,7 @@ using Kind = Kapell.Etcd.Protocol.Event.Types.EventType;
 
 namespace Kapell.Conformance.Etcd;
 
-/// <summary>Watch.</summary>
+/// <summary>Tests the <c>Watch</c> service.</summary>
 public sealed class WatchTests(StorePair stores)
 {
     [Theory]
@@ -54,7 +54,7 @@ public sealed class WatchTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task The_pair_before_is_told_when_asked(StoreKind kind)
+    public async Task Events_carry_the_previous_pair_on_request(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         using WatchCall watch = new(store);
@@ -98,7 +98,7 @@ public sealed class WatchTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task It_may_start_in_the_past_and_in_the_future(StoreKind kind)
+    public async Task A_watch_may_start_in_the_past_or_in_the_future(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long first = (await store.PutAsync("a", "1")).Header.Revision;
@@ -124,7 +124,7 @@ public sealed class WatchTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Started_before_the_compaction_it_is_cancelled_with_the_revision_to_go_on_from(StoreKind kind)
+    public async Task A_watch_of_a_compacted_revision_is_cancelled_with_the_compaction_revision(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         long first = (await store.PutAsync("a", "1")).Header.Revision;
@@ -145,7 +145,7 @@ public sealed class WatchTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task A_client_may_choose_the_number_of_a_watch_once(StoreKind kind)
+    public async Task A_client_may_choose_a_watch_ID_that_is_not_in_use(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         using WatchCall watch = new(store);
@@ -170,7 +170,7 @@ public sealed class WatchTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task What_cannot_be_watched_is_cancelled_at_once(StoreKind kind)
+    public async Task A_watch_of_an_empty_range_is_cancelled_at_once(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         using WatchCall watch = new(store);
@@ -181,14 +181,14 @@ public sealed class WatchTests(StorePair stores)
             Assert.Equal("mvcc: watcher range is empty", empty.CancelReason);
         }
 
-        // Cancelling what is not there is no error and has no answer: the next answer is to the next request.
+        // Cancelling an unknown watch is ignored without a response, so the next response belongs to the next request.
         await watch.CancelAsync(77);
         Assert.Equal(0, (await watch.CreateAsync(Prefix(store))).WatchId);
     }
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task A_cancelled_watch_is_silent_and_the_others_go_on(StoreKind kind)
+    public async Task A_cancelled_watch_is_silent_and_the_others_continue(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         using WatchCall watch = new(store);
@@ -209,7 +209,7 @@ public sealed class WatchTests(StorePair stores)
 
     [Theory]
     [MemberData(nameof(StorePair.All), MemberType = typeof(StorePair))]
-    public async Task Progress_is_told_when_asked(StoreKind kind)
+    public async Task A_progress_request_is_answered_with_the_current_revision(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
         using WatchCall watch = new(store);
@@ -220,7 +220,7 @@ public sealed class WatchTests(StorePair stores)
         Assert.Empty(progress.Events);
         Assert.False(progress.Created || progress.Canceled);
 
-        // Of the stream, or, before 3.4.25 and 3.5.8, of each watch.
+        // Progress is reported for the whole stream (ID -1), or per watch before etcd 3.4.25 and 3.5.8.
         Assert.Contains(progress.WatchId, (long[])[-1, 0]);
         Assert.Equal(now, progress.Header.Revision);
     }
