@@ -5,11 +5,13 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim;
 
-/// <summary>Without arguments of its own it is the runner of the tests; with <c>--hours H</c>, <c>--seeds FIRST COUNT</c> or <c>--seed
-/// S</c> it simulates (<c>--trace S</c>: and says what happens).</summary>
+/// <summary>
+/// Runs the simulator with <c>--hours H</c>, <c>--seeds FIRST COUNT</c>, <c>--seed S</c> or <c>--trace S</c> (which prints every event).
+/// With any other arguments, runs the xUnit tests.
+/// </summary>
 internal static class Program
 {
-    /// <summary>One seed of so many also tells a story of lost majorities (<see cref="RecoveryRun"/>).</summary>
+    /// <summary>Every n-th seed also simulates the recovery from a lost majority (<see cref="RecoveryRun"/>).</summary>
     private const ulong RecoveriesEvery = 2;
 
     public static int Main(string[] args) => args switch

@@ -5,7 +5,7 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim;
 
-/// <summary>What a run came to.</summary>
+/// <summary>The statistics of one simulation run.</summary>
 internal sealed record RunReport(ulong Seed, ulong Unseed, int Members, int Operations, int Acknowledged, int Entries, int Elections,
     int Starts, int WatchEvents, int Expired, int Undecided, long Milliseconds)
 {
@@ -15,7 +15,7 @@ internal sealed record RunReport(ulong Seed, ulong Unseed, int Members, int Oper
             + $"simulated={Milliseconds}ms";
 }
 
-/// <summary>One random run: a cluster, clients and faults drawn from the seed, then calm, then every check.</summary>
+/// <summary>One random run: derives a cluster, clients and faults from the seed, then heals all faults and runs every check.</summary>
 internal static class RandomRun
 {
     public static RunReport Of(ulong seed, Breakage? breakage = null, Action<string>? trace = null)

@@ -10,9 +10,9 @@ using Event = Kapell.Etcd.Protocol.Event;
 namespace Kapell.Sim;
 
 /// <summary>
-/// A client that watches a range, resumes elsewhere behind the last it has seen when its member fails, and begins anew at the compacted
-/// revision when its place is gone. Checks as it goes what etcd promises of a watch: ordered, unique, reliable, atomic, resumable,
-/// bookmarks true. https://etcd.io/docs/v3.7/learning/api_guarantees/
+/// A simulated watch client. After a member fails, it resumes elsewhere behind the last revision seen; after a compaction, it restarts at
+/// the compaction revision. Checks etcd's watch guarantees (ordered, unique, reliable, atomic, resumable, bookmarkable):
+/// https://etcd.io/docs/v3.7/learning/api_guarantees/
 /// </summary>
 internal sealed class SimWatch
 {
@@ -31,8 +31,8 @@ internal sealed class SimWatch
     private bool _created;
     private bool _startsNow;
 
-    /// <param name="key">The key, or with <paramref name="single"/> false all keys that begin with it.</param>
-    /// <param name="from">The first revision wanted; 0: from now on.</param>
+    /// <param name="key">The key to watch, or a prefix if <paramref name="single"/> is false.</param>
+    /// <param name="from">The start revision; 0 starts after the current revision.</param>
     public SimWatch(Simulation sim, Prng prng, string key, bool single, long from, int slownessMicroseconds)
     {
         (_sim, _prng, _key, _single, Next, _slownessMicroseconds) = (sim, prng, key, single, from, slownessMicroseconds);
@@ -46,13 +46,13 @@ internal sealed class SimWatch
 
     public int Resumed { get; private set; }
 
-    /// <summary>How often its place was compacted away.</summary>
+    /// <summary>The number of times that the watch was cancelled by a compaction.</summary>
     public int Compacted { get; private set; }
 
-    /// <summary>It has been told of everything there is.</summary>
+    /// <summary>True if the watch is connected and has received all changes so far.</summary>
     public bool IsUpToDate => _process is { Ended: false } && _created && !Missing(Next, _sim.Checks.Revision).Any();
 
-    /// <summary>Connects to some member that runs.</summary>
+    /// <summary>Connects to the given member, or to a random running one.</summary>
     public void Connect(int? member = null)
     {
         _life++;
@@ -85,7 +85,7 @@ internal sealed class SimWatch
         Look(life);
     }
 
-    /// <summary>Asks how far it is.</summary>
+    /// <summary>Sends a progress request.</summary>
     public void AskProgress()
     {
         if (_process is { Ended: false })
@@ -95,7 +95,7 @@ internal sealed class SimWatch
         }
     }
 
-    // A client notices a broken connection, and now and then a timer asks for progress.
+    // Periodically reconnects after a broken connection, and occasionally fires the progress notification timer.
     private void Look(int life) => _sim.Agenda.In(_prng.NextInt(20, 400) * 1000L, () =>
     {
         if (life != _life)
@@ -171,7 +171,7 @@ internal sealed class SimWatch
             _created = true;
             if (_startsNow)
             {
-                // From now on means: from behind the revision of this answer.
+                // A watch without a start revision begins after the revision of its creation response.
                 (_startsNow, Next) = (false, response.Header.Revision + 1);
             }
         }
@@ -244,7 +244,7 @@ internal sealed class SimWatch
         _sim.Unseed.Add(revision);
     }
 
-    /// <summary>Everything before the revision must have been sent.</summary>
+    /// <summary>Fails unless all events before the given revision have been received.</summary>
     private void Demand(long before, string why)
     {
         Change[] missing = [.. Missing(Next, before - 1)];

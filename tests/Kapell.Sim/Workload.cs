@@ -4,7 +4,7 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim;
 
-/// <summary>Clients that ask one thing after another, each of some member.</summary>
+/// <summary>The simulated clients, each of which sends one request at a time to a random member.</summary>
 internal sealed class Workload(Simulation sim, Prng prng)
 {
     private readonly int _clients = prng.NextInt(1, 8);
@@ -16,7 +16,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
     private bool _ended;
     private readonly List<SimWatch> _watches = [];
 
-    /// <summary>The leases have come to their end, and the watches have told it all.</summary>
+    /// <summary>True once all leases have ended and all watches have caught up.</summary>
     public bool IsDone => sim.Leader?.Store.Leases.Count == 0 && _watches.TrueForAll(static w => w.IsUpToDate);
 
     public int WatchEvents => _watches.Sum(static w => w.Events);
@@ -49,7 +49,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
     {
         if (waiting is { State: OperationState.Pending })
         {
-            // A client gives up before the server does, now and then; then it asks someone else.
+            // Keep waiting; occasionally a client times out before the server does and sends its next request.
             if (_ended || !prng.Chance(0.001))
             {
                 sim.Agenda.In(_pauseMicroseconds, () => Next(waiting));

@@ -1,18 +1,18 @@
 namespace Kapell.Sim.Checks;
 
 /// <summary>
-/// What clients were told against what the cluster did: every acknowledged write stands at its revision, answers come in the order of
-/// real time, reads show the state of their revision, and the history of every key is linearizable without knowing any revision.
+/// Checks the clients' responses against the cluster's history. Every acknowledged write must be at its revision, revisions must respect
+/// real-time order, reads must match their revision, and each key's history must be linearizable without using revisions.
 /// </summary>
-/// <param name="operations">All that clients asked.</param>
-/// <param name="first">The first revision of the history; no key of it was there before.</param>
-/// <param name="last">Its last revision.</param>
-/// <param name="changesOf">What the cluster did at a revision, in order.</param>
-/// <param name="fail">Makes the exception that ends the run.</param>
+/// <param name="operations">All client operations.</param>
+/// <param name="first">The first revision of the history; none of its keys existed before.</param>
+/// <param name="last">The last revision of the history.</param>
+/// <param name="changesOf">Returns the changes of a revision, in order.</param>
+/// <param name="fail">Creates the exception that ends the run.</param>
 internal sealed class HistoryCheck(
     IReadOnlyList<Operation> operations, long first, long last, Func<long, IReadOnlyList<Change>> changesOf, Func<string, Exception> fail)
 {
-    /// <summary>Histories that were too tangled to decide.</summary>
+    /// <summary>The number of key histories for which the linearizability search hit its step limit.</summary>
     public int Undecided { get; private set; }
 
     public void Run()
@@ -35,7 +35,7 @@ internal sealed class HistoryCheck(
 
     private void CheckKey(string key)
     {
-        // A lease takes its keys away without a client's doing: their history is another checker's.
+        // Skip keys with a lease: expiry deletes them without a client operation, and a separate check covers them.
         Operation[] own = [.. operations.Where(o => KeysOf(o).Contains(key) && o.Kind < OperationKind.Grant)];
         bool? linear = operations.Any(o => o.Kind == OperationKind.PutWithLease && o.Key == key) ? true : Linearizability.Check(own, key);
         if (linear is null)
@@ -48,7 +48,7 @@ internal sealed class HistoryCheck(
         }
     }
 
-    /// <summary>The revision of an answer is never lower than one that was told before the question.</summary>
+    /// <summary>Checks that no response has a lower revision than any response received before its request was sent.</summary>
     private void CheckOrder()
     {
         long told = 0;

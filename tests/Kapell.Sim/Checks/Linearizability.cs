@@ -3,14 +3,14 @@ using System.Collections;
 namespace Kapell.Sim.Checks;
 
 /// <summary>
-/// Whether the operations on one key could have happened one at a time, each between its call and its answer (Wing and Gong 1993, with
-/// Lowe's memory of what was tried). A key holds a value or nothing. Operations without an answer may happen at any later time.
+/// Checks whether the operations on one key are linearizable (Wing and Gong 1993, with Lowe's memoization). The key is a register that
+/// holds a value or nothing. An unanswered write may take effect at any later time.
 /// </summary>
 internal static class Linearizability
 {
     private const int StepsMax = 400_000;
 
-    /// <summary>Null when no order was found within the bound of steps: undecided.</summary>
+    /// <summary>Returns whether the history is linearizable, or null if the search hit its step limit.</summary>
     public static bool? Check(IReadOnlyList<Operation> operations, string key)
     {
         List<Operation> live = [.. operations.Where(
@@ -52,7 +52,7 @@ internal static class Linearizability
                 continue;
             }
 
-            // An answer whose call could not be placed, or the end: take back the last one.
+            // Reached a response whose call could not be linearized, or the end of the list: backtrack.
             if (path.Count == 0)
             {
                 return false;
@@ -68,7 +68,7 @@ internal static class Linearizability
         return true;
     }
 
-    /// <summary>What the operation does to the value, and whether the answer fits.</summary>
+    /// <summary>Applies the operation to the register; returns false if its response contradicts the state.</summary>
     private static bool TryStep(Operation operation, string key, string? state, out string? next)
     {
         bool known = operation.State is OperationState.Done;
@@ -114,7 +114,7 @@ internal static class Linearizability
             {
                 Event answer = new(operations[i], false, i);
                 call.Answer = answer;
-                // An answer and a call of the same turn may have been either way round: calls first.
+                // A call and a response with the same timestamp count as concurrent, so calls sort first.
                 events.Add((operations[i].Ended, 2, answer));
             }
         }
@@ -144,7 +144,7 @@ internal static class Linearizability
 
         public Event? Previous { get; set; }
 
-        /// <summary>Takes call and answer out of the chain.</summary>
+        /// <summary>Removes this call and its response from the event list.</summary>
         public void Lift()
         {
             Unlink(this);
@@ -154,7 +154,7 @@ internal static class Linearizability
             }
         }
 
-        /// <summary>Puts them back, in the opposite order.</summary>
+        /// <summary>Undoes <see cref="Lift"/> by relinking in reverse order.</summary>
         public void Unlift()
         {
             if (Answer is not null)

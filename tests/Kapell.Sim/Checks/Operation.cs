@@ -5,11 +5,11 @@ internal enum OperationKind
     Put,
     Delete,
 
-    /// <summary>A transaction: if the key has the expected value (null: is not there), put; else get.</summary>
+    /// <summary>Compare-and-swap: put if the key has the expected value (null: does not exist), otherwise get.</summary>
     Replace,
     Get,
 
-    /// <summary>Two keys in one transaction.</summary>
+    /// <summary>A transaction that puts two keys.</summary>
     PutTwo,
     Grant,
     Revoke,
@@ -17,10 +17,10 @@ internal enum OperationKind
     Compact,
     Change,
 
-    /// <summary>Of users and roles.</summary>
+    /// <summary>A change of users or roles.</summary>
     Users,
 
-    /// <summary>A put that a lock guards.</summary>
+    /// <summary>A put that succeeds only while the client holds a lock.</summary>
     Guarded,
 }
 
@@ -29,14 +29,16 @@ internal enum OperationState
     Pending,
     Done,
 
-    /// <summary>It has not happened and will not.</summary>
+    /// <summary>The operation has not taken effect and never will.</summary>
     Refused,
 
-    /// <summary>It may have happened, or may happen later.</summary>
+    /// <summary>The operation may have taken effect, or may do so later.</summary>
     Unknown,
 }
 
-/// <summary>What a client asked and what it was told, with the time of both: the turns of the agenda, or a real clock's.</summary>
+/// <summary>
+/// One client request and its response, with the time of each: event numbers in the simulator, clock ticks with real processes.
+/// </summary>
 internal sealed partial class Operation(int number, OperationKind kind, int member, string key)
 {
     public int Number { get; } = number;
@@ -61,13 +63,13 @@ internal sealed partial class Operation(int number, OperationKind kind, int memb
 
     public OperationState State { get; private set; }
 
-    /// <summary>Why it is not done, in words.</summary>
+    /// <summary>The error message of a refused or unanswered operation.</summary>
     public string? Error { get; private set; }
 
-    /// <summary>Of the response.</summary>
+    /// <summary>The revision in the response header.</summary>
     public long Revision { get; set; }
 
-    /// <summary>What a get, or the other branch of a transaction, found.</summary>
+    /// <summary>The value read by a get, or by the failure branch of a compare-and-swap.</summary>
     public string? Found { get; set; }
 
     public long FoundRevision { get; set; }

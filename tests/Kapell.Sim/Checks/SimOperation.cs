@@ -4,10 +4,10 @@ using Kapell.Etcd.Rpc.Calls;
 
 namespace Kapell.Sim.Checks;
 
-/// <summary>In the simulation the operation itself waits for the replica's answer.</summary>
+/// <summary>The simulator's part of an operation: it receives the replica's outcome directly.</summary>
 internal sealed partial class Operation : IOutcome<ApplyOutcome>, IOutcome<EtcdError?>
 {
-    /// <summary>Called once, when its fate is known.</summary>
+    /// <summary>Called once, when the outcome is known.</summary>
     public Action<Operation, EtcdError?, Reply?>? Finish { get; set; }
 
     public void Set(ApplyOutcome outcome) => End(outcome.Error, outcome.Reply);

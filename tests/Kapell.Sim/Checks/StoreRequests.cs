@@ -6,7 +6,7 @@ namespace Kapell.Sim.Checks;
 /// <summary>Requests that both the simulated and the real clients send.</summary>
 internal static class StoreRequests
 {
-    /// <summary>Puts if the key has the expected value; null: if it is not there. Otherwise reads it.</summary>
+    /// <summary>Builds a compare-and-swap: put if the key has the expected value (null: does not exist), otherwise read the key.</summary>
     public static TxnRequest Replace(string key, string? expected, string value)
     {
         ByteString name = ByteString.CopyFromUtf8(key);

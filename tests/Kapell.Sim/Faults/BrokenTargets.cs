@@ -2,7 +2,7 @@ using Kapell.Mvcc;
 
 namespace Kapell.Sim.Faults;
 
-/// <summary>Between the changes and a watch: loses every third.</summary>
+/// <summary>A faulty watch target that drops every third change.</summary>
 internal sealed class DroppingTarget(IWatchTarget target) : IWatchTarget
 {
     private int _count;
@@ -18,7 +18,7 @@ internal sealed class DroppingTarget(IWatchTarget target) : IWatchTarget
     public void Moved(MvccStore former, MvccStore store) => target.Moved(former, store);
 }
 
-/// <summary>Tells every change twice.</summary>
+/// <summary>A faulty watch target that delivers every change twice.</summary>
 internal sealed class DuplicatingTarget(IWatchTarget target) : IWatchTarget
 {
     public void Offer(long position, bool tombstone)
@@ -30,7 +30,7 @@ internal sealed class DuplicatingTarget(IWatchTarget target) : IWatchTarget
     public void Moved(MvccStore former, MvccStore store) => target.Moved(former, store);
 }
 
-/// <summary>Holds each change back until the next comes.</summary>
+/// <summary>A faulty watch target that delays each change until the next one arrives.</summary>
 internal sealed class LateTarget(IWatchTarget target) : IWatchTarget
 {
     private (long Position, bool Tombstone)? _held;
@@ -48,7 +48,7 @@ internal sealed class LateTarget(IWatchTarget target) : IWatchTarget
     public void Moved(MvccStore former, MvccStore store) => target.Moved(former, store);
 }
 
-/// <summary>Does not hear that the store was replaced.</summary>
+/// <summary>A faulty watch target that ignores the replacement of the store by a checkpoint.</summary>
 internal sealed class DeafTarget(IWatchTarget target) : IWatchTarget
 {
     public void Offer(long position, bool tombstone) => target.Offer(position, tombstone);

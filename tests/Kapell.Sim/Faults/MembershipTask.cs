@@ -6,15 +6,15 @@ using Kapell.Sim.World;
 namespace Kapell.Sim.Faults;
 
 /// <summary>
-/// What an operator does, one change at a time and again until it is so: wipe a member and remove it, or remove one that lives; add a
-/// learner on an empty disk and promote it.
+/// Simulates an operator who changes the membership one step at a time, retrying each step until it is applied: removes a wiped or a live
+/// member, or adds a learner on an empty disk and promotes it.
 /// </summary>
 internal sealed class MembershipTask(Simulation sim, Prng prng)
 {
     private const int MembersMax = 7;
     private readonly Queue<(ConfChangeKind Kind, int Member)> _plan = new();
 
-    // Who has carried out this configuration, and how long its log was then.
+    // The members that have applied the current configuration, each with its last log index at that time.
     private readonly Dictionary<MemberId, LogIndex> _informed = [];
     private ConfState _configuration = ConfState.Empty;
     private Operation? _asked;
@@ -73,7 +73,7 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
 
     private void Plan()
     {
-        bool keepsVoters = sim.Options.KeepVoters > 0; // Then the leader decides who votes, and some may learn for ever.
+        bool keepsVoters = sim.Options.KeepVoters > 0; // Then the leader picks the voters, and some learners stay learners.
         if (sim.Leader is not { } leader || leader.Replica.Raft.ConfState is not { IsJoint: false } conf
             || (conf.Learners.Length > 0 && !keepsVoters))
         {
@@ -91,7 +91,7 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
                     sim.Wipe(victim);
                     break;
                 case 1:
-                    // A flipped bit in what was never acknowledged cannot be told from one in what was: the member may refuse to start.
+                    // A flipped bit in unacknowledged data looks like one in acknowledged data, so the member may refuse to start.
                     sim.Crash(victim).Garble();
                     sim.Start(victim, mayRefuse: true);
                     break;
@@ -135,10 +135,10 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
     }
 
     /// <summary>
-    /// A configuration counts for a member when it has carried it out (etcd: raft, the difference from thesis §4.1). Who loses a disk
-    /// before a majority of those that remain know the newest for good may have lost the cluster: they still need the lost one. Nobody
-    /// promises more, so an operator who destroys a disk waits for that. What a member knows to be committed is on its disk for good as
-    /// soon as its log has grown once more, for the commit index is flushed with entries, not by itself.
+    /// True if the victim's disk can be destroyed without losing the cluster. As in etcd's Raft, and unlike thesis §4.1, a member uses a
+    /// configuration only once it has applied it. Until a majority of the remaining voters has durably committed the newest one, they may
+    /// still need the victim, so an operator has to wait. The commit index is flushed only together with entries: it is durable once the
+    /// member's log has grown again.
     /// </summary>
     private bool CanBeSpared(ConfState conf, int victim) =>
         conf.Equals(_configuration)
@@ -160,7 +160,7 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
         };
     }
 
-    // etcd: server.go isLearnerReady: nine tenths of the leader's log.
+    // A learner is ready when it has 90% of the leader's log. etcd: server/etcdserver/server.go isLearnerReady
     private static bool HasCaughtUp(MemberProcess leader, int number) =>
         leader.Replica.Raft.Status().Members.FirstOrDefault(m => m.Id.Value == (ulong)number) is { Match.Value: > 0 } progress
         && progress.Match.Value >= leader.Replica.Raft.LastIndex.Value * 9 / 10;
@@ -175,7 +175,7 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
         }
         else if (kind == ConfChangeKind.Remove)
         {
-            // The others tell it, or an operator turns it off.
+            // A removed member stops a little later, notified by its peers or turned off by an operator.
             sim.Agenda.In(prng.NextInt(100, 3000) * 1000L, () =>
             {
                 SimMember member = sim.Member(number)!;

@@ -4,10 +4,10 @@ using Kapell.Mvcc;
 
 namespace Kapell.Sim.Faults;
 
-/// <summary>What a bad memory chip does.</summary>
+/// <summary>Simulates memory corruption.</summary>
 internal static class MemoryFault
 {
-    /// <summary>The newest value of a key has one bit that is not as it was written.</summary>
+    /// <summary>Flips one bit in the newest value of a key.</summary>
     public static void FlipValue(MvccStore store, string key)
     {
         if (!store.TryGet(Encoding.UTF8.GetBytes(key), 0, out RecordAddress address))

@@ -4,8 +4,8 @@ using Kapell.Sim.World;
 namespace Kapell.Sim.Faults;
 
 /// <summary>
-/// Draws faults. Each seed has its own mix: a run without crashes finds what a run full of them never comes to. What it never does is
-/// what no cluster survives: destroying the disks of a majority.
+/// Injects random faults. Each seed enables its own mix of fault kinds, because a run without crashes reaches states that a run full of
+/// crashes never does. The nemesis never destroys the disks of a majority, which no cluster survives.
 /// </summary>
 internal sealed class Nemesis(Simulation sim, Prng prng)
 {
@@ -19,7 +19,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
     private readonly MembershipTask? _membership = prng.Chance(0.5) ? new MembershipTask(sim, prng.Split()) : null;
     private bool _ended;
 
-    /// <summary>No change of the membership is half done.</summary>
+    /// <summary>True if no membership change is in progress.</summary>
     public bool IsDone => _membership?.IsIdle ?? true;
 
     public void Begin()
@@ -57,7 +57,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
             Strike();
             if (sim.Options.Moves && prng.Chance(0.1))
             {
-                // One of them, or all at once.
+                // Give a new address to one member, or to all at once.
                 SimMember[] members = [.. sim.Members];
                 int one = prng.NextInt(0, members.Length * 2);
                 members.Where((_, i) => i == one || one >= members.Length).ToList().ForEach(m => sim.Network.Move(m.Number));

@@ -4,7 +4,7 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim.Recoveries;
 
-/// <summary>The store of one epoch: a Raft cluster of its own, with a cluster id that no other epoch's members accept.</summary>
+/// <summary>The store of one epoch: a separate Raft cluster whose cluster ID the members of other epochs refuse.</summary>
 /// <param name="inherited">The keys of the snapshot that the epoch began with.</param>
 internal sealed class EpochStore(ClusterEpoch epoch, Simulation raft, HashSet<string> inherited)
 {
@@ -12,13 +12,13 @@ internal sealed class EpochStore(ClusterEpoch epoch, Simulation raft, HashSet<st
 
     public Simulation Raft => raft;
 
-    /// <summary>The machine of each member that the store ever had, by member number.</summary>
+    /// <summary>The server of each current or former member, by member number.</summary>
     public Dictionary<int, SimServer> Machines { get; } = [];
 
     public IEnumerable<Operation> Acknowledged =>
         raft.Operations.Where(static o => o is { Kind: OperationKind.Put, State: OperationState.Done });
 
-    /// <summary>The keys that a member has applied, with those of earlier epochs.</summary>
+    /// <summary>The keys that a member has applied, including those inherited from earlier epochs.</summary>
     public HashSet<string> KeysOf(MemberProcess member) =>
     [
         .. inherited,

@@ -7,8 +7,9 @@ using Kapell.Sim.World;
 namespace Kapell.Sim.Recoveries;
 
 /// <summary>
-/// Servers lose power and are cut apart, while an impatient operator calls <c>kapell recover</c> wherever it does not refuse. Each epoch is
-/// a simulated Raft cluster; the servers follow <see cref="ClusterEpoch"/> as ServerIdentity and Recovery of the product do.
+/// Simulates power losses and partitions while an impatient operator runs <c>kapell recover</c> on any server that accepts it. Each epoch
+/// is a simulated Raft cluster; the servers follow <see cref="ClusterEpoch"/> as the product's <c>ServerIdentity</c> and <c>Recovery</c>
+/// do.
 /// </summary>
 internal sealed class RecoveryRun : IDisposable
 {
@@ -37,8 +38,8 @@ internal sealed class RecoveryRun : IDisposable
 
     private Simulation First => _stores[0].Raft;
 
-    /// <returns>How many recoveries there were.</returns>
-    /// <exception cref="SimulationFailedException">A rule was broken.</exception>
+    /// <returns>The number of recoveries in the run.</returns>
+    /// <exception cref="SimulationFailedException">An invariant was violated.</exception>
     public static int Of(ulong seed, Breakage? breakage = null, Action<string>? trace = null)
     {
         using RecoveryRun run = new(seed, breakage ?? Breakage.None, trace);
@@ -82,7 +83,7 @@ internal sealed class RecoveryRun : IDisposable
 
     private static bool HasLeader(SimServer server) => server.Process is { Replica.Raft.Leader.IsNone: false };
 
-    /// <summary>A learner answers no question about the membership.</summary>
+    /// <summary>True for a voter with a leader; a learner does not answer membership requests.</summary>
     private static bool Serves(SimServer server) =>
         HasLeader(server) && server.Process!.Replica.Raft.ConfState.IsVoter(new MemberId((ulong)server.Member));
 
@@ -139,7 +140,9 @@ internal sealed class RecoveryRun : IDisposable
         }
     }
 
-    /// <summary>Refuses while a member has a leader, or a survivor that answers has a newer log.</summary>
+    /// <summary>
+    /// Models <c>kapell recover</c>, which refuses while a reachable member has a leader or a reachable survivor has a newer log.
+    /// </summary>
     private void Recover(SimServer server)
     {
         SimServer[] others = server.Answering;
@@ -174,7 +177,7 @@ internal sealed class RecoveryRun : IDisposable
         {
             if (server.IsJoining)
             {
-                server.IsJoining = false; // the newer epoch is out of reach: the former member starts again
+                server.IsJoining = false; // the newer epoch is unreachable: restart the former member
                 Switch(server, on: true);
             }
 
@@ -198,7 +201,9 @@ internal sealed class RecoveryRun : IDisposable
         }
     }
 
-    /// <summary>One step of joining: asks for a learner's place, or takes it and sets the former store aside.</summary>
+    /// <summary>
+    /// One step of joining a newer epoch: asks to be added as a learner or, once added, starts as one and sets the former store aside.
+    /// </summary>
     private static void Join(SimServer server, ClusterEpoch epoch, SimServer voter)
     {
         EpochStore store = voter.Store;
@@ -222,10 +227,12 @@ internal sealed class RecoveryRun : IDisposable
         return [.. server.Store.Machines.Where(m => members.IsMember(new MemberId((ulong)m.Key))).Select(static m => m.Value).Distinct()];
     }
 
-    /// <summary>After the last fault there is one store with all its acknowledged writes, or <c>kapell status</c> says why not.</summary>
+    /// <summary>
+    /// Checks that after the last fault one store remains with all its acknowledged writes, or that <c>kapell status</c> reports the split.
+    /// </summary>
     private void CheckEnd()
     {
-        // A server that knows only learners of the newer epoch has stopped its member, and ends with an error.
+        // A server that knows only learners of the newer epoch has stopped its member and exits with an error, so it is left out.
         SimServer[] acting = [.. _servers.Where(static s => !s.IsJoining
             || s.Answering.Any(o => o.Epoch.Number > s.Epoch.Number && Serves(o)))];
         if (acting.DistinctBy(static s => s.Store).Count() > 1)

@@ -9,7 +9,7 @@ using Kapell.Sim.World;
 namespace Kapell.Sim.Scenarios;
 
 /// <summary>
-/// The known bugs of etcd that our design could have. Its robustness tests keep the list:
+/// Scenarios for known etcd bugs that Kapell's design could have too. etcd's robustness tests list them:
 /// https://github.com/etcd-io/etcd/tree/main/tests/robustness
 /// </summary>
 internal static class KnownBugs
@@ -59,9 +59,7 @@ internal static class KnownBugs
             new Breakage { ReadsWithoutBarrier = true }, "stale"),
     ];
 
-    /// <summary>
-    /// Requests of before, as nobody and as somebody with rights of an earlier revision, are under way while users come into force.
-    /// </summary>
+    /// <summary>Enables auth while anonymous requests and requests with an old auth revision are in flight.</summary>
     private static void EnableUsers(Simulation sim)
     {
         int leader = sim.Leader!.Number;
@@ -95,7 +93,7 @@ internal static class KnownBugs
     }
 
     /// <summary>
-    /// What takes the place of defragmentation: revisions are freed and pages emptied in steps, with checkpoints and crashes between them.
+    /// Covers Kapell's replacement for defragmentation: frees revisions and pages in steps, with checkpoints and crashes in between.
     /// </summary>
     private static void FreeAndCrash(Simulation sim)
     {
@@ -113,7 +111,7 @@ internal static class KnownBugs
     }
 
     /// <summary>
-    /// Power fails while a checkpoint and the log are being written: of the last writes some sectors are there and some are not.
+    /// Cuts the power while a checkpoint and the log are being written, so that only some sectors of the last writes survive.
     /// </summary>
     private static void TearAndStart(Simulation sim)
     {

@@ -4,7 +4,9 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim.Scenarios;
 
-/// <summary>Promises beside the list of known bugs, and bugs that the simulator found in us.</summary>
+/// <summary>
+/// Scenarios for guarantees that <see cref="KnownBugs"/> does not cover, and for bugs that the simulator found in Kapell.
+/// </summary>
 internal static class OwnBugs
 {
     private static readonly SimOptions Three = new() { CheckpointEntries = 100_000, Retention = SimOptions.Keep(5) };
@@ -66,9 +68,7 @@ internal static class OwnBugs
         sim.Settle();
     }
 
-    /// <summary>
-    /// A leader goes on after a pause in which another was elected, and finds a client's renewal before it hears of that.
-    /// </summary>
+    /// <summary>A paused leader resumes after another was elected, and handles a lease renewal before it learns of the new term.</summary>
     private static void RenewAfterPause(Simulation sim)
     {
         KnownBugs.Await(sim, sim.Clients.Grant(sim.Leader!.Number, 7, ttlSeconds: 6));
@@ -123,7 +123,7 @@ internal static class OwnBugs
         sim.Settle();
     }
 
-    /// <summary>Two voters are worse than one, because the loss of either stops the cluster: so nobody sees two.</summary>
+    /// <summary>The cluster must never have exactly two voters: that is worse than one, because the loss of either stops it.</summary>
     private static void KeepThreeVoters(Simulation sim)
     {
         KnownBugs.Puts(sim, 10);
@@ -157,7 +157,7 @@ internal static class OwnBugs
             throw sim.Fail("nobody takes the place of a voter that is lost");
         }
 
-        sim.Start(lost); // and learns from now on
+        sim.Start(lost); // the member rejoins as a learner
         sim.Settle();
     }
 
@@ -172,7 +172,7 @@ internal static class OwnBugs
         sim.Leader?.Replica.Raft.ConfState is { IsJoint: false } conf ? conf.Voters : [];
 
     /// <summary>
-    /// Locks as etcd has them: the oldest key under a prefix holds it, each with a lease; leaders die and leases run out meanwhile.
+    /// Passes on an etcd-style lock, held by the oldest leased key under a prefix, while leaders crash and leases expire.
     /// </summary>
     private static void PassLockOn(Simulation sim)
     {
@@ -189,7 +189,7 @@ internal static class OwnBugs
                 sim.Restart(sim.Elect().Number);
             }
 
-            // Waits until it is its turn: its predecessors' leases run out.
+            // Wait for the lock, which is free once the leases of earlier holders have expired.
             bool mine = sim.RunUntil(() => sim.Breakage.LocksForAnybody || locks.IsHolder(key, take.Revision), ticks: 200);
             sim.Clients.KeepAlive(lease);
             if (mine)

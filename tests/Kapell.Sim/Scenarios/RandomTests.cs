@@ -20,7 +20,7 @@ public sealed class RandomTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Runs that once found bugs. The story of a seed changes with the simulator, so each bug also has a scenario or a test.
+    /// Seeds that once found bugs. A seed's run changes with the simulator, so each bug also has its own scenario or test.
     /// </summary>
     [Theory]
     [InlineData(4)]
@@ -36,10 +36,10 @@ public sealed class RandomTests(ITestOutputHelper output)
     [InlineData(1795862453474033)]
     [InlineData(1795913052470233)]
     [InlineData(1798224026344417)]
-    public void A_seed_that_failed_once_holds(ulong seed) => output.WriteLine(RandomRun.Of(seed).ToString());
+    public void A_seed_that_once_failed_passes(ulong seed) => output.WriteLine(RandomRun.Of(seed).ToString());
 
     [Fact]
-    public void Fresh_seeds_hold()
+    public void Fresh_seeds_pass()
     {
         long begun = TimeProvider.System.GetTimestamp();
         ulong seed = (ulong)TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() * 1000;

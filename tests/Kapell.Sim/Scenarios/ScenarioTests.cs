@@ -13,7 +13,7 @@ public sealed class ScenarioTests
 
     [Theory]
     [MemberData(nameof(Names))]
-    public void It_holds(string name)
+    public void The_scenario_passes(string name)
     {
         for (ulong seed = 1; seed <= Seeds; seed++)
         {
@@ -24,7 +24,7 @@ public sealed class ScenarioTests
     /// <summary>A check that cannot fail proves nothing.</summary>
     [Theory]
     [MemberData(nameof(Names))]
-    public void It_is_seen_when_it_does_not(string name)
+    public void The_scenario_fails_with_its_injected_bug(string name)
     {
         Scenario scenario = Find(name);
         for (ulong seed = 1; seed <= Seeds; seed++)

@@ -3,7 +3,7 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim.Scenarios;
 
-/// <summary>What the servers of a cluster do beside Raft, so that disks may be copied and addresses change.</summary>
+/// <summary>Scenarios for what servers do on top of Raft to tolerate copied disks and changed addresses.</summary>
 internal static class ServerRules
 {
     private static readonly SimOptions Three = new() { CheckpointEntries = 100_000, Retention = SimOptions.Keep(5) };
@@ -17,8 +17,8 @@ internal static class ServerRules
     ];
 
     /// <summary>
-    /// A write is acknowledged by a member whose disk is then replaced by an older copy, which lacks it. With that disk the member would
-    /// elect another one that lacks the write too.
+    /// A member acknowledges a write, and its disk is then replaced by an older copy without that write. With that disk, the member could
+    /// help to elect a leader that lacks the write too.
     /// </summary>
     private static void StartOlderCopy(Simulation sim)
     {

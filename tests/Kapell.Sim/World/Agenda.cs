@@ -1,7 +1,7 @@
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// The one clock, in microseconds, and what is to happen when. Things of the same time happen in the order they were asked for.
+/// The simulation's clock, in microseconds, and its event queue. Events with the same time run in the order they were scheduled.
 /// </summary>
 internal sealed class Agenda
 {
@@ -10,12 +10,14 @@ internal sealed class Agenda
 
     public long Now { get; private set; }
 
-    /// <summary>Rises with every event: tells "before" and "after" apart where the clock does not.</summary>
+    /// <summary>The number of events run so far; orders events that have the same time.</summary>
     public ulong Turn { get; private set; }
 
     public void In(long microseconds, Action action) => _due.Enqueue(action, (Now + microseconds, _turn++));
 
-    /// <summary>Does the next thing that is due by then; false when there is none, and then it is that time.</summary>
+    /// <summary>
+    /// Runs the next event that is due by <paramref name="until"/>. If there is none, advances the clock to that time and returns false.
+    /// </summary>
     public bool Next(long until)
     {
         if (!_due.TryPeek(out Action? action, out (long Time, ulong Turn) due) || due.Time > until)

@@ -5,71 +5,69 @@ using Kapell.Raft;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// Deliberate damage: each is a decorator around the product's own parts, so that a scenario can prove that it would see the bug. None of
-/// it exists in the product.
+/// Deliberately injected bugs, with which a scenario proves that it would detect them. Each wraps a part of the product; none exists in the
+/// product itself.
 /// </summary>
 internal sealed record Breakage
 {
     public static Breakage None { get; } = new();
 
-    /// <summary>Flushes are acknowledged and not done.</summary>
+    /// <summary>The disk acknowledges flushes without performing them.</summary>
     public bool DiskAcknowledgesBeforeSync { get; init; }
 
-    /// <summary>What a member applies in place of an entry.</summary>
+    /// <summary>Replaces an entry before a member applies it.</summary>
     public Func<int, Entry, Entry>? Applies { get; init; }
 
-    /// <summary>
-    /// After a restart the last entry of the checkpoint is carried out again: content and its index were not saved in one step.
-    /// </summary>
+    /// <summary>A restart applies the checkpoint's last entry again, as if data and applied index were not saved atomically.</summary>
     public bool AppliesAgainAfterRestart { get; init; }
 
     public Func<RaftConfig, RaftConfig>? Raft { get; init; }
 
-    /// <summary>What a member takes in place of a message.</summary>
+    /// <summary>Replaces a message before a member receives it.</summary>
     public Func<Message, Message>? Takes { get; init; }
 
-    /// <summary>What stands between a watch and the changes.</summary>
+    /// <summary>Wraps the target through which a watch receives changes.</summary>
     public Func<IWatchTarget, IWatchTarget>? Watch { get; init; }
 
-    /// <summary>Linearizable reads are answered from what is there.</summary>
+    /// <summary>Linearizable reads are answered from local state, without ReadIndex.</summary>
     public bool ReadsWithoutBarrier { get; init; }
 
-    /// <summary>Whoever thinks that it leads renews leases, however long ago that was certain.</summary>
+    /// <summary>A member that believes it is the leader renews leases without a recent proof of leadership.</summary>
     public bool RenewsWithoutProof { get; init; }
 
-    /// <summary>By how many percent a leader's clock of leases runs too fast.</summary>
+    /// <summary>The percentage by which a leader's lease clock runs fast.</summary>
     public long LeaseClockPercent { get; init; }
 
-    /// <summary>What the watch answers in place of the response.</summary>
+    /// <summary>Replaces a watch response before the client sees it.</summary>
     public Func<WatchResponse, WatchResponse>? WatchAnswers { get; init; }
 
-    /// <summary>The first revision a watch asks for, in place of the one wanted.</summary>
+    /// <summary>Replaces the start revision that a watch requests.</summary>
     public Func<long, long>? WatchStarts { get; init; }
 
-    /// <summary>Each life of a process counts its reads from one.</summary>
+    /// <summary>Read request IDs restart at one after each process restart.</summary>
     public bool ReadsCountFromOne { get; init; }
 
-    /// <summary>A learner is promoted as soon as it has once caught up.</summary>
+    /// <summary>A learner is promoted as soon as it has caught up once, without having to keep up.</summary>
     public bool PromotesAtOnce { get; init; }
 
-    /// <summary>Whoever asks is let in to what the lock guards, without a look at who holds it.</summary>
+    /// <summary>Clients enter the critical section without checking who holds the lock.</summary>
     public bool LocksForAnybody { get; init; }
 
-    /// <summary>In the memory of this member a bit of a value flips; 0: of none.</summary>
+    /// <summary>The member in whose memory one bit of a value flips; 0 for none.</summary>
     public int FlipsABitOf { get; init; }
 
-    /// <summary>A member acts on any disk, also on an older copy of its own.</summary>
+    /// <summary>A member starts on any disk, even an older copy of its own.</summary>
     public bool TrustsOlderCopies { get; init; }
 
-    /// <summary>Nobody asks where the others are.</summary>
+    /// <summary>Members never query the network for their peers' new addresses.</summary>
     public bool NeverAsksForAddresses { get; init; }
 
-    /// <summary>A server that gives way to a newer epoch joins through any server that it knows.</summary>
+    /// <summary>A server that yields to a newer epoch joins through any known server, whatever that server's epoch.</summary>
     public bool JoinsAnyEpoch { get; init; }
 
-    /// <summary>A recovery begins on a survivor whose log is not the newest.</summary>
+    /// <summary>A recovery may start on a survivor whose log is not the newest.</summary>
     public bool RecoversOnAnySurvivor { get; init; }
 
-    /// <summary>Two checkpoints that arrive in a short time are both handed over, whatever Raft said.</summary>
+    /// <summary>Two checkpoints that arrive in quick succession are both installed, regardless of Raft's decision.</summary>
     public bool InstallsTwice { get; init; }
 }

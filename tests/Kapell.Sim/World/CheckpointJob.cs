@@ -8,7 +8,7 @@ using Kapell.Storage.Checkpoints;
 
 namespace Kapell.Sim.World;
 
-/// <summary>A checkpoint being written, a small piece at a time.</summary>
+/// <summary>Writes a checkpoint in small steps, so that other events can interleave.</summary>
 internal sealed class CheckpointJob
 {
     private const int PieceBytes = 2048;
@@ -28,7 +28,7 @@ internal sealed class CheckpointJob
 
     public SnapshotMetadata Metadata { get; }
 
-    /// <summary>False when the checkpoint exists.</summary>
+    /// <summary>Writes the next piece; returns false once the checkpoint is committed.</summary>
     public bool Step()
     {
         if (_pieces.MoveNext())

@@ -2,18 +2,18 @@ using Kapell.Storage;
 
 namespace Kapell.Sim.World;
 
-/// <summary>The process is gone; now say what became of what its disk had not flushed.</summary>
+/// <summary>Returned by a simulated crash; its methods decide what happens to the disk's unflushed writes.</summary>
 internal readonly struct CrashFault(SimMember member)
 {
-    /// <summary>Power failed: all of it is lost.</summary>
+    /// <summary>Power loss: all unflushed writes are lost.</summary>
     public void DropUnsynced() => member.Disk.Crash(CrashMode.LoseUnsynced);
 
-    /// <summary>Only the process died: the kernel wrote it all.</summary>
+    /// <summary>Process crash: the kernel still writes everything.</summary>
     public void KeepUnsynced() => member.Disk.Crash(CrashMode.KeepUnsynced);
 
-    /// <summary>Some sectors arrived, some did not.</summary>
+    /// <summary>Torn write: only some unflushed sectors reach the disk.</summary>
     public void Tear() => member.Disk.Crash(CrashMode.Torn);
 
-    /// <summary>Some sectors arrived, some did not, some arrived with a wrong bit.</summary>
+    /// <summary>Like <see cref="Tear"/>, but some sectors also get a flipped bit.</summary>
     public void Garble() => member.Disk.Crash(CrashMode.Garbled);
 }

@@ -4,8 +4,8 @@ using Kapell.Etcd.Replica.Machine;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// A lease lives at least its time after it was granted or renewed by the leader of the newest term, by the simulation's clock; less what
-/// the leader's own may run fast. That it ends at all is looked at when the run does.
+/// Checks that no lease expires before its TTL has passed since its grant or its last renewal by the newest leader, allowing for that
+/// leader's clock drift. The end of the run checks that leases expire at all.
 /// </summary>
 internal sealed class LeaseClock(Simulation sim)
 {
@@ -13,7 +13,7 @@ internal sealed class LeaseClock(Simulation sim)
 
     public int Expired { get; private set; }
 
-    /// <summary>The client asked for it at this time, in microseconds; it cannot have begun earlier.</summary>
+    /// <summary>Records a grant requested at time <paramref name="asked"/>, in microseconds; the TTL cannot start earlier.</summary>
     public void Asked(long id, long ttlSeconds, long asked) => _leases[id] = (asked + (ttlSeconds * 1_000_000), false);
 
     public void Renewed(long id, long ttlSeconds)
@@ -24,7 +24,7 @@ internal sealed class LeaseClock(Simulation sim)
         }
     }
 
-    /// <summary>A client asked for its end.</summary>
+    /// <summary>Records that a client has requested the lease's revocation.</summary>
     public void Revoked(long id) => _leases[id] = (0, true);
 
     public void Applied(Command command)

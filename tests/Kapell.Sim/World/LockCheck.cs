@@ -3,18 +3,18 @@ using Kapell.Sim.Checks;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// Mutual exclusion: at no revision may somebody be in what a lock guards whose key is not the oldest of those under its prefix. Whoever is
-/// let in is compared with the history of the store, not with what it believed.
+/// Checks mutual exclusion: a client may enter the critical section only while its key is the oldest under the lock's prefix. The check
+/// uses the store's history, not the client's view.
 /// </summary>
 internal sealed class LockCheck(Simulation sim, string prefix)
 {
     private readonly List<(string Key, long Made, long EnteredAt)> _entered = [];
 
-    /// <summary>As the product's lock sees it: nobody made a key earlier that is still there.</summary>
+    /// <summary>True if this key is the oldest existing one under the prefix, which is the rule of the product's lock.</summary>
     public bool IsHolder(string key, long made) =>
         sim.Leader is { } leader && Holder(leader.Store.Revision) is { } holder && holder == (key, made);
 
-    /// <summary>A client is let in now.</summary>
+    /// <summary>Records that a client enters the critical section at the current revision.</summary>
     public void Entered(string key, long made) => _entered.Add((key, made, sim.Checks.Revision));
 
     public void Run()
@@ -28,7 +28,9 @@ internal sealed class LockCheck(Simulation sim, string prefix)
         }
     }
 
-    /// <summary>By the history: the key that was made first of those that are there.</summary>
+    /// <summary>
+    /// Returns the lock holder at a revision according to the history: the oldest existing key and its creation revision.
+    /// </summary>
     private (string Key, long Made)? Holder(long revision)
     {
         Dictionary<string, long> made = new(StringComparer.Ordinal);

@@ -2,14 +2,14 @@ using Kapell.Storage;
 
 namespace Kapell.Sim.World;
 
-/// <summary>A disk that says "flushed" and did nothing.</summary>
+/// <summary>A disk that acknowledges flushes without performing them.</summary>
 internal sealed class LyingDisk(IDisk disk) : PassThroughDisk(disk)
 {
     protected override IDiskFile Wrap(IDiskFile file) => new LyingFile(file);
 
     private sealed class LyingFile(IDiskFile file) : PassThroughFile(file)
     {
-        // The head of a file is kept, so that what is lost is what was acknowledged and not the file itself.
+        // The first flush is real, so that a crash loses acknowledged records rather than the whole file.
         private bool _headKept;
 
         public override void Flush()
@@ -23,7 +23,7 @@ internal sealed class LyingDisk(IDisk disk) : PassThroughDisk(disk)
 
         public override void FlushContent(long offset, long length)
         {
-            // What is a lie of the whole is one of a part.
+            // Content flushes are skipped too.
         }
     }
 }

@@ -15,8 +15,8 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// One life of a member: the product's replica, log, loader and receiver of checkpoints on a disk in memory, with the clock of the
-/// simulation in place of threads. What ReplicaHost, LogWriter and CheckpointTaker do beside <see cref="ReplicaTurns"/> is only when.
+/// One run of a member's process: the product's replica, log, loader and checkpoint receiver on an in-memory disk. Simulated events replace
+/// the threads of <c>ReplicaHost</c>, <c>LogWriter</c> and <c>CheckpointTaker</c>, which only add scheduling to <see cref="ReplicaTurns"/>.
 /// </summary>
 internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
 {
@@ -63,7 +63,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         Turns = new ReplicaTurns(Replica, this, this, this, firstRead: sim.Breakage.ReadsCountFromOne ? 1 : _prng.NextUInt64());
         _lastCheckpoint = Replica.AppliedPosition.Index;
 
-        // What is measured by the clock of this machine decides nothing.
+        // The real clock feeds only measurements here, so the run stays deterministic.
         _receiver = new SnapshotReceiver(
             _disk, _settings.CheckpointDirectory, Replica.ClusterId, new MemberTimes(TimeProvider.System), TimeProvider.System);
         _receiver.CleanUp();
@@ -81,15 +81,15 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
 
     public bool Paused { get; private set; }
 
-    /// <summary>Questions that this process has not answered; they are lost with it.</summary>
+    /// <summary>The client requests that this process has not answered; they fail when it ends.</summary>
     public List<Checks.Operation> Questions { get; } = [];
 
     public bool Leads => !Ended && Replica.Raft.Role == Role.Leader;
 
-    /// <summary>Work is under way beside the replica: writing, or a checkpoint.</summary>
+    /// <summary>True while a log write or a checkpoint is in progress.</summary>
     public bool IsBusy => _writing || _checkpoint is not null;
 
-    /// <summary>By its own clock, which began anywhere and runs a little fast or slow.</summary>
+    /// <summary>The time on this process's own clock, which has a random offset and drift.</summary>
     public long NowMilliseconds => _clockOffset + ((_sim.Agenda.Now + (_sim.Agenda.Now / 1_000_000 * _clockDrift)) / 1000);
 
     public void Start()
@@ -108,7 +108,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         Input(static () => { });
     }
 
-    /// <summary>Something comes in: the replica's own turn follows. While the process is paused it waits.</summary>
+    /// <summary>Delivers an event and then runs the replica. While the process is paused, the event is queued.</summary>
     public void Input(Action input)
     {
         if (Ended)
@@ -130,7 +130,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         }
         catch (IOException)
         {
-            // The product stops its process on any failure of the disk; somebody starts it again.
+            // The product exits on any disk failure; the simulation restarts the member later.
             End();
         }
         catch (Exception e) when (e is not SimulationFailedException)
@@ -161,7 +161,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         }
     }
 
-    /// <summary>The process is gone, and with it everything in memory. The disk is another matter.</summary>
+    /// <summary>Ends the process: its memory is lost, and its disk is left as it is.</summary>
     public void End()
     {
         if (!Ended)
@@ -283,7 +283,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             return;
         }
 
-        // A timer that could not fire while the process stood still fires once.
+        // All ticks missed during a pause collapse into one.
         if (!Paused || _held.Count == 0)
         {
             Input(() => Turns.Tick(LeaseClock()));
@@ -350,7 +350,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         }
     }
 
-    /// <summary>Begins a checkpoint now; its pieces are written between everything else.</summary>
+    /// <summary>Starts a checkpoint, whose pieces are written interleaved with other events.</summary>
     public void TakeCheckpoint()
     {
         if (_checkpoint is null && !Ended && Replica.AppliedPosition.Index > _lastCheckpoint)
@@ -404,7 +404,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             bool waits = receiver.Paused;
             if (waits || receiver.Ended)
             {
-                // The connection breaks, or the sender's patience ends.
+                // The connection breaks, or the sender times out.
                 Report(message.To, whole: false);
             }
 
@@ -433,7 +433,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         Replica.Raft.ReportSnapshot(to, whole);
     });
 
-    /// <summary>False when the checkpoint did not arrive whole.</summary>
+    /// <summary>Receives a checkpoint; returns false if it arrived incomplete or could not be stored.</summary>
     private bool TakeIn(InstallSnapshot message, byte[] content)
     {
         try
@@ -441,7 +441,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             // Completes at once: the stream is in memory.
             (CheckpointHead head, MvccStore store, InstallSnapshot named) =
                 _receiver.TakeAsync(message, new MemoryStream(content), CancellationToken.None).GetAwaiter().GetResult();
-            // In place already, but Raft does not know yet: a crash may come between.
+            // The checkpoint is on disk, but Raft learns of it only later, so a crash can happen in between.
             After(_prng.NextInt(0, 5000), () => Turns.Offer(named, head, store));
             return true;
         }

@@ -11,8 +11,8 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// What must hold at every moment, looked at from outside: one leader a term, one log, one content at each place of it. The first member
-/// to apply an entry writes down what all others must agree with.
+/// Checks the safety invariants at every step: one leader per term, matching logs, and the same state at each applied index. The first
+/// member to apply an entry defines the result that all others must match.
 /// </summary>
 internal sealed class Promises(Simulation sim)
 {
@@ -25,7 +25,7 @@ internal sealed class Promises(Simulation sim)
     private readonly List<(Term Term, uint Crc, long Revision)> _applied = [default];
     private readonly List<IReadOnlyList<Change>> _changes = [[], []];
 
-    /// <summary>The number of entries that some member has applied.</summary>
+    /// <summary>The highest log index that any member has applied.</summary>
     public int AppliedCount => _applied.Count - 1;
 
     public long Revision => _changes.Count - 1;
@@ -56,17 +56,19 @@ internal sealed class Promises(Simulation sim)
         sim.LeaderElections++;
     }
 
-    /// <summary>The member forgot the terms of what it had not written.</summary>
+    /// <summary>Forgets the terms recorded for this member's log, because a restart may have lost unwritten entries.</summary>
     public void Restarted(MemberProcess process) =>
         _termsOfMember.Where(t => t.Key.Member == process.Number).Select(static t => t.Key).ToList()
         .ForEach(key => _termsOfMember.Remove(key));
 
-    /// <summary>Log matching (Raft §5.3): an entry of one index and term is one entry, and what precedes it is one too.</summary>
+    /// <summary>
+    /// Checks Log Matching (Raft §5.3): entries with the same index and term are identical and follow an entry of the same term.
+    /// </summary>
     public void Appended(MemberProcess process, Ready ready)
     {
         if (ready.Snapshot is { } snapshot)
         {
-            // The leader's history takes the place of all that was here.
+            // The snapshot replaces the member's whole log.
             Restarted(process);
             _termsOfMember[(process.Number, snapshot.Index.Value)] = snapshot.Position.Term.Value;
         }
@@ -89,7 +91,7 @@ internal sealed class Promises(Simulation sim)
         }
     }
 
-    /// <summary>An entry was carried out: it must be everyone's, with the same effect (Raft §5.4.3).</summary>
+    /// <summary>Checks State Machine Safety (Raft §5.4.3): all members apply the same entry at an index, with the same effect.</summary>
     public void Applied(MemberProcess process, Entry entry, long before)
     {
         MvccStore store = process.Store;
@@ -121,7 +123,9 @@ internal sealed class Promises(Simulation sim)
 
     public void Installed(MemberProcess process) => CompareContent(process);
 
-    /// <summary>Same place in the log, same content: pairs and history, leases, members, alarms.</summary>
+    /// <summary>
+    /// Checks that members at the same applied index have the same keys, history, leases, members and alarms; returns the hash.
+    /// </summary>
     public uint CompareContent(MemberProcess process)
     {
         uint hash = HashOf(process);

@@ -9,7 +9,7 @@ using Kapell.Sim.Checks;
 
 namespace Kapell.Sim.World;
 
-/// <summary>Asks members for things as the services of the product do, and keeps a record of every question and answer.</summary>
+/// <summary>Sends requests to members as the product's gRPC services do, and records every request and response.</summary>
 internal sealed class SimClients(Simulation sim)
 {
     private readonly List<Operation> _operations = [];
@@ -39,7 +39,7 @@ internal sealed class SimClients(Simulation sim)
         new Operation(_operations.Count, OperationKind.Delete, member, key), CommandKind.DeleteRange,
         new DeleteRangeRequest { Key = Bytes(key) });
 
-    /// <summary>Puts if the key has the expected value; null: if it is not there.</summary>
+    /// <summary>Compare-and-swap: puts if the key has the expected value (null: does not exist).</summary>
     public Operation Replace(int member, string key, string? expected, string value)
     {
         TxnRequest request = StoreRequests.Replace(key, expected, value);
@@ -71,7 +71,7 @@ internal sealed class SimClients(Simulation sim)
         new Operation(_operations.Count, OperationKind.Compact, member, ""), CommandKind.Compact,
         new CompactionRequest { Revision = revision, Physical = physical });
 
-    /// <summary>Puts in one transaction with a read at an old revision: both happen, or neither.</summary>
+    /// <summary>Puts a key in a transaction that also reads an old revision; both succeed or both fail.</summary>
     public Operation PutReading(int member, string key, string value, long revision)
     {
         TxnRequest request = new();
@@ -86,16 +86,16 @@ internal sealed class SimClients(Simulation sim)
         return Ask(operation, process => process.Change(kind, subject, entry, operation));
     }
 
-    /// <summary>A change of users and roles, as somebody.</summary>
+    /// <summary>Changes users or roles as the given caller.</summary>
     public Operation Users(int member, CommandKind kind, IMessage request, Mvcc.Auth.Caller caller = default) => Propose(
         new Operation(_operations.Count, OperationKind.Users, member, "") { Value = kind.ToString() }, kind, request, caller);
 
-    /// <summary>A put as somebody: carried out or refused where it is applied, by the rights of then.</summary>
+    /// <summary>Puts a key as the given caller; permissions are checked when the entry is applied.</summary>
     public Operation PutAs(int member, string key, string value, Mvcc.Auth.Caller caller) => Propose(
         new Operation(_operations.Count, OperationKind.Put, member, key) { Value = value },
         CommandKind.Put, new PutRequest { Key = Bytes(key), Value = Bytes(value) }, caller);
 
-    /// <summary>Puts only while a key of a lock is there with the revision it was made at: what a lock protects.</summary>
+    /// <summary>Puts a key only if the lock key still has the given creation revision, which serves as a fencing token.</summary>
     public Operation PutGuarded(int member, string key, string value, string lockKey, long lockRevision)
     {
         TxnRequest request = new();
@@ -108,7 +108,7 @@ internal sealed class SimClients(Simulation sim)
         return Propose(new Operation(_operations.Count, OperationKind.Guarded, member, key) { Value = value }, CommandKind.Txn, request);
     }
 
-    /// <summary>As RenewHereAsync of the product: whoever leads renews.</summary>
+    /// <summary>Renews a lease at the current leader, like the product's <c>RenewHereAsync</c>.</summary>
     public void KeepAlive(long lease)
     {
         if (sim.Leader is { Paused: false } leader)
@@ -117,10 +117,12 @@ internal sealed class SimClients(Simulation sim)
         }
     }
 
-    /// <summary>By a member that may be paused: then it renews when it goes on, if it still thinks that it leads.</summary>
+    /// <summary>
+    /// Renews a lease at the given member. A paused member renews when it resumes, if it still believes that it is the leader.
+    /// </summary>
     public void KeepAliveBy(MemberProcess leader, long lease) => leader.Input(() =>
     {
-        // Without a proof the product asks a majority, which only the newest leader gets.
+        // Without a recent proof of leadership the product confirms with a quorum, which only the newest leader can do.
         bool newest = leader.Replica.Raft.Term.Value == sim.Checks.HighestTerm;
         if (leader.Replica.RenewLease(lease, out bool proven) is > 0 and long ttl && (proven || newest || sim.Breakage.RenewsWithoutProof))
         {

@@ -4,7 +4,7 @@ using Kapell.Etcd.Server.Comparison;
 
 namespace Kapell.Sim.World;
 
-/// <summary>The product's comparison of members, seen from one of them, with calls in place of the peer port.</summary>
+/// <summary>Runs the product's member comparison from one member, with direct calls in place of the peer port.</summary>
 internal sealed class SimComparison(Simulation sim, MemberProcess self) : IComparedMembers
 {
     public ulong Self => (ulong)self.Number;
@@ -12,7 +12,7 @@ internal sealed class SimComparison(Simulation sim, MemberProcess self) : ICompa
     public int Count => self.Replica.Applier.Members.All.Count;
 
     /// <summary>
-    /// From the view of each member that runs: none may find a difference, whoever lags or has not yet freed what is compacted.
+    /// Compares from each running member. None may find a difference, even if members lag or have not freed compacted records yet.
     /// </summary>
     public static void Run(Simulation sim)
     {

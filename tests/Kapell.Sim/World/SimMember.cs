@@ -8,7 +8,7 @@ using Kapell.Storage;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// One member: its disk, which outlives its processes, and the process that runs now, if any. Its number is never used again.
+/// A simulated member: its disk, which survives restarts, and its current process, if any. Member numbers are never reused.
 /// </summary>
 internal sealed class SimMember(int number, Founding founding, Prng prng)
 {
@@ -22,23 +22,23 @@ internal sealed class SimMember(int number, Founding founding, Prng prng)
 
     public MemberProcess? Process { get; set; }
 
-    /// <summary>Its disk is gone for good; it is never started again.</summary>
+    /// <summary>True if the member's disk was destroyed; it is never started again.</summary>
     public bool IsWiped { get; private set; }
 
-    /// <summary>It was taken out of the cluster.</summary>
+    /// <summary>True if the member was removed from the cluster.</summary>
     public bool IsRemoved { get; set; }
 
     private const string MarksFile = "/marks/starts";
     private MemoryDisk? _copy;
 
-    /// <summary>On its disk; see <see cref="StartMarks"/>.</summary>
+    /// <summary>The start marks on the member's disk; see <see cref="StartMarks"/>.</summary>
     public IReadOnlyList<string> Marks
     {
         get => MarksOf(Disk);
         set => Disk.Overwrite(MarksFile, Encoding.UTF8.GetBytes(string.Join('\n', value)));
     }
 
-    /// <summary>On the copy of its disk; null without a copy.</summary>
+    /// <summary>The start marks on the copy of the disk; null if there is no copy.</summary>
     public IReadOnlyList<string>? MarksOfCopy => _copy is null ? null : MarksOf(_copy);
 
     public bool Runs => Process is { Ended: false };
@@ -59,7 +59,7 @@ internal sealed class SimMember(int number, Founding founding, Prng prng)
         Disk.Paths.ToList().ForEach(p => _copy.Overwrite(p, Disk.Content(p)));
     }
 
-    /// <summary>The copy takes the disk's place, while no process runs on it.</summary>
+    /// <summary>Replaces the disk with its copy. No process may be running on it.</summary>
     public void PutBackCopy() => (Disk, _copy) = (_copy ?? Disk, null);
 
     private static string[] MarksOf(MemoryDisk disk) =>

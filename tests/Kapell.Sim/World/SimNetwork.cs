@@ -2,12 +2,12 @@ using Kapell.Base;
 
 namespace Kapell.Sim.World;
 
-/// <summary>What carries encoded messages between members: late, twice, in another order, or never.</summary>
+/// <summary>The simulated network between members, which delays, duplicates, reorders and drops encoded messages.</summary>
 internal sealed class SimNetwork(Agenda agenda, Prng prng)
 {
     private readonly HashSet<(int From, int To)> _cut = [];
 
-    // A member sends to where it last knew the other one to be.
+    // A member sends to the last address that it knows for the receiver.
     private readonly Dictionary<int, int> _addresses = [];
     private readonly Dictionary<int, int> _membership = [];
     private readonly Dictionary<(int From, int To), int> _known = [];
@@ -20,7 +20,7 @@ internal sealed class SimNetwork(Agenda agenda, Prng prng)
 
     public int DelayMicrosecondsMax { get; set; } = 2000;
 
-    /// <summary>Now and then a message is this late.</summary>
+    /// <summary>The probability that a message is delayed by up to <see cref="LateMicrosecondsMax"/>.</summary>
     public double LateChance { get; set; }
 
     public int LateMicrosecondsMax { get; set; } = 3_000_000;
@@ -33,10 +33,12 @@ internal sealed class SimNetwork(Agenda agenda, Prng prng)
 
     public void Cut(int from, int to) => _cut.Add((from, to));
 
-    /// <summary>The member has a new address, and nobody knows it.</summary>
+    /// <summary>Gives the member a new address that no peer knows yet.</summary>
     public void Move(int member) => _addresses[member] = AddressOf(member) + 1;
 
-    /// <summary>Asks everybody in the network; the other one answers from its address.</summary>
+    /// <summary>
+    /// Models a broadcast query: <paramref name="member"/> learns the address of <paramref name="other"/> unless they are partitioned.
+    /// </summary>
     public void Ask(int member, int other)
     {
         if (!IsCut(member, other) && !IsCut(other, member))
@@ -45,7 +47,7 @@ internal sealed class SimNetwork(Agenda agenda, Prng prng)
         }
     }
 
-    /// <summary>Members keep connections to all others, and say where they are when they call.</summary>
+    /// <summary>Models a new peer connection, on which the caller announces its own address.</summary>
     public void Call(int member, int other)
     {
         if (!IsCut(member, other) && !IsCut(other, member) && Finds(member, other))
@@ -54,18 +56,18 @@ internal sealed class SimNetwork(Agenda agenda, Prng prng)
         }
     }
 
-    /// <summary>The membership has the address: everybody knows it, also after a restart.</summary>
+    /// <summary>Writes the member's address into the membership, so that all members know it, even after a restart.</summary>
     public void Announce(int member, IEnumerable<int> all)
     {
         _membership[member] = AddressOf(member);
         all.ToList().ForEach(other => _known[(other, member)] = AddressOf(member));
     }
 
-    /// <summary>A new process knows what stands in the membership.</summary>
+    /// <summary>Resets a restarted member's known addresses to those in the membership.</summary>
     public void Restarted(int member, IEnumerable<int> all) =>
         all.ToList().ForEach(other => _known[(member, other)] = _membership.GetValueOrDefault(other));
 
-    /// <summary>Messages pass in both directions.</summary>
+    /// <summary>True if messages pass in both directions between the two members.</summary>
     public bool Connects(int one, int other) =>
         one == other || (!IsCut(one, other) && !IsCut(other, one) && Finds(one, other) && Finds(other, one));
 
@@ -88,9 +90,9 @@ internal sealed class SimNetwork(Agenda agenda, Prng prng)
 
     public bool Loses(int from, int to) => IsCut(from, to) || !Finds(from, to) || prng.Chance(DropChance);
 
-    /// <param name="once">A stream between two processes never repeats what it carries; Raft must bear it for all but forwarded proposals,
-    /// which would be carried out twice.</param>
-    /// <param name="lost">Told at once, as by a connection that breaks.</param>
+    /// <param name="once">True if the message must not be duplicated. A real peer stream never duplicates; Raft must tolerate it anyway,
+    /// except for forwarded proposals, which would be applied twice.</param>
+    /// <param name="lost">Called at once if the message is dropped, as a broken connection would be reported.</param>
     public void Carry(int from, int to, bool once, Action deliver, Action lost)
     {
         if (Loses(from, to))
@@ -104,10 +106,10 @@ internal sealed class SimNetwork(Agenda agenda, Prng prng)
         int address = AddressOf(from);
         agenda.In(Delay(), () =>
         {
-            // A cut also takes what is on its way.
+            // A partition also drops messages in flight.
             if (!IsCut(from, to))
             {
-                _known[(to, from)] = address; // a caller says where it is
+                _known[(to, from)] = address; // the receiver learns the sender's address
                 deliver();
             }
         });

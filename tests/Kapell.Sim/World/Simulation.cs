@@ -9,8 +9,8 @@ using Kapell.Sim.Checks;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// A cluster in one thread: members, disks, network and clock, all from one seed, with the promises checked at every step. Scenarios and
-/// the nemesis speak to it in the same words.
+/// A deterministic, single-threaded cluster: members, disks, network and clock are derived from one seed, and the safety invariants are
+/// checked at every step. Scenarios and the nemesis drive it through the same methods.
 /// </summary>
 internal sealed class Simulation : IDisposable
 {
@@ -18,7 +18,7 @@ internal sealed class Simulation : IDisposable
     private const ulong ClusterId = 0xC1;
     private readonly SortedDictionary<int, SimMember> _members = [];
     private readonly Prng _prng;
-    private readonly Dictionary<int, long> _ledAt = []; // when a member last had a leader
+    private readonly Dictionary<int, long> _ledAt = []; // when each member last had a leader
     private int _marks;
 
     public Simulation(ulong seed, SimOptions? options = null)
@@ -57,12 +57,12 @@ internal sealed class Simulation : IDisposable
 
     public int LeaderElections { get; set; }
 
-    /// <summary>Histories that the checker could not decide within its bound.</summary>
+    /// <summary>The number of key histories for which the linearizability search hit its step limit.</summary>
     public int Undecided { get; private set; }
 
     public int Restarts { get; private set; }
 
-    /// <summary>Disks take this many times longer.</summary>
+    /// <summary>The factor by which disk operations are slowed down.</summary>
     public int DiskSlowness { get; set; } = 1;
 
     public IReadOnlyList<Operation> Operations => Clients.Operations;
@@ -71,7 +71,7 @@ internal sealed class Simulation : IDisposable
 
     public IEnumerable<MemberProcess> Running => _members.Values.Where(static m => m.Runs).Select(static m => m.Process!);
 
-    /// <summary>The leader of the newest term, if it runs.</summary>
+    /// <summary>The running leader with the highest term, or null.</summary>
     public MemberProcess? Leader => Running.Where(static p => p.Leads).MaxBy(static p => p.Replica.Raft.Term.Value);
 
     public SimMember? Member(int number) => _members.GetValueOrDefault(number);
@@ -90,7 +90,7 @@ internal sealed class Simulation : IDisposable
 
     public Prng Split() => _prng.Split();
 
-    // The language of faults.
+    // The methods below are the commands with which scenarios and the nemesis advance time and inject faults.
 
     public void Run(int ticks) => RunFor(ticks * (long)TickMilliseconds);
 
@@ -102,7 +102,7 @@ internal sealed class Simulation : IDisposable
         }
     }
 
-    /// <summary>True as soon as the condition holds; false when the time is up.</summary>
+    /// <summary>Runs until the condition holds; returns false if it does not within the given ticks.</summary>
     public bool RunUntil(Func<bool> condition, int ticks)
     {
         long until = Agenda.Now + (ticks * (long)TickMilliseconds * 1000);
@@ -120,7 +120,7 @@ internal sealed class Simulation : IDisposable
     public MemberProcess Elect() => RunUntil(() => Leader is { } l && l.Replica.Raft.Committed == l.Replica.AppliedPosition.Index
         && l.Replica.Raft.Committed.Value > (ulong)Options.Members, ticks: 300) ? Leader! : throw Fail("no leader after 300 ticks");
 
-    /// <param name="mayRefuse">Its disk is damaged in a way that it may find it cannot trust; then it counts as wiped.</param>
+    /// <param name="mayRefuse">True if the disk is damaged so that the member may refuse to start; it then counts as wiped.</param>
     public void Start(int number, bool mayRefuse = false)
     {
         SimMember member = _members[number];
@@ -132,7 +132,7 @@ internal sealed class Simulation : IDisposable
         if (Options.MarksStarts && !Breakage.TrustsOlderCopies && StartMarks.IsOlderCopy(StoredMark(number), member.Marks))
         {
             Trace($"{number} finds that its disk is an older copy");
-            member.Wipe(); // it joins again as somebody new
+            member.Wipe(); // it must rejoin as a new member
             return;
         }
 
@@ -153,7 +153,7 @@ internal sealed class Simulation : IDisposable
         }
         catch (Storage.DiskFullException)
         {
-            // It stays down; somebody must make room.
+            // The member stays down until its disk has space again.
             return;
         }
 
@@ -162,16 +162,16 @@ internal sealed class Simulation : IDisposable
         member.Process.Start();
     }
 
-    /// <summary>The last mark of a member that somebody has in his store.</summary>
+    /// <summary>Returns the newest start mark of a member that any other running member has in its store.</summary>
     public string? StoredMark(int number) => Running.Where(p => p.Number != number)
         .Select(p => (Mark: SimClients.Look(p.Store, $"marks/{number}", 0, out long modified), modified))
         .OrderByDescending(static m => m.modified).FirstOrDefault().Mark;
 
-    /// <summary>There is a copy of its disk that <see cref="StartMarks"/> must refuse.</summary>
+    /// <summary>True if the member has a disk copy that <see cref="StartMarks"/> must refuse as outdated.</summary>
     public bool HasOlderCopy(int number) => Options.MarksStarts && _members[number].MarksOfCopy is { } marks
         && StartMarks.IsOlderCopy(StoredMark(number), marks);
 
-    /// <summary>The copy of its disk takes the disk's place, and somebody starts it.</summary>
+    /// <summary>Crashes the member, replaces its disk with the copy, and starts it again.</summary>
     public void StartOnCopy(int number)
     {
         Crash(number).DropUnsynced();
@@ -179,7 +179,9 @@ internal sealed class Simulation : IDisposable
         Start(number);
     }
 
-    /// <summary>Draws a mark for a member at its start and for each new term (ServerIdentity of the product).</summary>
+    /// <summary>
+    /// Creates and stores a start mark, at a member's start and in each new term, like the product's <c>ServerIdentity</c>.
+    /// </summary>
     public void DrawMark(MemberProcess process, string? again = null)
     {
         if (!Options.MarksStarts || process.Ended)
@@ -221,7 +223,7 @@ internal sealed class Simulation : IDisposable
         _members[number].Process?.End();
         foreach (MemberProcess other in Running.Where(p => !Network.IsCut(number, p.Number)).ToArray())
         {
-            // The connections break, which the others see soon.
+            // The peers notice the broken connections shortly afterwards.
             Agenda.In(_prng.NextInt(500, 5000), () => other.Input(() =>
             {
                 other.Replica.Raft.ReportUnreachable(new MemberId((ulong)number));
@@ -242,7 +244,7 @@ internal sealed class Simulation : IDisposable
 
     public void Resume(int number) => _members[number].Process?.Resume();
 
-    /// <summary>One way only.</summary>
+    /// <summary>Drops messages from <paramref name="from"/> to <paramref name="to"/>, in that direction only.</summary>
     public void Cut(int from, int to) => Network.Cut(from, to);
 
     public void CutBoth(int one, int other)
@@ -259,7 +261,7 @@ internal sealed class Simulation : IDisposable
 
     public void TransferTo(int number) => Leader?.Input(() => Leader?.Replica.Raft.TransferLeadership(new MemberId((ulong)number)));
 
-    /// <summary>A member that the cluster has been told of, on an empty disk.</summary>
+    /// <summary>Starts, on an empty disk, a member that has already been added to the cluster.</summary>
     public SimMember Join(int number)
     {
         SimMember member = new(number, new Founding(ClusterId, (ulong)number, []), _prng.Split());
@@ -270,14 +272,14 @@ internal sealed class Simulation : IDisposable
 
     public int NextNumber => _members.Keys.Max() + 1;
 
-    /// <summary>The disk is gone for good.</summary>
+    /// <summary>Crashes the member and destroys its disk permanently.</summary>
     public void Wipe(int number)
     {
         Crash(number).DropUnsynced();
         _members[number].Wipe();
     }
 
-    /// <summary>All faults end, everybody runs; then whatever was asked must end and all must become alike.</summary>
+    /// <summary>Removes all faults and starts all members, then requires that all requests finish and all members converge.</summary>
     public void Settle(Func<bool>? also = null, int ticks = 600)
     {
         Network.BeFaultless();
@@ -318,7 +320,10 @@ internal sealed class Simulation : IDisposable
                 .Select(static p => "\n  " + string.Join("\n  ", p.Replica.Raft.Status().Members) + $" first {p.Replica.Raft.FirstIndex}"))
                 + Clients.Describe();
 
-    /// <summary>The last entry is carried out once more behind the back of the replica: content and index were not one.</summary>
+    /// <summary>
+    /// Injected bug: applies the last acknowledged put again, bypassing the replica, as if data and applied index were not saved
+    /// atomically.
+    /// </summary>
     public void ApplyLastAgain(int number, ReplicaMachine replica)
     {
         Operation? last = Operations.LastOrDefault(static o => o is { State: OperationState.Done, Kind: OperationKind.Put });
@@ -339,8 +344,8 @@ internal sealed class Simulation : IDisposable
     }
 
     /// <summary>
-    /// What servers do about new addresses: with a leader they write them into the membership; after five seconds without one they ask the
-    /// network, and whoever can be reached answers.
+    /// Models how servers handle address changes: with a leader they write their address into the membership; after five seconds without
+    /// one they query the network, and all reachable members answer.
     /// </summary>
     private void FollowAddresses() => Agenda.In(TickMilliseconds * 5000, () =>
     {

@@ -1,7 +1,7 @@
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// A number made of everything that could be seen of a run: two runs of one seed must have the same. FNV-1a over 64-bit words.
+/// A fingerprint of everything observable in a run (FNV-1a over 64-bit words). Two runs of one seed must have the same value.
 /// </summary>
 internal sealed class Unseed
 {
