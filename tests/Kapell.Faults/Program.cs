@@ -8,8 +8,8 @@ using Kapell.Lab;
 namespace Kapell.Faults;
 
 /// <summary>
-/// Real faults: members as processes, broken in rounds; see tests/system/real-faults, which gives this program namespaces of its own. One
-/// line a round, a summary, and exit code 0 when all promises held.
+/// Fault-injection test that runs members as real processes, in rounds. Started by tests/system/real-faults, which gives it private Linux
+/// namespaces. Prints one line per round and a summary; exits with 0 if all guarantees held.
 /// </summary>
 internal static class Program
 {

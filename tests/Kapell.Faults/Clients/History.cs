@@ -4,21 +4,21 @@ using Kapell.Sim.Checks;
 
 namespace Kapell.Faults.Clients;
 
-/// <summary>What the clients of one round asked and were told, in real time. For any thread.</summary>
+/// <summary>The client operations of one round, with their real-time start and end. Thread-safe.</summary>
 internal sealed class History(string prefix)
 {
     private readonly ConcurrentQueue<Operation> _operations = new();
     private readonly ConcurrentDictionary<string, LeaseLife> _leases = new();
     private int _numbers;
 
-    /// <summary>Of all keys of the round.</summary>
+    /// <summary>The prefix of all keys of the round.</summary>
     public string Prefix { get; } = prefix;
 
     public IReadOnlyList<Operation> Operations => [.. _operations];
 
     public ConcurrentQueue<StaleRead> StaleReads { get; } = new();
 
-    /// <summary>The key that each lease holds, with what is known of the lease.</summary>
+    /// <summary>The guaranteed lifetime of each lease, by the key attached to it.</summary>
     public IReadOnlyDictionary<string, LeaseLife> Leases => _leases;
 
     public static ulong Now => (ulong)Stopwatch.GetTimestamp();
@@ -36,11 +36,12 @@ internal sealed class History(string prefix)
     public LeaseLife LeaseOf(string key) => _leases.GetOrAdd(key, static _ => new LeaseLife());
 }
 
-/// <summary>A serializable read: it shows the state of some revision, perhaps an old one.</summary>
+/// <summary>The result of a serializable read, which may reflect an old revision.</summary>
 internal sealed record StaleRead(int Member, string Key, string? Found, long Revision);
 
 /// <summary>
-/// Until when a lease must live, in ticks of the stopwatch. Times are those of the asking, so never later than the truth.
+/// The time until which a lease must stay alive, in <c>Stopwatch</c> ticks. The TTL is counted from when the request was sent, so this is a
+/// lower bound.
 /// </summary>
 internal sealed class LeaseLife
 {

@@ -8,7 +8,7 @@ using Member = Kapell.Faults.World.Member;
 
 namespace Kapell.Faults.Clients;
 
-/// <summary>Clients that ask one thing after another, each of the member that answered last; and clients that hold leases.</summary>
+/// <summary>The client workload: sequential clients that stay with the member that last answered, and clients that hold leases.</summary>
 internal sealed class Load(TestCluster cluster, StoreCalls calls, CancellationToken stop)
 {
     private const int Keys = 6;
@@ -48,7 +48,7 @@ internal sealed class Load(TestCluster cluster, StoreCalls calls, CancellationTo
         }
     }
 
-    /// <summary>Takes a lease, binds a key to it, keeps it alive for a while, then revokes it or lets it end.</summary>
+    /// <summary>Repeatedly grants a lease, attaches a key, renews the lease for a while, then revokes it or lets it expire.</summary>
     public async Task HoldLeasesAsync(Prng prng)
     {
         while (!stop.IsCancellationRequested)

@@ -6,7 +6,7 @@ using Kapell.Sim.Checks;
 
 namespace Kapell.Faults.Clients;
 
-/// <summary>Calls of members as an etcd client makes them; every one goes into the history with its times.</summary>
+/// <summary>Makes etcd calls to the members and records each in the history with its start and end time.</summary>
 internal sealed class StoreCalls(TestCluster cluster, History history)
 {
     private const double PatienceSeconds = 4;
@@ -36,7 +36,7 @@ internal sealed class StoreCalls(TestCluster cluster, History history)
         });
     }
 
-    /// <summary>A serializable read; true when it was answered.</summary>
+    /// <summary>Makes a serializable read; returns true if it succeeded.</summary>
     public async Task<bool> LookAsync(int member, string key)
     {
         try
@@ -63,7 +63,7 @@ internal sealed class StoreCalls(TestCluster cluster, History history)
         });
     }
 
-    /// <summary>Puts if the key has the expected value; null: if it is not there. Otherwise reads it.</summary>
+    /// <summary>Compare-and-swap: puts if the key has the expected value (null: does not exist), otherwise reads the key.</summary>
     public Task<Operation> ReplaceAsync(int member, string key, string? expected)
     {
         string value = History.Unique();
@@ -104,7 +104,7 @@ internal sealed class StoreCalls(TestCluster cluster, History history)
         }
         catch (RpcException e)
         {
-            // These come before anything is proposed; of all others nobody knows.
+            // These codes mean that the request had no effect; after any other error the outcome is unknown.
             bool refused = e.StatusCode is StatusCode.InvalidArgument or StatusCode.FailedPrecondition or StatusCode.NotFound
                 or StatusCode.OutOfRange
                 or StatusCode.ResourceExhausted;

@@ -9,8 +9,8 @@ using Member = Kapell.Faults.World.Member;
 namespace Kapell.Faults.Clients;
 
 /// <summary>
-/// A watch of all keys of a round that is taken up again at another member whenever it breaks. Its events must come in order, once, and
-/// all changes of one revision together; a bookmark must not speak of what has not come yet.
+/// Watches all keys of a round and resumes at another member whenever the stream breaks. Checks that events are ordered, unique and atomic
+/// per revision, and that no progress notification is ahead of the events.
 /// </summary>
 internal sealed class Watcher(TestCluster cluster, History history, long firstRevision, Prng prng)
 {
@@ -20,13 +20,13 @@ internal sealed class Watcher(TestCluster cluster, History history, long firstRe
 
     public IReadOnlyList<Change> Changes => _changes;
 
-    /// <summary>When each deletion was heard of, in ticks of the stopwatch.</summary>
+    /// <summary>The time at which each key's deletion was received, in <c>Stopwatch</c> ticks.</summary>
     public IReadOnlyDictionary<string, long> Deletions => _deletions;
 
     public int Resumed { get; private set; } = -1;
 
-    /// <summary>Until the change of this key has come.</summary>
-    /// <param name="only">Asks only this member.</param>
+    /// <summary>Watches until the event for <c>lastKey</c> has arrived.</summary>
+    /// <param name="only">If set, the only member to watch.</param>
     public async Task RunAsync(string lastKey, int? only, CancellationToken late)
     {
         while (_changes.Count == 0 || _changes[^1].Key != lastKey)
@@ -35,11 +35,11 @@ internal sealed class Watcher(TestCluster cluster, History history, long firstRe
             Member member = cluster.Members[only ?? prng.NextInt(0, cluster.Members.Count)];
             try
             {
-                // A stream that nobody hears of any more is given up after a while, as a client with keep-alives would.
+                // Abandon the stream after a few seconds, as a client with keep-alives would abandon a dead connection.
                 using CancellationTokenSource life = CancellationTokenSource.CreateLinkedTokenSource(late);
                 life.CancelAfter(TimeSpan.FromSeconds(prng.NextInt(3, 9)));
                 using AsyncDuplexStreamingCall<WatchRequest, WatchResponse> call = member.Watch.Watch(cancellationToken: life.Token);
-                await FollowAsync(call, lastKey, life.Token); // What breaks while the request is written is an IOException.
+                await FollowAsync(call, lastKey, life.Token); // A failure while the request is written throws IOException.
             }
             catch (Exception e) when (e is RpcException or IOException && !late.IsCancellationRequested)
             {
@@ -87,7 +87,7 @@ internal sealed class Watcher(TestCluster cluster, History history, long firstRe
     {
         if (response.Events.Count == 0 && !response.Created)
         {
-            // A bookmark: nothing up to its revision is still to come.
+            // A progress notification: all events up to its revision have been delivered.
             _next = Math.Max(_next, response.Header.Revision + 1);
         }
 

@@ -10,12 +10,12 @@ using Member = Kapell.Faults.World.Member;
 namespace Kapell.Faults.Rounds;
 
 /// <summary>
-/// The wall clock of one member jumps by an hour, and back, under load. Nothing may come of it: the leader stays, the member writes, and a
-/// lease ends neither early nor late while the clock is wrong. The round looks at all the others.
+/// Shifts one member's wall clock by an hour and back, under load. The jump must have no effect: the leader stays, the member accepts
+/// writes, and a lease expires neither early nor late. <see cref="Round"/> checks all other guarantees.
 /// </summary>
 internal static class ClockJump
 {
-    // A busy machine may cost a leader its place at any moment; that the clock did it shows by its happening every time.
+    // A busy machine can cause an election at any time, so the clock is blamed only if the leader changes on every try.
     private const int TriesMax = 4;
     private const int TtlSeconds = 3;
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
@@ -71,7 +71,7 @@ internal static class ClockJump
         }
     }
 
-    // A call that fails is made again.
+    // Treats a failed call as false, so that the caller retries.
     private static async Task<bool> SaysAsync(Func<Task<bool>> call)
     {
         try

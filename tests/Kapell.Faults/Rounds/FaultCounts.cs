@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 
 namespace Kapell.Faults.Rounds;
 
-/// <summary>How often each fault was done, and what was measured; for any thread.</summary>
+/// <summary>Counts the injected faults and collects the measured failover times. Thread-safe.</summary>
 internal sealed class FaultCounts
 {
     private readonly ConcurrentDictionary<string, int> _counts = new();
@@ -21,7 +21,7 @@ internal sealed class FaultCounts
     public string Describe() =>
         string.Join(", ", _counts.OrderBy(static c => c.Key, StringComparer.Ordinal).Select(static c => $"{c.Key} {c.Value}"));
 
-    /// <summary>The value that a share of all is not above.</summary>
+    /// <summary>Returns a quantile of the failover times in milliseconds; <paramref name="share"/> is between 0 and 1.</summary>
     public double GapAt(double share)
     {
         IReadOnlyList<double> all = LeaderGaps;

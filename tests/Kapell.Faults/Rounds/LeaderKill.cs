@@ -7,8 +7,8 @@ using Kapell.Sim.Checks;
 namespace Kapell.Faults.Rounds;
 
 /// <summary>
-/// The leader is killed while all else is well; writes are begun every ten milliseconds at the others. The time without writes is that
-/// from the kill to the first answer to a write that was begun after it.
+/// Measures failover: kills the leader of a healthy cluster and starts a write at the other members every 10 ms. The result is the time
+/// from the kill to the first acknowledgement of a write started after it.
 /// </summary>
 internal static class LeaderKill
 {

@@ -7,12 +7,12 @@ using Kapell.Sim.Checks;
 namespace Kapell.Faults.Rounds;
 
 /// <summary>
-/// A minority is cut off: it refuses writes and linearizable reads and serves serializable ones, the majority goes on, and after the cut
-/// the minority catches up.
+/// Partitions a minority from the cluster. The minority must refuse writes and linearizable reads but serve serializable reads, the
+/// majority must keep working, and the minority must catch up afterwards.
 /// </summary>
 internal static class Minority
 {
-    // What was under way at the cut may still be answered; a leader that hears nothing steps down within an election timeout.
+    // Requests in flight at the partition may still succeed; an isolated leader steps down within an election timeout.
     private static readonly TimeSpan Settling = TimeSpan.FromSeconds(3);
 
     public static async Task RunAsync(TestCluster cluster, StoreCalls calls, Prng prng, bool leaderInMinority)

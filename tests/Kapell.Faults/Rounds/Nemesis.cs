@@ -3,12 +3,12 @@ using Kapell.Faults.World;
 
 namespace Kapell.Faults.Rounds;
 
-/// <summary>Does random faults, several at once, each to a member that no other fault holds at that time.</summary>
+/// <summary>Injects random concurrent faults, at most one per member at a time.</summary>
 internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng)
 {
     private const string WallClockJump = "wall-clock";
     private const string DiskFull = "the disk is full";
-    private const int CheckpointFailuresMax = 4; // One and what a new life of the member tries.
+    private const int CheckpointFailuresMax = 4; // One attempt, plus those after a restart of the member.
     private readonly HashSet<int> _held = [];
     private readonly List<string> _story = [];
     private readonly Lock _lock = new();
@@ -19,10 +19,10 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         ("full-disk", 4), ("clock", 4), ("restart", 4), (WallClockJump, 6),
     ];
 
-    /// <summary>What was done, in order of its beginning.</summary>
+    /// <summary>The injected faults, in the order in which they started.</summary>
     public string Story => string.Join(' ', _story);
 
-    /// <summary>Several faults that begin within two seconds and last up to three.</summary>
+    /// <summary>Injects several faults that start within two seconds and last up to three.</summary>
     public async Task MixAsync()
     {
         List<Task> running = [];
@@ -41,7 +41,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         await Task.WhenAll(running);
     }
 
-    /// <summary>One fault of the kind to some member, and its end.</summary>
+    /// <summary>Injects one fault of the given kind into a random member, then repairs it.</summary>
     public async Task DoAsync(string kind, Prng own)
     {
         int? taken = Hold(own);
@@ -70,7 +70,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         }
     }
 
-    /// <summary>The power of all members goes at the same time.</summary>
+    /// <summary>Simulates a simultaneous power loss of all members and restarts them.</summary>
     public async Task AllLosePowerAsync()
     {
         counts.Add("power-loss-of-all");
@@ -84,7 +84,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
 
     private static void LosePower(Member member, bool processFirst)
     {
-        // Either the process is gone before the disk, or it still sees the disk fail and must not go on.
+        // Either the process stops before the disk does, or it sees the disk fail and must not continue.
         if (processFirst)
         {
             member.Pause();
@@ -179,7 +179,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         }
     }
 
-    /// <summary>A checkpoint that found no room must not be begun again and again.</summary>
+    /// <summary>Fails if a member keeps retrying a checkpoint on a full disk.</summary>
     private void SaysItOnce(Member member)
     {
         string words = member.LastWords(1 << 20);
@@ -190,7 +190,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         }
     }
 
-    /// <summary>A member that could not go on has to say why.</summary>
+    /// <summary>Restarts a member that has exited, after checking that it logged the reason.</summary>
     private void RestartEnded(Member member, string reason)
     {
         if (!member.Runs)
@@ -208,7 +208,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         member.MayEnd = false;
     }
 
-    // Enough for the log to need another segment.
+    // Write enough for the log to need another segment.
     private async Task FillLogAsync(Member member)
     {
         byte[] value = new byte[1 << 20];
@@ -222,7 +222,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
             }
             catch (Grpc.Core.RpcException)
             {
-                // With others in trouble too, there may be no leader.
+                // Concurrent faults may have left the cluster without a leader.
                 await Task.Delay(30);
             }
         }
@@ -237,7 +237,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         return kinds.First(k => (at -= k.Weight) < 0).Name;
     }
 
-    // The leader is worth more than others: half of the time it is the one.
+    // Reserves a random member that has no fault at the moment; returns null if there is none.
     private int? Hold(Prng own)
     {
         lock (_lock)

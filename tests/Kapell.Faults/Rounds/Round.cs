@@ -9,7 +9,8 @@ using Member = Kapell.Faults.World.Member;
 namespace Kapell.Faults.Rounds;
 
 /// <summary>
-/// Load on all members, a killed leader, faults, healing; then everything that clients were told is held against what the members have.
+/// One test round: puts load on all members, kills the leader, injects faults and heals them, then checks the clients' history against the
+/// members' data.
 /// </summary>
 internal sealed class Round(TestCluster cluster, FaultCounts counts, int number, Prng prng)
 {
@@ -20,15 +21,15 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
     private readonly History _history = new($"r{number}/");
     private readonly List<Watcher> _watchers = [];
 
-    /// <summary>No fault but the leader's death.</summary>
+    /// <summary>True if killing the leader is the round's only fault.</summary>
     public bool OnlyKillsTheLeader { get; init; }
 
-    /// <summary>No fault but that and a jump of a wall clock.</summary>
+    /// <summary>True if the round's only faults are the leader kill and a wall-clock jump.</summary>
     public bool OnlyJumpsWallClocks { get; init; }
 
     private string LastKey => _history.Prefix + "~end";
 
-    /// <summary>One line about it.</summary>
+    /// <summary>Runs the round and returns a one-line summary.</summary>
     public async Task<string> RunAsync()
     {
         long begun = Stopwatch.GetTimestamp();
@@ -74,7 +75,7 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
             + (undecided > 0 ? $", {undecided} undecided" : "") + $", {Stopwatch.GetElapsedTime(begun).TotalSeconds:f1} s: {what}";
     }
 
-    // A client that fails ends the run: its exception comes out where all are waited for.
+    // A client's exception ends the run when the tasks are awaited.
     private static Task Client(Prng prng, Func<Prng, Task> work) => Task.Run(() => work(prng));
 
     private async Task<string> DoFaultsAsync(Nemesis nemesis, StoreCalls calls)
@@ -120,7 +121,7 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
         }
     }
 
-    /// <summary>Every lease that nobody renews comes to its end.</summary>
+    /// <summary>Waits until all leases, which are no longer renewed, have expired.</summary>
     private async Task LeasesEndAsync()
     {
         long begun = Stopwatch.GetTimestamp();
@@ -162,7 +163,7 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
         return check.Undecided;
     }
 
-    /// <summary>Same hash at the same revision everywhere.</summary>
+    /// <summary>Checks that all members have the same hash at the revision.</summary>
     private async Task SameContentAsync(long revision)
     {
         string seen = "";
@@ -192,7 +193,7 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
         }
     }
 
-    /// <summary>What every member says happened, from a watch of its own.</summary>
+    /// <summary>Reads the round's changes from each member with a fresh watch, checks that all agree, and returns them.</summary>
     private async Task<IReadOnlyList<Change>> TimelineAsync(long first)
     {
         using CancellationTokenSource late = new(TimeSpan.FromSeconds(60));
@@ -219,7 +220,10 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
         }
     }
 
-    /// <summary>Values are unique: a write without an answer whose value is nowhere has not happened, and cannot any more.</summary>
+    /// <summary>
+    /// Marks unacknowledged writes as refused if their value is not in the timeline. Values are unique, so those writes did not happen and
+    /// no longer can.
+    /// </summary>
     private void ForgetWhatDidNotHappen(IReadOnlyList<Change> timeline)
     {
         HashSet<string?> written = [.. timeline.Select(static c => c.Value)];

@@ -1,4 +1,4 @@
 namespace Kapell.Faults.World;
 
-/// <summary>A promise was broken, or the test itself cannot go on; the message says which and where.</summary>
+/// <summary>A guarantee was violated, or the test cannot continue; the message says which.</summary>
 internal sealed class FaultsFailedException(string message) : Exception(message);

@@ -5,7 +5,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Faults.World;
 
-/// <summary>One member as a process in its own network namespace and on its own disk, and the clients that speak to it.</summary>
+/// <summary>One member, running as a process with its own network namespace and disk, and the gRPC clients for it.</summary>
 internal sealed class Member : IDisposable
 {
     private readonly string _directory;
@@ -61,22 +61,24 @@ internal sealed class Member : IDisposable
 
     public bool IsPaused { get; private set; }
 
-    /// <summary>Set by who takes something from it that it cannot live without; otherwise an end of its own is a failure.</summary>
+    /// <summary>True while a fault may make the process exit; any other exit fails the test.</summary>
     public bool MayEnd { get; set; }
 
     public int? ExitCode => _process is { HasExited: true } ended ? ended.ExitCode : null;
 
-    /// <summary>Which program to run; another one for a test of older versions.</summary>
+    /// <summary>The executable to run; tests of older versions set another one.</summary>
     public string Program { get; set; } = Programs.Kapell;
 
-    /// <summary>The library that lets <see cref="SetWallClock"/> work, from the next start on; null: it cannot.</summary>
+    /// <summary>
+    /// The path of libfaketime, which <see cref="SetWallClock"/> needs; takes effect at the next start. Null: no clock jumps.
+    /// </summary>
     public string? WallClocks { get; set; }
 
     private string LogPath => Path.Combine(_directory, "log");
 
     private string ClockPath => Path.Combine(_directory, "clock");
 
-    /// <param name="uptime">What its clocks of the time since the start of the machine say at first; null: the truth.</param>
+    /// <param name="uptime">The offset of the process's monotonic and boot-time clocks; null for none.</param>
     public void Start(string initialCluster, bool joins, int snapshotCount, TimeSpan? uptime)
     {
         Disk.Mount();
@@ -107,7 +109,7 @@ internal sealed class Member : IDisposable
         (_process, IsPaused, MayEnd) = (process, false, false);
     }
 
-    /// <summary>Ends it at once, whatever it does.</summary>
+    /// <summary>Sends SIGKILL and waits for the process to exit.</summary>
     public void Kill()
     {
         MayEnd = true;
@@ -120,7 +122,7 @@ internal sealed class Member : IDisposable
         WaitForEnd();
     }
 
-    /// <summary>Asks it to end.</summary>
+    /// <summary>Sends SIGTERM and waits for the process to exit.</summary>
     public void Terminate()
     {
         MayEnd = true;
@@ -153,10 +155,10 @@ internal sealed class Member : IDisposable
         }
     }
 
-    /// <summary>How far its wall clock is from the truth; its other clocks are right.</summary>
+    /// <summary>The offset of the process's wall clock; its monotonic clocks are unaffected.</summary>
     public TimeSpan WallClockOffset { get; private set; }
 
-    /// <summary>Its wall clock jumps.</summary>
+    /// <summary>Makes the process's wall clock jump to the given offset.</summary>
     public void SetWallClock(TimeSpan offset)
     {
         if (offset != WallClockOffset)
@@ -183,7 +185,7 @@ internal sealed class Member : IDisposable
         return _process.WorkingSet64;
     }
 
-    /// <summary>A line in its log, by whoever did something to it.</summary>
+    /// <summary>Appends a timestamped note from the test to the member's log.</summary>
     public void Note(string what)
     {
         lock (_lock)
@@ -228,7 +230,7 @@ internal sealed class Member : IDisposable
     }
 }
 
-/// <summary>Where the program under test lies.</summary>
+/// <summary>The path of the executable under test.</summary>
 internal static class Programs
 {
     public static string Kapell { get; } = Path.GetFullPath(Path.Combine(

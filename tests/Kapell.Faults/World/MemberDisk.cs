@@ -3,11 +3,9 @@ using Kapell.Lab.Processes;
 
 namespace Kapell.Faults.World;
 
-/// <summary>
-/// The disk of one member: ext4 on a loop device over a file of its own, so that it can be full, slow, wiped, and lose its power.
-/// </summary>
-/// <param name="journal">Without one the store flushes its log in another way, and the file
-/// system must be mended after a loss of power.</param>
+/// <summary>One member's disk: ext4 on a loop device, so that the test can fill it, throttle it, wipe it and cut its power.</summary>
+/// <param name="journal">Whether ext4 has a journal. Without one, the store flushes its log differently, and the file system needs fsck
+/// after a power loss.</param>
 internal sealed class MemberDisk(string image, string mountPoint, string controlGroup, bool journal)
 {
     private const int Mended = 1;
@@ -51,14 +49,14 @@ internal sealed class MemberDisk(string image, string mountPoint, string control
         }
     }
 
-    /// <summary>Whoever writes there must be gone already, or will be told of a failed disk.</summary>
+    /// <summary>Simulates a power loss. A process that still writes to the disk gets I/O errors.</summary>
     public void PowerOff()
     {
         Native.PowerOff(Path);
         _lostPower = true;
     }
 
-    /// <summary>After <see cref="PowerOff"/>, when nobody has a file open any more.</summary>
+    /// <summary>Unmounts the disk, retrying until no process has a file open on it.</summary>
     public void Unmount()
     {
         for (int attempt = 1; IsMounted; attempt++)
@@ -74,7 +72,7 @@ internal sealed class MemberDisk(string image, string mountPoint, string control
         }
     }
 
-    /// <summary>Leaves this much.</summary>
+    /// <summary>Fills the disk with a ballast file until only <paramref name="bytesLeft"/> bytes are free.</summary>
     public void Fill(long bytesLeft)
     {
         using FileStream ballast = File.Create(System.IO.Path.Combine(Path, BallastName));
@@ -90,7 +88,7 @@ internal sealed class MemberDisk(string image, string mountPoint, string control
         }
         catch (IOException)
         {
-            // Fuller than full is what was wanted.
+            // The disk is completely full, which serves the purpose too.
         }
     }
 
@@ -102,7 +100,7 @@ internal sealed class MemberDisk(string image, string mountPoint, string control
         }
     }
 
-    /// <summary>This many writes a second reach the disk.</summary>
+    /// <summary>Throttles the disk to the given number of writes per second.</summary>
     public void SlowDown(int writesPerSecond)
     {
         string device = Tool.Run($"findmnt -no MAJ:MIN {Path}");

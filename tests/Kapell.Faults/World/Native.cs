@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Faults.World;
 
-/// <summary>The few calls of the system that the runtime does not offer. Numbers are those of Linux on x86-64 and arm64.</summary>
+/// <summary>System calls that .NET does not expose. The constants are those of Linux on x86-64 and arm64.</summary>
 internal static partial class Native
 {
     public const int SignalKill = 9;
@@ -14,13 +14,13 @@ internal static partial class Native
     private const int OpenReadOnly = 0;
     private const int OpenCloseOnExec = 0x80000;
 
-    // ext4: EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: nothing that is not on the disk by now will be.
+    // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH stops all I/O without flushing data or the journal.
     private const ulong Ext4Shutdown = 0x8004587d;
     private const uint WithoutFlush = 2;
 
     public static void Signal(int process, int signal) => Demand(Kill(process, signal), "kill");
 
-    /// <summary>The file system stops dead, as when the power goes: what was not flushed is gone.</summary>
+    /// <summary>Shuts the file system down as in a power loss: unflushed data is lost.</summary>
     public static void PowerOff(string mountPoint)
     {
         int file = Demand(Open(mountPoint, OpenReadOnly | OpenCloseOnExec), "open " + mountPoint);

@@ -5,8 +5,8 @@ using Kapell.Lab.Links;
 namespace Kapell.Faults.World;
 
 /// <summary>
-/// The lab's switch with a machine for each member, in the namespace of this process, which is nobody else's; and what a lab does not do:
-/// cuts between any two members, and lost packets.
+/// The members' network: the lab's virtual switch with one machine per member, in this process's private network namespace. Adds partitions
+/// between any two members and packet loss, which the lab lacks.
 /// </summary>
 internal sealed class Network : IDisposable
 {
@@ -31,10 +31,10 @@ internal sealed class Network : IDisposable
 
     public static string AddressOf(int member) => NetworkSwitch.AddressOf(member + 1);
 
-    /// <summary>Of the member, and of its network namespace.</summary>
+    /// <summary>The name of the member and of its network namespace.</summary>
     public static string NameOf(int member) => string.Create(CultureInfo.InvariantCulture, $"n{member}");
 
-    /// <summary>Nothing that the one sends reaches the other.</summary>
+    /// <summary>Drops all packets from <paramref name="from"/> to <paramref name="to"/>.</summary>
     public void CutOneWay(int from, int to)
     {
         lock (_lock)
@@ -44,7 +44,7 @@ internal sealed class Network : IDisposable
         }
     }
 
-    /// <summary>No frame passes between the two groups.</summary>
+    /// <summary>Drops all packets between the two groups, in both directions.</summary>
     public void Cut(IReadOnlyCollection<int> some, IReadOnlyCollection<int> others)
     {
         lock (_lock)
@@ -68,7 +68,7 @@ internal sealed class Network : IDisposable
         }
     }
 
-    /// <summary>Of what other members send to and get from it.</summary>
+    /// <summary>Drops the given percentage of packets between this member and the others.</summary>
     public void Lose(int member, int percent)
     {
         lock (_lock)
@@ -87,7 +87,7 @@ internal sealed class Network : IDisposable
         }
     }
 
-    /// <summary>Ends what <see cref="Delay"/> and <see cref="Lose"/> began.</summary>
+    /// <summary>Removes the member's <see cref="Delay"/> and <see cref="Lose"/> faults.</summary>
     public void Hurry(int member)
     {
         lock (_lock)

@@ -5,14 +5,14 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Faults.World;
 
-/// <summary>All members, and what may be done to them together. Member numbers are places in <see cref="Members"/>.</summary>
+/// <summary>The cluster under test, with operations on all members. A member's number is its index in <see cref="Members"/>.</summary>
 internal sealed class TestCluster : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
     private readonly int _snapshotCount;
     private readonly HashSet<int> _joined = [];
 
-    /// <param name="controlGroup">A name of its own, for slow disks.</param>
+    /// <param name="controlGroup">A unique name for the blkio cgroup that throttles the disks.</param>
     public TestCluster(string directory, string controlGroup, int members, int snapshotCount)
     {
         _snapshotCount = snapshotCount;
@@ -32,7 +32,7 @@ internal sealed class TestCluster : IDisposable
 
     public IReadOnlyList<Member> Members { get; }
 
-    /// <summary>The wall clock of a member can jump.</summary>
+    /// <summary>True if the members run with libfaketime, so that their wall clocks can jump.</summary>
     public bool HasWallClocks => Members.All(static m => m.WallClocks is not null);
 
     public int Majority => (Members.Count / 2) + 1;
@@ -46,7 +46,7 @@ internal sealed class TestCluster : IDisposable
     public void Start(int member, TimeSpan? uptime = null) =>
         Members[member].Start(InitialCluster, _joined.Contains(member), _snapshotCount, uptime);
 
-    /// <summary>The place of the leader, as soon as one says that it leads.</summary>
+    /// <summary>Waits until a member reports that it is the leader, and returns its index.</summary>
     public async Task<int> LeaderAsync()
     {
         int leader = -1;
@@ -92,7 +92,7 @@ internal sealed class TestCluster : IDisposable
         }
     }
 
-    /// <summary>Each of the members answers a linearizable read.</summary>
+    /// <summary>Waits until each of the given members answers a linearizable read.</summary>
     public Task ServeAsync(params IEnumerable<int> members) => UntilAsync("members serve", async () =>
     {
         foreach (int member in members)
@@ -108,7 +108,7 @@ internal sealed class TestCluster : IDisposable
 
     public Task AllServeAsync() => ServeAsync(Enumerable.Range(0, Members.Count));
 
-    /// <summary>Tries until it is so.</summary>
+    /// <summary>Polls the condition; fails after a minute, or when a member exits unexpectedly.</summary>
     public async Task UntilAsync(string what, Func<Task<bool>> condition)
     {
         long begun = Stopwatch.GetTimestamp();
@@ -124,7 +124,7 @@ internal sealed class TestCluster : IDisposable
         }
     }
 
-    /// <summary>A member that ended by itself, with nothing taken from it.</summary>
+    /// <summary>Fails the test if a member has exited although no fault allowed it to.</summary>
     public void FailIfOneEnded()
     {
         if (Members.FirstOrDefault(static m => m.ExitCode is not null && !m.MayEnd) is { } ended)
@@ -133,7 +133,7 @@ internal sealed class TestCluster : IDisposable
         }
     }
 
-    /// <summary>All faults end, all members run; the time until all serve.</summary>
+    /// <summary>Removes all faults, starts all members, and returns the time until all of them serve.</summary>
     public async Task<TimeSpan> HealAsync()
     {
         Network.Heal();
@@ -156,7 +156,7 @@ internal sealed class TestCluster : IDisposable
         return Stopwatch.GetElapsedTime(begun);
     }
 
-    /// <summary>The member is taken out, loses all it has, and comes back as a new one under its old addresses.</summary>
+    /// <summary>Removes a member from the cluster, wipes its disk, and adds it as a new member with the same addresses.</summary>
     public async Task WipeAndRejoinAsync(int victim)
     {
         Member gone = Members[victim];
@@ -203,7 +203,9 @@ internal sealed class TestCluster : IDisposable
         Directory.Delete(ControlGroup);
     }
 
-    /// <summary>A member that is behind would still list the one that was removed, and nobody would add it.</summary>
+    /// <summary>
+    /// A linearizable member list: a lagging member would still list the removed one, which would then never be added again.
+    /// </summary>
     private static MemberListRequest Now => new() { Linearizable = true };
 
     private Task ByAnyOtherAsync(int victim, string what, Func<Member, Task> work) => UntilAsync(what, async () =>
@@ -217,7 +219,7 @@ internal sealed class TestCluster : IDisposable
             }
             catch (RpcException)
             {
-                // The next one may do it, or a later try.
+                // Try the next member, or retry later.
             }
         }
 
