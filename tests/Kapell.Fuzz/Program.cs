@@ -6,12 +6,12 @@ using Kapell.Fuzz.Targets;
 namespace Kapell.Fuzz;
 
 /// <summary>
-/// Wrong input for every place where bytes from outside come in.
+/// Fuzzes every entry point that parses untrusted bytes.
 /// <code>
-/// Kapell.Fuzz [--seconds S] [--seed N] [--only NAME]   each target for S seconds (default 2), then the live part as long
-/// Kapell.Fuzz --again NAME FILE                        one kept input once more
+/// Kapell.Fuzz [--seconds S] [--seed N] [--only NAME]   fuzz each target, then a live member, for S seconds each (default 2)
+/// Kapell.Fuzz --again NAME FILE                        replay a saved input
 /// </code>
-/// Prints one line a target with the number of inputs; exit code 0 when nothing was found.
+/// Prints one line per target with the number of inputs; exits with 0 if there are no findings.
 /// </summary>
 internal static class Program
 {

@@ -1,23 +1,23 @@
 namespace Kapell.Fuzz.Inputs;
 
-/// <summary>A place where bytes from outside come in.</summary>
+/// <summary>An entry point of the product that parses untrusted bytes.</summary>
 internal abstract class FuzzTarget(string name)
 {
     public string Name => name;
 
-    /// <summary>Inputs that are right.</summary>
+    /// <summary>Valid inputs, which the fuzzer mutates.</summary>
     public abstract IReadOnlyList<byte[]> Corpus { get; }
 
-    /// <summary>What an input of so many bytes may cost, in bytes allocated.</summary>
+    /// <summary>The most bytes that an input of the given size may cause to be allocated.</summary>
     public virtual long AllocatedMax(int inputBytes) => (64L << 20) + (inputBytes * 200L);
 
-    /// <summary>How long it may take: generous, for a hang is what is looked for.</summary>
+    /// <summary>The time limit for one input; generous, because it only has to detect hangs.</summary>
     public virtual TimeSpan TimeMax => TimeSpan.FromSeconds(20);
 
-    /// <summary>Takes the input as the product would; any exception that is not an orderly refusal is a finding.</summary>
-    /// <returns>True when the input was accepted, false when it was refused.</returns>
+    /// <summary>Processes the input as the product would. Any exception other than a regular refusal is a finding.</summary>
+    /// <returns>True if the input was accepted, false if it was refused.</returns>
     public abstract bool Run(byte[] input);
 
-    /// <summary>For targets whose input is more than bytes.</summary>
+    /// <summary>Mutates an input. Targets with structured input override this.</summary>
     public virtual byte[] Mutate(Mutator mutator, byte[] input) => mutator.Mutate(input, Corpus);
 }

@@ -3,11 +3,11 @@ using Kapell.Raft;
 
 namespace Kapell.Fuzz.Inputs;
 
-/// <summary>Turns of a replica whose log is safe as soon as it is written.</summary>
+/// <summary>Drives a replica synchronously, treating every log write as durable at once.</summary>
 internal static class MachineTurns
 {
-    /// <summary>Does everything that has come up.</summary>
-    /// <param name="applying">Sees the entries before they are applied.</param>
+    /// <summary>Processes all pending <c>Ready</c> batches.</summary>
+    /// <param name="applying">Called with the committed entries before they are applied.</param>
     public static void Work(this ReplicaMachine replica, IReplicaWaiters waiters, Action<IReadOnlyList<Entry>>? applying = null)
     {
         while (replica.Raft.HasReady)

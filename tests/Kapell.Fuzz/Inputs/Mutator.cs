@@ -3,7 +3,7 @@ using Kapell.Base;
 
 namespace Kapell.Fuzz.Inputs;
 
-/// <summary>Makes an input that is nearly right out of one that is: bytes, numbers, pieces, and fields of protobuf messages.</summary>
+/// <summary>Turns a valid input into an almost valid one by changing bytes, numbers, slices or protobuf fields.</summary>
 internal sealed class Mutator(Prng prng)
 {
     private const int BytesMax = 256 * 1024;
@@ -16,7 +16,7 @@ internal sealed class Mutator(Prng prng)
 
     public Prng Prng => prng;
 
-    /// <summary>A few small changes, each of a random kind.</summary>
+    /// <summary>Applies a few random small mutations.</summary>
     public byte[] Mutate(byte[] input, IReadOnlyList<byte[]> others)
     {
         byte[] bytes = input;
@@ -65,7 +65,9 @@ internal sealed class Mutator(Prng prng)
         return [.. bytes];
     }
 
-    /// <summary>Takes the bytes for a message and changes one of its fields, at some depth; lengths around it stay right.</summary>
+    /// <summary>
+    /// Parses the bytes as a protobuf message and mutates one field at a random depth, keeping the enclosing lengths valid.
+    /// </summary>
     private byte[] Fields(byte[] message, int depth)
     {
         List<(int Start, int Value, int End, bool IsBytes)> fields = Split(message);
@@ -89,7 +91,7 @@ internal sealed class Mutator(Prng prng)
         return [.. message[..start], .. field, .. message[end..]];
     }
 
-    // The tag without the length that follows it.
+    // Returns a field's tag without its length prefix.
     private static byte[] TagOf(byte[] head, bool isBytes)
     {
         int at = 0;
@@ -102,7 +104,7 @@ internal sealed class Mutator(Prng prng)
 
     private static byte[] Lengthened(byte[] bytes) => [.. Varint((ulong)bytes.Length), .. bytes];
 
-    /// <summary>The fields of a message, as far as it is one.</summary>
+    /// <summary>Splits a protobuf message into its fields, up to the first malformed one.</summary>
     private static List<(int Start, int Value, int End, bool IsBytes)> Split(byte[] message)
     {
         List<(int, int, int, bool)> fields = [];
@@ -236,7 +238,7 @@ internal sealed class Mutator(Prng prng)
         return [.. bytes[..from], .. other[start..end], .. bytes[to..]];
     }
 
-    /// <summary>The whole inside itself, many levels deep: as field 3 or 4 of a message, or as lists of JSON.</summary>
+    /// <summary>Occasionally nests the input many levels deep, as protobuf field 3 or 4 or in JSON arrays.</summary>
     private byte[] Nest(byte[] bytes)
     {
         if (!prng.Chance(0.1))

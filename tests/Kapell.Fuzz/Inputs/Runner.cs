@@ -4,17 +4,17 @@ using Kapell.Base;
 
 namespace Kapell.Fuzz.Inputs;
 
-/// <summary>Feeds one target for a while: inputs from a seed, each timed and weighed. What breaks it is kept as a file.</summary>
+/// <summary>Runs a target on seeded inputs and measures each one's time and allocations. Failing inputs are saved as files.</summary>
 internal sealed class Runner(string findings)
 {
-    private const int FindingsMax = 5; // Of one target.
+    private const int FindingsMax = 5; // Per target.
     private readonly Lock _lock = new();
     private (FuzzTarget Target, byte[] Input, long Begun)? _now;
     private readonly List<string> _found = [];
 
     public IReadOnlyList<string> Found => _found;
 
-    /// <summary>Looks at the clock beside everything else: an input that never ends ends the program, with its bytes kept.</summary>
+    /// <summary>Starts a watchdog thread that saves an input that hangs and exits the program.</summary>
     public void WatchOver()
     {
         Thread watch = new(() =>
@@ -64,7 +64,7 @@ internal sealed class Runner(string findings)
             + $"accepted, resident {Environment.WorkingSet >> 20} MB");
     }
 
-    /// <summary>One input of a kept file again.</summary>
+    /// <summary>Runs one input and records any finding; also used to replay a saved input.</summary>
     public bool One(FuzzTarget target, byte[] input)
     {
         lock (_lock)
@@ -99,7 +99,7 @@ internal sealed class Runner(string findings)
 
     public void Note(string finding)
     {
-        // One of a kind is enough.
+        // Report only the first finding with the same message and top stack frames.
         string kind = string.Join('\n', finding.Split("input:")[0].Split('\n').Take(6));
         lock (_found)
         {

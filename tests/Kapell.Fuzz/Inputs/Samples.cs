@@ -5,7 +5,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Fuzz.Inputs;
 
-/// <summary>Right messages of every kind of the API.</summary>
+/// <summary>Generates valid messages for every method of the etcd API.</summary>
 internal static class Samples
 {
     public static FileDescriptor[] ApiFiles { get; } =
@@ -19,7 +19,7 @@ internal static class Samples
 
     public static string PathOf(MethodDescriptor method) => $"/{method.Service.FullName}/{method.Name}";
 
-    /// <summary>All fields hold something likely; of a oneof, one does.</summary>
+    /// <summary>Creates a message with plausible random field values; sets at most one field of each oneof.</summary>
     public static IMessage Fill(MessageDescriptor type, Prng prng, int depth = 0)
     {
         IMessage message = type.Parser.ParseFrom(ByteString.Empty);

@@ -17,8 +17,8 @@ using Kapell.Storage;
 namespace Kapell.Fuzz.Live;
 
 /// <summary>
-/// The same against a real process: every port, several connections at once. Afterwards it must run, be well, hold no more memory than
-/// before but for a bound, and have had no exception that it did not expect.
+/// Fuzzes a real member process on all its ports, over several concurrent connections. Afterwards the process must be running and healthy,
+/// its memory growth must be within a limit, and its log must show no unexpected exception.
 /// </summary>
 internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
 {
@@ -29,7 +29,7 @@ internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
     private static readonly string[] Unexpected = ["failed unexpectedly", "Unhandled exception", "cannot go on",
         "An unhandled exception was thrown by the application"];
 
-    // After these it could not serve: another member that never comes, itself removed, an alarm.
+    // These methods could legitimately stop the member from serving: by adding a member that never starts, removing itself, or an alarm.
     private static readonly HashSet<string> Spared = ["MemberAdd", "MemberRemove", "MemberUpdate", "Alarm"];
 
     private int _read;
@@ -151,7 +151,7 @@ internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
         }
         catch (Exception e) when (e is HttpRequestException or OperationCanceledException or IOException)
         {
-            // Streams that wait, and connections that the last input broke.
+            // Expected for streams that wait for more input and for connections that an earlier input broke.
             return false;
         }
     }
@@ -160,7 +160,7 @@ internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
         response.TrailingHeaders.TryGetValues(name, out IEnumerable<string>? last) || response.Headers.TryGetValues(name, out last)
             ? string.Join(',', last) : "";
 
-    /// <summary>Sends it all, then reads for a moment.</summary>
+    /// <summary>Sends the whole input on a new connection, then reads the response briefly.</summary>
     private async Task<bool> ExchangeAsync(int to, byte[] input, bool checkStatus)
     {
         using Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, LingerState = new LingerOption(true, 0) };
@@ -219,7 +219,7 @@ internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
     }
 
     /// <summary>
-    /// Streams of a member that says it is number 2, its checkpoints, what followers ask the leader, and any of it broken.
+    /// Fuzzes the peer port as member 2, with valid and mutated Raft streams, checkpoints and requests forwarded to the leader.
     /// </summary>
     private async Task<bool> PeerAsync(LiveProcess live, Mutator mutator, string headers, PeerTarget messages)
     {

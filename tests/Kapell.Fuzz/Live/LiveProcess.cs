@@ -5,9 +5,7 @@ using System.Text;
 
 namespace Kapell.Fuzz.Live;
 
-/// <summary>
-/// A member as a process of its own on the loopback: clear text, TLS with a certificate of its own making, the peer port.
-/// </summary>
+/// <summary>A member process on loopback with three ports: plain text, TLS with a self-signed certificate, and the peer port.</summary>
 internal sealed class LiveProcess : IDisposable
 {
     private readonly Process _process;
@@ -67,7 +65,7 @@ internal sealed class LiveProcess : IDisposable
         return _process.HasExited ? 0 : _process.Threads.Count;
     }
 
-    /// <summary>Healthy, alarms aside, within a minute and a half.</summary>
+    /// <summary>True if the member becomes healthy within 90 seconds, ignoring alarms.</summary>
     public async Task<bool> IsWellAsync()
     {
         long begun = Stopwatch.GetTimestamp();
@@ -84,7 +82,7 @@ internal sealed class LiveProcess : IDisposable
             }
             catch (Exception e) when (e is HttpRequestException or TaskCanceledException)
             {
-                // Not yet.
+                // The member is not listening yet.
             }
 
             await Task.Delay(100);
@@ -110,7 +108,7 @@ internal sealed class LiveProcess : IDisposable
     {
         lock (_said)
         {
-            // Of a flood of words the first are enough.
+            // Keep only the first 4 MiB of output.
             if (line is not null && _said.Length < 4 << 20)
             {
                 _said.Append(line).Append('\n');

@@ -16,7 +16,7 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Fuzz.Targets;
 
-/// <summary>A member's directory on a disk in memory, made by the product itself.</summary>
+/// <summary>A sample data directory on an in-memory disk, written by the product itself.</summary>
 internal static class SampleMember
 {
     public const string Checkpoints = "data/member/snap";
@@ -28,7 +28,7 @@ internal static class SampleMember
     public static LoadedReplica Load(MemoryDisk disk, bool found) =>
         ReplicaLoader.Load(disk, Settings with { Founding = found ? Founding : null }, new Prng(1));
 
-    /// <summary>Some pairs, a lease, a user; and the log that made them.</summary>
+    /// <summary>Creates a member with some keys, a lease and a user, and the log that produced them.</summary>
     public static (MemoryDisk Disk, ReplicaMachine Replica) Make()
     {
         MemoryDisk disk = new(new Prng(3));
@@ -90,14 +90,14 @@ internal static class SampleMember
 
         public void Complete(ulong requestId, ApplyOutcome outcome)
         {
-            // Nobody waits.
+            // No request waits for an outcome here.
         }
     }
 }
 
 /// <summary>
-/// A checkpoint as another member sends it. In half of the inputs the content is what is wrong and the checksums around it are right; in
-/// the others the file is.
+/// Fuzzes the receiver of checkpoints from other members. Half of the inputs have corrupt content with valid checksums; the others are
+/// corrupt files.
 /// </summary>
 internal sealed class CheckpointTarget : FuzzTarget
 {
@@ -112,7 +112,7 @@ internal sealed class CheckpointTarget : FuzzTarget
 
     public override IReadOnlyList<byte[]> Corpus { get; }
 
-    // A record says its length before it comes.
+    // The limit is fixed, because a record's buffer is allocated from its length prefix.
     public override long AllocatedMax(int inputBytes) => 128L << 20;
 
     public override bool Run(byte[] input)
@@ -149,7 +149,7 @@ internal sealed class CheckpointTarget : FuzzTarget
     }
 }
 
-/// <summary>A member starts from a damaged log: the file is wrong, or the records in it are and their checksums right.</summary>
+/// <summary>Fuzzes startup from a damaged log: either a corrupt segment file, or corrupt records with valid checksums.</summary>
 internal sealed class LogTarget : FuzzTarget
 {
     private readonly byte[] _segment;
@@ -228,7 +228,7 @@ internal sealed class LogTarget : FuzzTarget
     }
 }
 
-/// <summary>Snapshot files of etcd: status, content, users.</summary>
+/// <summary>Fuzzes the readers of etcd snapshot files: status, content and users.</summary>
 internal sealed class DatabaseTarget : FuzzTarget
 {
     public DatabaseTarget() : base("database-file")

@@ -8,7 +8,9 @@ using Kapell.Fuzz.Inputs;
 
 namespace Kapell.Fuzz.Targets;
 
-/// <summary>Bodies of the JSON gateway: the first byte chooses the method. What is accepted is written as JSON again.</summary>
+/// <summary>
+/// Fuzzes request bodies of the JSON gateway. The first byte selects the method; an accepted message is serialized to JSON again.
+/// </summary>
 internal sealed class GatewayTarget : FuzzTarget
 {
     private static readonly MethodDescriptor[] Methods = [.. Samples.Methods];

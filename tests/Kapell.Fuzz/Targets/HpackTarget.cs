@@ -4,7 +4,7 @@ using Kapell.Fuzz.Inputs;
 
 namespace Kapell.Fuzz.Targets;
 
-/// <summary>Header blocks, several of one connection after another: an input is cut into blocks by its first bytes.</summary>
+/// <summary>Fuzzes the HPACK decoder with consecutive header blocks of one connection, each preceded by a length byte.</summary>
 internal sealed class HpackTarget : FuzzTarget
 {
     public HpackTarget() : base("hpack") => Corpus = [.. Enumerable.Range(1, 6).Select(Block)];

@@ -16,8 +16,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Kapell.Fuzz.Targets;
 
 /// <summary>
-/// What a client sends on the client port after the preface: frames, header blocks in them, gRPC messages in those. Services answer at
-/// once with what they were sent. The connection must end when the client does, and every request of a whole connection be answered.
+/// Fuzzes the client port after the HTTP/2 preface: frames, header blocks and gRPC messages, against echo services. The connection must end
+/// when the client closes it, and every request on an intact connection must be answered.
 /// </summary>
 internal sealed class Http2Target : FuzzTarget
 {
@@ -40,7 +40,7 @@ internal sealed class Http2Target : FuzzTarget
 
     public override IReadOnlyList<byte[]> Corpus { get; }
 
-    // Work is done on other threads too: the process as a whole is looked at by the runner.
+    // The connection also works on other threads, so only the runner's process-wide checks cover all of it.
     public override bool Run(byte[] input)
     {
         Pipe toServer = new(new PipeOptions(pauseWriterThreshold: 0, useSynchronizationContext: false));
@@ -61,7 +61,7 @@ internal sealed class Http2Target : FuzzTarget
         return !EndsBadly(said.Buffer);
     }
 
-    /// <summary>In four of five inputs a payload is changed, and its frame with it; otherwise any bytes.</summary>
+    /// <summary>In four of five inputs, mutates whole frames and keeps their lengths valid; otherwise mutates raw bytes.</summary>
     public override byte[] Mutate(Mutator mutator, byte[] input)
     {
         if (mutator.Prng.Chance(0.2))
@@ -187,7 +187,7 @@ internal sealed class Http2Target : FuzzTarget
         return bytes;
     }
 
-    /// <summary>A clock whose waits are a twentieth as long.</summary>
+    /// <summary>A clock whose timers fire twenty times sooner.</summary>
     private sealed class Hasty : TimeProvider
     {
         public static readonly Hasty Instance = new();

@@ -11,8 +11,8 @@ using Kapell.Storage;
 namespace Kapell.Fuzz.Targets;
 
 /// <summary>
-/// The stream between members: frames, messages in them, and what the machine does with those of a fellow member of three. An input is
-/// a list of bodies, each behind its length; their frames are made here, so that the checksums are right, except in one input of eight.
+/// Fuzzes the peer stream: frames, Raft messages, and their effect on one member of three. An input is a list of length-prefixed bodies.
+/// The target frames them with valid checksums, except in one input of eight.
 /// </summary>
 internal sealed class PeerTarget : FuzzTarget
 {
@@ -60,7 +60,7 @@ internal sealed class PeerTarget : FuzzTarget
         }
         catch (InvariantBrokenException e) when (e.Message.Contains("it has lost acknowledged entries", StringComparison.Ordinal))
         {
-            // A fellow member says that more was committed than is here: stopping is right (etcd does too).
+            // A peer reports a commit index beyond this member's log: stopping is correct, and etcd does so too.
             return false;
         }
     }
@@ -70,7 +70,7 @@ internal sealed class PeerTarget : FuzzTarget
     private static byte[] Join(IEnumerable<byte[]> bodies) =>
         [.. bodies.SelectMany(static body => (byte[])[(byte)body.Length, (byte)(body.Length >> 8), .. body]), 1];
 
-    // What has nothing to do with Raft goes between its messages.
+    // Lease renewal frames share the stream with Raft messages.
     private static IEnumerable<byte[]> Renewals()
     {
         ArrayBufferWriter<byte> asked = new();
@@ -103,7 +103,7 @@ internal sealed class PeerTarget : FuzzTarget
         ];
     }
 
-    /// <summary>A member of three that has started, and leads in one of three lives.</summary>
+    /// <summary>A started member of a three-member cluster; every third instance is the leader.</summary>
     private sealed class Fellow : IReplicaWaiters, IDisposable
     {
         private readonly ReplicaMachine _replica;
@@ -131,14 +131,14 @@ internal sealed class PeerTarget : FuzzTarget
 
         public void Complete(ulong requestId, ApplyOutcome outcome)
         {
-            // Nobody waits here.
+            // No request waits for an outcome here.
         }
 
         public void Take(Message message)
         {
             if (message is InstallSnapshot)
             {
-                // Comes with a checkpoint in the product, never on the stream.
+                // In the product, InstallSnapshot arrives only with a checkpoint, never on this stream.
                 return;
             }
 

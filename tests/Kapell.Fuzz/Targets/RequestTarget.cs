@@ -9,8 +9,8 @@ using Kapell.Raft;
 namespace Kapell.Fuzz.Targets;
 
 /// <summary>
-/// Requests that change something, as bodies of protobuf: what can be parsed and passes the checks at the door goes through the log of a
-/// member of its own and is applied. The first byte chooses the kind of command.
+/// Fuzzes protobuf write requests. A request that parses and passes validation is proposed to a single-member cluster and applied. The
+/// first byte selects the command kind.
 /// </summary>
 internal sealed class RequestTarget : FuzzTarget, IReplicaWaiters
 {
@@ -60,7 +60,7 @@ internal sealed class RequestTarget : FuzzTarget, IReplicaWaiters
 
         if (request is LeaseGrantRequest { ID: 0 } grant)
         {
-            // The service chooses one.
+            // In the product, the service assigns an ID before it proposes the grant.
             grant.ID = 1 + (int)(_requests % 50);
         }
 
@@ -81,7 +81,7 @@ internal sealed class RequestTarget : FuzzTarget, IReplicaWaiters
 
     public void Complete(ulong requestId, ApplyOutcome outcome)
     {
-        // Refused or done: both are answers.
+        // Any outcome, success or refusal, is acceptable.
     }
 
     private static EtcdError? Refused(IMessage request) => request switch

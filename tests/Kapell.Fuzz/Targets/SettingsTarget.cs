@@ -5,7 +5,7 @@ using Kapell.Fuzz.Inputs;
 
 namespace Kapell.Fuzz.Targets;
 
-/// <summary>Configuration files and flags, up to the settings they make.</summary>
+/// <summary>Fuzzes the parsing of configuration files and flags into options.</summary>
 internal sealed class SettingsTarget : FuzzTarget
 {
     private readonly string _file = Path.Combine(Path.GetTempPath(), $"kapell-fuzz-{Environment.ProcessId}.yaml");
@@ -55,7 +55,7 @@ internal sealed class SettingsTarget : FuzzTarget
             args = ["--config-file", _file];
         }
 
-        // A flag must not lead to files of this machine.
+        // A mutated --config-file flag must not read arbitrary files of this machine.
         if (args.Length != 2 && args.Any(static a => a.Contains("config-file", StringComparison.Ordinal)))
         {
             return false;

@@ -5,7 +5,7 @@ using Kapell.Fuzz.Inputs;
 
 namespace Kapell.Fuzz.Targets;
 
-/// <summary>Signed tokens, as a client hands them in with every call.</summary>
+/// <summary>Fuzzes the verification of the JWTs that clients send with each call.</summary>
 internal sealed class TokenTarget : FuzzTarget
 {
     private static readonly DateTimeOffset Now = new(2030, 1, 1, 0, 0, 0, TimeSpan.Zero);
