@@ -7,8 +7,8 @@ using Kapell.Chaos.World;
 namespace Kapell.Chaos;
 
 /// <summary>
-/// A control plane of many processes. For some minutes workloads are created, scaled, updated and deleted while its parts are killed. At
-/// the end nothing may differ from what was asked for, and nothing may be left over. A seed repeats the changes and the kills.
+/// Chaos test of a multi-process control plane: creates, scales, updates and deletes workloads while components are killed. At the end the
+/// cluster must match the desired state, with nothing left over. A seed reproduces the changes and the kills.
 /// </summary>
 internal static class Program
 {
@@ -78,7 +78,7 @@ internal static class Program
         return isSame && isEmpty;
     }
 
-    /// <summary>Twice in a row without a difference: a state that only passes by does not count.</summary>
+    /// <summary>Waits until two consecutive checks find no difference, so that a transient match does not pass.</summary>
     private static async Task<bool> SettleAsync(string what, Func<Task<IReadOnlyList<string>>> differences)
     {
         long began = Stopwatch.GetTimestamp();

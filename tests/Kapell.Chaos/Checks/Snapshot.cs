@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Checks;
 
-/// <summary>All objects of one kind in one list, read anew for each look.</summary>
+/// <summary>The cluster's objects for one check, read with one list request per resource.</summary>
 internal sealed class Snapshot(Landscape world)
 {
     private readonly Dictionary<GroupVersionResource, ILookup<string, KubeObject>> _read = [];

@@ -5,9 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Checks;
 
-/// <summary>
-/// Compares what was asked for with what there is: nothing missing, nothing twice, nothing without an owner, nothing counted wrongly.
-/// </summary>
+/// <summary>Compares the desired state with the cluster and reports missing, duplicate and orphaned objects and wrong counts.</summary>
 internal sealed class StateCheck(Landscape world, IReadOnlyList<WantedSpace> spaces)
 {
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Checks;
 
-/// <summary>Compares each workload with its pods and with what its own status says.</summary>
+/// <summary>Compares each workload's spec with its pods and its status.</summary>
 internal static class WorkloadCheck
 {
     public static IEnumerable<string> Differences(Snapshot now, WantedSpace space, int nodes)

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Story;
 
-/// <summary>Workloads as users write them.</summary>
+/// <summary>Builds the manifests that the test applies.</summary>
 internal static class Documents
 {
     public const string Quota = "all";
@@ -46,12 +46,12 @@ internal static class Documents
         return Parse($$"""{"apiVersion":"{{version}}","kind":"{{kind}}","metadata":{"name":"{{wanted.Name}}"},"spec":{ {{selector}}{{amount}}"template":{{template}}} }""");
     }
 
-    /// <summary>A service leads to the pods of each workload that stays.</summary>
+    /// <summary>Builds the Service that selects the pods of a long-running workload.</summary>
     public static JsonObject ServiceOf(string name) =>
         Parse($$"""{"apiVersion":"v1","kind":"Service","metadata":{"name":"{{name}}"},"spec":{"selector":{"app":"{{name}}"},"ports":[{"port":80}]} }""");
 
     public static JsonObject QuotaOfAll() =>
         Parse($$$"""{"apiVersion":"v1","kind":"ResourceQuota","metadata":{"name":"{{{Quota}}}"},"spec":{"hard":{"pods":"1000","services":"100","requests.cpu":"200"}} }""");
 
-    private static JsonObject Parse(string json) => JsonNode.Parse(json)!.AsObject(); // written above
+    private static JsonObject Parse(string json) => JsonNode.Parse(json)!.AsObject(); // the literals above are objects
 }

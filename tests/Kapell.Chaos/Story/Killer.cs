@@ -3,10 +3,10 @@ using Kapell.Chaos.World;
 
 namespace Kapell.Chaos.Story;
 
-/// <summary>Kills parts when the story says so.</summary>
+/// <summary>Kills components at the times that the plan lists.</summary>
 internal static class Killer
 {
-    /// <returns>How many kills there were before the changes ended.</returns>
+    /// <returns>The number of kills started before the workload changes ended.</returns>
     public static async Task<int> RunAsync(IReadOnlyList<Kill> kills, Landscape world, CancellationToken stopping)
     {
         long began = Stopwatch.GetTimestamp();
@@ -27,7 +27,7 @@ internal static class Killer
             running.Add(world.KillAsync(kill.Part, kill.DownFor));
         }
 
-        await Task.WhenAll(running); // each starts its part again
+        await Task.WhenAll(running); // each task restarts the component that it killed
         return running.Count;
     }
 }

@@ -4,7 +4,9 @@ using Kapell.Base;
 
 namespace Kapell.Chaos.Story;
 
-/// <summary>All changes and kills of one run. They follow from the seed alone, never from what the cluster does.</summary>
+/// <summary>
+/// The plan of one run: all workload changes and kills. The plan depends only on the seed, never on the cluster's behavior.
+/// </summary>
 internal sealed record StoryBook(IReadOnlyList<Space> Spaces, IReadOnlyList<Kill> Kills)
 {
     private static readonly string[] Propagations = ["Background", "Foreground", "Orphan"];
@@ -12,11 +14,11 @@ internal sealed record StoryBook(IReadOnlyList<Space> Spaces, IReadOnlyList<Kill
 
     public int Changes => Spaces.Sum(static s => s.Steps.Count);
 
-    /// <summary>One line for each step and kill.</summary>
+    /// <summary>The plan as text, with one line per step and kill.</summary>
     public string Text => string.Concat(Spaces.SelectMany(static s => s.Steps.Select(t => $"{s.Name}: {t}\n")))
         + string.Concat(Kills.Select(static k => k + "\n"));
 
-    /// <summary>The same for the same story.</summary>
+    /// <summary>A short hash of <see cref="Text"/> that identifies the plan.</summary>
     public string Digest => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Text)))[..8];
 
     public static StoryBook Write(ulong seed, TimeSpan length, int spaces, IReadOnlyList<string> parts)
@@ -58,13 +60,13 @@ internal sealed record StoryBook(IReadOnlyList<Space> Spaces, IReadOnlyList<Kill
             else if (dice < 45 && there.Count > 0)
             {
                 Wanted gone = there.Values.OrderBy(static w => w.Name, StringComparer.Ordinal).ElementAt(random.NextInt(0, there.Count));
-                // A job that is made again does not take pods of the one before.
+                // Never orphan a Job's pods: a recreated Job does not adopt them.
                 string propagation = Propagations[random.NextInt(0, gone.Work is Work.Job or Work.FailingJob ? 2 : Propagations.Length)];
                 there.Remove(gone.Name);
                 yield return new Remove(pause, gone.Work, gone.Name, propagation);
                 if (propagation == "Orphan")
                 {
-                    // Its pods run on without it. The same workload made again takes them back.
+                    // The orphaned pods keep running; recreating the same workload must adopt them.
                     yield return Put(gone);
                 }
             }

@@ -6,10 +6,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Story;
 
-/// <summary>Does what the story says in one namespace, step by step, and remembers what is wanted now.</summary>
+/// <summary>Executes the planned steps of one namespace and tracks the resulting desired state.</summary>
 internal sealed class Teller(Space space, Landscape world)
 {
-    // Whoever deletes in the foreground waits for the garbage collector, whose process may be killed again and again.
+    // A foreground deletion waits for the garbage collector, whose process may be killed repeatedly.
     private static readonly TimeSpan GoneMax = TimeSpan.FromMinutes(8);
     private readonly Dictionary<string, Wanted> _wanted = new(StringComparer.Ordinal);
 
@@ -35,7 +35,7 @@ internal sealed class Teller(Space space, Landscape world)
         }
     }
 
-    /// <summary>The namespace goes, and all that is in it.</summary>
+    /// <summary>Deletes the namespace with all its objects.</summary>
     public Task RemoveAllAsync() => DeleteAsync(Resources.Namespaces, new ObjectKey("", space.Name), "Background");
 
     private async Task DoAsync(Step step)
@@ -67,13 +67,13 @@ internal sealed class Teller(Space space, Landscape world)
         }
     }
 
-    // Server-side apply says what is wanted, not what to do: after a connection that broke, it is simply said again.
+    // Server-side apply is idempotent, so it is safe to retry after a broken connection.
     private Task ApplyAsync(GroupVersionResource resource, string ns, JsonObject document) => Patience.UntilAnsweredAsync(() =>
         world.Client.PatchAsync(
             resource, new ObjectKey(ns, document["metadata"].Text("name")), PatchKind.Apply, document,
             new RequestOptions { FieldManager = "chaos", Force = true }, CancellationToken.None));
 
-    /// <summary>Waits until the object has gone, so that one made later under its name is another one.</summary>
+    /// <summary>Deletes an object and waits until it has disappeared, so that a later apply with its name creates a new object.</summary>
     private async Task DeleteAsync(GroupVersionResource resource, ObjectKey key, string propagation)
     {
         await RequestDeleteAsync(resource, key, propagation);

@@ -1,6 +1,6 @@
 namespace Kapell.Chaos.Story;
 
-/// <summary>The kinds that the story changes.</summary>
+/// <summary>The workload kinds that the plan uses.</summary>
 internal enum Work
 {
     Deployment,
@@ -10,10 +10,10 @@ internal enum Work
     FailingJob,
 }
 
-/// <summary>One workload as it was last asked for.</summary>
-/// <param name="Replicas">For a job: how many pods must succeed.</param>
+/// <summary>The desired state of one workload.</summary>
+/// <param name="Replicas">The replica count; for a Job, the number of completions.</param>
 /// <param name="Version">The version of the pod template.</param>
 internal sealed record Wanted(Work Work, string Name, int Replicas, int Version);
 
-/// <summary>What a namespace must hold.</summary>
+/// <summary>The desired workloads of one namespace.</summary>
 internal sealed record WantedSpace(string Name, IReadOnlyList<Wanted> Workloads);

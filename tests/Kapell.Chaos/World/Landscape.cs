@@ -8,8 +8,8 @@ using Kapell.Machinery;
 namespace Kapell.Chaos.World;
 
 /// <summary>
-/// Three members of the store, two API servers, two controller managers, two schedulers, and
-/// simulated nodes: each a process on the loopback.
+/// The control plane under test: three etcd members, two API servers, two controller managers, two schedulers and simulated nodes, each as
+/// a process on loopback.
 /// </summary>
 internal sealed class Landscape : IAsyncDisposable
 {
@@ -66,7 +66,7 @@ internal sealed class Landscape : IAsyncDisposable
 
                 """);
             _clients.Add(new KubeClient(Kubeconfig.LoadRestConfig(kubeconfig) with { Qps = 0 }, TimeProvider.System));
-            // Another one takes over sooner than usual, or a run would mostly wait.
+            // Short leader-election leases speed up failover; with the defaults a run would mostly wait.
             string[] election = ["--leader-elect=true", "--leader-elect-lease-duration=8s", "--leader-elect-renew-deadline=6s",
                 "--leader-elect-retry-period=1s"];
             Add($"controllers-{i}", ["kube-controller-manager", .. election, $"--kubeconfig={kubeconfig}", "--secure-port=0",
@@ -82,7 +82,7 @@ internal sealed class Landscape : IAsyncDisposable
     public static IReadOnlyList<string> PartNames { get; } =
         ["store-0", "store-1", "store-2", "server-0", "server-1", "controllers-0", "controllers-1", "scheduler-0", "scheduler-1", "nodes"];
 
-    /// <summary>The program that was built with this one.</summary>
+    /// <summary>The path of the kapell executable that was built with this test.</summary>
     public static string Built =>
         Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", "..", "src", "Kapell", "bin", "Release", "net10.0",
             "kapell"));
@@ -91,7 +91,7 @@ internal sealed class Landscape : IAsyncDisposable
 
     public StoreMembers Store { get; }
 
-    /// <summary>Another server each time, so that each sees what was written through the other.</summary>
+    /// <summary>A client for the next API server, round robin, so that each server must see writes made through the other.</summary>
     public KubeClient Client => _clients[(Interlocked.Increment(ref _next) & int.MaxValue) % _clients.Count];
 
     public async Task StartAsync()
@@ -109,14 +109,14 @@ internal sealed class Landscape : IAsyncDisposable
                 static n => n.Status.Items("conditions").Any(static c => c.Text("type") == "Ready" && c.Text("status") == "True"));
         }
 
-        // A new cluster makes roles, flow schemas and service accounts for a while.
+        // Wait until the new cluster has finished creating its default roles, flow schemas and service accounts.
         for (int before = -1, now = 0; before != now; await Task.Delay(4 * WatchPause))
         {
             (before, now) = (now, (await Patience.UntilAnsweredAsync(Store.KeysAsync)).Count);
         }
     }
 
-    /// <summary>Kills a part, and starts it again after a while.</summary>
+    /// <summary>Kills a component and restarts it after <paramref name="downFor"/>.</summary>
     public async Task KillAsync(string name, TimeSpan downFor)
     {
         Part part = _parts.First(p => p.Name == name);
@@ -124,7 +124,7 @@ internal sealed class Landscape : IAsyncDisposable
         {
             if (!_down.Add(name))
             {
-                return; // still down from the kill before
+                return; // still down from the previous kill
             }
         }
 
@@ -137,7 +137,7 @@ internal sealed class Landscape : IAsyncDisposable
         }
     }
 
-    /// <summary>What each process holds now, in MB.</summary>
+    /// <summary>Lists the working set of each process in MiB.</summary>
     public string Memory() => string.Join(", ", _parts.Select(static p =>
     {
         using System.Diagnostics.Process process = System.Diagnostics.Process.GetProcessById(p.Id);

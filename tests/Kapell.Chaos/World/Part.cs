@@ -2,11 +2,11 @@ using System.Diagnostics;
 
 namespace Kapell.Chaos.World;
 
-/// <summary>One process of the control plane. A kill gives it no time for anything.</summary>
+/// <summary>One control-plane process. A kill is a SIGKILL, without graceful shutdown.</summary>
 internal sealed class Part(string name, string program, IReadOnlyList<string> args, string folder) : IDisposable
 {
-    private readonly Lock _life = new(); // around starts and kills: a supervisor and a killer may come at once
-    private readonly Lock _gate = new(); // around the log: output comes on threads of its own
+    private readonly Lock _life = new(); // guards start and kill, which the supervisor and the killer may call concurrently
+    private readonly Lock _gate = new(); // guards the log: output arrives on other threads
     private readonly StreamWriter _log = new(Path.Combine(folder, name + ".log"), append: true) { AutoFlush = true };
     private Process? _process;
     private bool _isOver;
@@ -15,7 +15,7 @@ internal sealed class Part(string name, string program, IReadOnlyList<string> ar
 
     public int Id => _process is { HasExited: false } running ? running.Id : 0;
 
-    /// <summary>Does nothing when it runs.</summary>
+    /// <summary>Starts the process unless it is already running.</summary>
     public void Start()
     {
         lock (_life)
@@ -40,7 +40,7 @@ internal sealed class Part(string name, string program, IReadOnlyList<string> ar
         }
     }
 
-    /// <summary>Components that lose their lease end by themselves: what supervises them starts them again.</summary>
+    /// <summary>True if the process has exited. A component exits when it loses its leader lease, and the supervisor restarts it.</summary>
     public bool HasEnded => _process is { HasExited: true };
 
     public void Kill()

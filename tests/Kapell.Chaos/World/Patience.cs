@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.World;
 
-/// <summary>Asks again while parts are down: a client of a real cluster would do the same.</summary>
+/// <summary>Retries requests while components are down, as the client of a real cluster would.</summary>
 internal static class Patience
 {
     private static readonly TimeSpan Max = TimeSpan.FromMinutes(3);
@@ -31,7 +31,7 @@ internal static class Patience
         }
     }
 
-    /// <summary>No connection, a connection that broke, or a server that says: not now.</summary>
+    /// <summary>True for errors that a restarting control plane can cause: connection failures, timeouts, 429, 5xx, 401 and 403.</summary>
     private static bool IsPassing(Exception e) =>
         e is HttpRequestException or IOException or SocketException or TimeoutException or OperationCanceledException
         || e is StatusException { Code: 429 or >= 500 } or StatusException { Code: 401 or 403 };

@@ -4,16 +4,16 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Chaos.World;
 
-/// <summary>Looks into the store itself, through the JSON gateway of its members.</summary>
+/// <summary>Reads etcd directly, through the JSON gateway of its members.</summary>
 internal sealed class StoreMembers(IReadOnlyList<string> members) : IDisposable
 {
     private const string Prefix = "/registry/";
 
-    // They come and go by themselves: events, and what components and nodes renew.
+    // Transient keys: events and the leases that components and nodes renew.
     private static readonly string[] Passing = ["events/", "leases/", "masterleases/"];
     private readonly HttpClient _http = new();
 
-    /// <summary>The keys of all objects, without those that come and go by themselves.</summary>
+    /// <summary>Lists the keys of all objects except the transient ones.</summary>
     public async Task<IReadOnlyList<string>> KeysAsync()
     {
         JsonNode answer = await AskAsync(members[0], "kv/range",
@@ -24,7 +24,7 @@ internal sealed class StoreMembers(IReadOnlyList<string> members) : IDisposable
         return [.. keys.Where(static k => !Passing.Any(p => k.StartsWith(p, StringComparison.Ordinal)))];
     }
 
-    /// <summary>Compares the hash of all keys at one revision.</summary>
+    /// <summary>Compares the members' key-value hashes at one revision.</summary>
     public async Task<IReadOnlyList<string>> DifferencesAsync()
     {
         JsonNode range = await AskAsync(members[0], "kv/range", new JsonObject { ["key"] = Base64(Prefix) });
@@ -43,6 +43,6 @@ internal sealed class StoreMembers(IReadOnlyList<string> members) : IDisposable
     {
         using HttpResponseMessage answer = await _http.PostAsJsonAsync($"{member}/v3/{call}", body);
         answer.EnsureSuccessStatusCode();
-        return (await answer.Content.ReadFromJsonAsync<JsonNode>())!; // a gateway answers with an object
+        return (await answer.Content.ReadFromJsonAsync<JsonNode>())!; // the gateway always returns an object
     }
 }
