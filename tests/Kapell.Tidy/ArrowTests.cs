@@ -7,7 +7,7 @@ namespace Kapell.Tidy;
 public sealed class ArrowTests
 {
     [Fact]
-    public void The_projects_are_the_rooms_of_the_table_with_its_zones_and_arrows()
+    public void Projects_match_the_zones_and_references_in_the_architecture_table()
     {
         SortedDictionary<string, string> drawn = new(Table(), StringComparer.Ordinal);
         SortedDictionary<string, string> built = new(Projects(), StringComparer.Ordinal);
@@ -17,7 +17,7 @@ public sealed class ArrowTests
     }
 
     [Fact]
-    public void The_table_has_no_circle()
+    public void Project_references_have_no_cycle()
     {
         Dictionary<string, string[]> arrows = Projects().ToDictionary(p => p.Key,
             p => p.Value.Split(" -> ")[1].Split(", ", StringSplitOptions.RemoveEmptyEntries));

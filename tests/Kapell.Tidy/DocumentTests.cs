@@ -3,7 +3,9 @@ using Xunit;
 
 namespace Kapell.Tidy;
 
-/// <summary>What the pages name is there. Their commands run in <c>tests/system/documented</c>.</summary>
+/// <summary>
+/// Checks that the links and paths in the documentation exist. <c>tests/system/documented</c> runs the documented commands.
+/// </summary>
 public sealed partial class DocumentTests
 {
     private static readonly string[] Folders = ["src", "tests", "docs", "tools", "eng", "bench", "examples", "packaging"];
@@ -11,7 +13,7 @@ public sealed partial class DocumentTests
     private static IEnumerable<string> Pages => Repository.Files("*.md", "docs").Concat(Directory.EnumerateFiles(Repository.Root, "*.md"));
 
     [Fact]
-    public void Links_between_the_documents_lead_somewhere()
+    public void Links_between_the_documents_resolve()
     {
         List<string> broken = [];
         foreach (string file in Pages)
@@ -64,7 +66,7 @@ public sealed partial class DocumentTests
     [GeneratedRegex(@"\]\(([^)\s]+)\)")]
     private static partial Regex Link();
 
-    // A path below one of our folders, or the name of a source file; not one with a wildcard.
+    // Matches, in backticks, a path below a top-level folder or the name of a source file; paths with wildcards do not match.
     [GeneratedRegex(@"`((?:(?:src|tests|docs|tools|eng|bench|examples|packaging)/[\w./-]+)"
         + @"|(?:\w[\w./-]*\.(?:cs|proto|csproj|txt)))(?: [^`]*)?`")]
     private static partial Regex Named();

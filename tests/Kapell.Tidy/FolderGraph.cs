@@ -3,8 +3,8 @@ using System.Text.RegularExpressions;
 namespace Kapell.Tidy;
 
 /// <summary>
-/// Which folders of a project use which others, found by names: a file uses a folder when it names a type that is declared there and whose
-/// namespace it can see.
+/// The dependency graph of a project's folders, derived from names: a file depends on a folder if it names a type that is declared there in
+/// a namespace visible to the file.
 /// </summary>
 internal sealed partial class FolderGraph
 {
@@ -27,7 +27,7 @@ internal sealed partial class FolderGraph
     /// <param name="project">The project's folder.</param>
     public static FolderGraph Of(string project) => new(project);
 
-    /// <summary>Folders that use each other, directly or through others; each such group sorted and as one line.</summary>
+    /// <summary>Returns the dependency cycles, each as one line of sorted folder names.</summary>
     public IEnumerable<string> Circles()
     {
         Dictionary<string, HashSet<string>> reached = _uses.Keys.ToDictionary(static f => f, Reached, StringComparer.Ordinal);
@@ -77,7 +77,7 @@ internal sealed partial class FolderGraph
             Folder = Path.GetRelativePath(project, Path.GetDirectoryName(file)!);
             Namespace = NamespaceLine().Match(_text).Groups[1].Value;
             Names = [.. Name().Matches(_text).Select(static m => m.Value)];
-            // Nobody uses the entry point, but properties have its name.
+            // Ignore Program: no code uses the entry point, but some properties have the same name.
             Types = [.. Declaration().Matches(_text).Select(static m => m.Groups[1].Value).Where(static t => t != "Program")];
             _usings = [.. UsingLine().Matches(_text).Select(static m => m.Groups[1].Value)];
         }
@@ -90,7 +90,10 @@ internal sealed partial class FolderGraph
 
         public HashSet<string> Types { get; }
 
-        /// <summary>By a using line, from the same or an inner namespace, or by a name with a piece of the namespace before it.</summary>
+        /// <summary>
+        /// True if this file can see the type: through a using directive, from the same or a nested namespace, or by a partly qualified
+        /// name.
+        /// </summary>
         public bool Sees(string space, string type) =>
             Namespace == space
             || _usings.Contains(space) || _usings.Contains($"{space}.{type}") || Namespace.StartsWith(space + ".", StringComparison.Ordinal)

@@ -2,13 +2,13 @@ using Xunit;
 
 namespace Kapell.Tidy;
 
-/// <summary>No block of code stands twice in the store: whoever mends one would forget the other.</summary>
+/// <summary>The store's code has no duplicated blocks: a fix to one copy would miss the other.</summary>
 public sealed class RepetitionTests
 {
     private const int Lines = 7;
 
     [Fact]
-    public void No_seven_lines_of_the_store_stand_twice()
+    public void No_seven_consecutive_lines_of_the_store_are_duplicated()
     {
         Dictionary<string, string> seen = new(StringComparer.Ordinal);
         List<string> repeated = [];
@@ -33,7 +33,7 @@ public sealed class RepetitionTests
     private static bool IsStore(string file) => file.Split('/')[1] is "Kapell.Base" or "Kapell.Raft" or "Kapell.Storage" or "Kapell.Mvcc"
         || file.StartsWith("src/Kapell.Etcd.", StringComparison.Ordinal);
 
-    /// <summary>Neither comments and using lines nor braces say anything twice.</summary>
+    /// <summary>False for lines that the duplicate search ignores: comments, using directives and lone braces.</summary>
     private static bool Counts(string line) =>
         line.Length > 1 && !line.StartsWith("//", StringComparison.Ordinal) && !line.StartsWith("using ", StringComparison.Ordinal);
 }

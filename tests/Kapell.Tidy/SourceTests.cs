@@ -14,7 +14,7 @@ public sealed partial class SourceTests
 
     [Theory]
     [MemberData(nameof(Folders))]
-    public void No_file_is_longer_than_the_hard_stop(string folder) =>
+    public void No_file_exceeds_the_line_limit(string folder) =>
         Assert.Empty(Repository.Files("*.cs", folder)
             .Where(f => !f.EndsWith(".g.cs", StringComparison.Ordinal) && File.ReadLines(f).Count() > LinesMax)
             .Select(Repository.Relative));
@@ -49,7 +49,7 @@ public sealed partial class SourceTests
     }
 
     [Fact]
-    public void Each_event_of_the_log_has_a_number_of_its_own_in_its_room()
+    public void Log_event_IDs_are_unique_within_a_project()
     {
         IEnumerable<string> numbers = Repository.Files("*.cs", "src").SelectMany(
             static f => EventNumber().Matches(File.ReadAllText(f))
@@ -58,7 +58,7 @@ public sealed partial class SourceTests
     }
 
     [Fact]
-    public void Nothing_is_left_to_do_or_swallowed()
+    public void Sources_have_no_TODO_markers_or_empty_catch_all_blocks()
     {
         List<string> wrong = [];
         foreach (string file in Repository.Files("*.cs", "src"))
@@ -74,8 +74,8 @@ public sealed partial class SourceTests
     }
 
     /// <summary>
-    /// These builders watch every folder below the current one for changed settings: the whole
-    /// machine, for a service that starts in <c>/</c>.
+    /// The default host builders watch the working directory recursively for changed settings. For a service that starts in <c>/</c>, that
+    /// is the whole file system.
     /// </summary>
     [Fact]
     public void No_server_watches_files() => Assert.Empty(
@@ -91,17 +91,18 @@ public sealed partial class SourceTests
                 .Select(m => $"{Repository.Relative(f)}: {m.Value}")));
     }
 
-    /// <summary>Between two looks at a condition a test may rest for a moment.</summary>
+    /// <summary>False for a short constant delay, which a test may use between two polls of a condition.</summary>
     private static bool IsLong(Match sleep) =>
         !sleep.Groups["number"].Success || sleep.Groups["unit"].Value is "Seconds" or "Minutes" or "Hours"
             || double.Parse(sleep.Groups["number"].Value.Replace("_", "", StringComparison.Ordinal),
                 CultureInfo.InvariantCulture) > RestMaxMilliseconds;
 
     /// <summary>
-    /// The timers of .NET throw when a number in an object asks for more than 49.7 days: <c>Kapell.Client.Waits</c> waits any time.
+    /// .NET timers throw for delays above 49.7 days, which a field of an object can request. The control plane must use
+    /// <c>Kapell.Client.Waits</c>, which has no such limit.
     /// </summary>
     [Fact]
-    public void The_control_plane_waits_any_time() => Assert.Empty(
+    public void The_control_plane_does_not_call_Task_Delay_directly() => Assert.Empty(
         Repository.Files("*.cs", "src/Kapell.ApiServer", "src/Kapell.Client", "src/Kapell.Controllers", "src/Kapell.Kubelet",
             "src/Kapell.Network", "src/Kapell.Scheduler")
             .Where(f => Path.GetFileName(f) != "Waits.cs")
@@ -121,7 +122,7 @@ public sealed partial class SourceTests
             .Where(static f => !f.EndsWith(".g.cs", StringComparison.Ordinal)).SelectMany(f => LongLines(f, max)));
     }
 
-    /// <summary>Raw strings are data: a line of them may be as long as it must.</summary>
+    /// <summary>Lists the lines longer than <paramref name="max"/>, except those of raw string literals, which are data.</summary>
     private static IEnumerable<string> LongLines(string file, int max)
     {
         bool isData = false;
@@ -140,7 +141,7 @@ public sealed partial class SourceTests
     }
 
     [Fact]
-    public void The_front_door_exists()
+    public void The_top_level_files_exist()
     {
         foreach (string file in new[] { "README.md", "CHANGELOG.md", "LICENSE", "docs/ARCHITECTURE.md", "kapell", "test", ".ci/run" })
         {
@@ -148,7 +149,7 @@ public sealed partial class SourceTests
         }
     }
 
-    // Attributes with and without the name, and definitions.
+    // Matches event IDs in LoggerMessage attributes (named or positional) and in EventId constructors.
     [GeneratedRegex(@"(?:EventId = |new EventId\(|LoggerMessage\(\s*)(\d+)")]
     private static partial Regex EventNumber();
 
@@ -161,7 +162,7 @@ public sealed partial class SourceTests
     [GeneratedRegex(@"catch(\s*\(Exception\s*\w*\))?\s*\{\s*\}")]
     private static partial Regex EmptyCatchAll();
 
-    // Task.Delay with a clock between time and token is moved by the test.
+    // A Task.Delay with a TimeProvider argument does not match: the test controls that clock.
     [GeneratedRegex(@"Thread\.Sleep|Task\.Delay\((TimeSpan\.From(?<unit>\w+)\((?<number>[\d._]+)\)|(?<number>[\d_]+))"
         + @"(, [\w.]*(None|[Tt]oken|[Cc]ancel\w*))?\)")]
     private static partial Regex Sleeping();
