@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Pages;
 
-/// <summary>A Chromium without a window and without a way to other machines, driven through its DevTools protocol.</summary>
+/// <summary>A headless Chromium without access to other hosts, driven through the DevTools protocol.</summary>
 internal sealed class Browser : IAsyncDisposable
 {
     private static readonly string[] Programs = ["chromium", "chromium-browser", "google-chrome"];
@@ -57,7 +57,7 @@ internal sealed class Browser : IAsyncDisposable
         return browser;
     }
 
-    /// <summary>One command of the DevTools protocol. Events that come meanwhile are skipped.</summary>
+    /// <summary>Sends one DevTools command and returns its result. Events that arrive in the meantime are skipped.</summary>
     public async Task<JsonObject> DoAsync(string method, JsonObject parameters)
     {
         int id = ++_lastId;
@@ -84,7 +84,7 @@ internal sealed class Browser : IAsyncDisposable
         }
     }
 
-    /// <summary>The value of a JavaScript expression in the page, as text.</summary>
+    /// <summary>Evaluates a JavaScript expression in the page and returns its value as text.</summary>
     public async Task<string> EvaluateAsync(string expression)
     {
         JsonObject answer = await DoAsync("Runtime.evaluate",

@@ -3,13 +3,13 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Kapell.Pages;
 
-// Drives a browser by lines of text, one command each. Every command prints one line: "ok", a value, or "failed: why".
+// Drives a browser with commands from standard input, one per line. Every command prints one line: "ok", a value, or "failed: why".
 //   open URL               show WIDTH HEIGHT light|dark LANGUAGE
 //   get EXPRESSION         wait MILLISECONDS EXPRESSION (until it is true; prints how long that took)
 //   click SELECTOR         key NAME
 //   shot FILE.png [WHOLE]  memory (bytes of JavaScript objects)
-//   unnamed (roles of the controls for which a screen reader finds no name; "none" without any)
-//   mark WORD (prints it: all before it has been answered)
+//   unnamed (roles of the controls without an accessible name, or "none")
+//   mark WORD (echoes WORD, which shows that all earlier commands have finished)
 //   quit
 const int PictureQuality = 55;
 await using Browser browser = await Browser.StartAsync();
@@ -80,7 +80,7 @@ async Task<string> WaitAsync(string[] what)
         }
         catch (InvalidOperationException e)
         {
-            fault = e.Message; // what it asks for may not be there yet
+            fault = e.Message; // the elements that the expression needs may not exist yet
         }
 
         if (Stopwatch.GetElapsedTime(began) > patience)
