@@ -9,7 +9,9 @@ using Xunit;
 
 namespace Kapell.Libraries.Tests;
 
-/// <summary>The resources alone: the tests send the orchestrator's event. tests/system/dotnet runs a whole AppHost.</summary>
+/// <summary>
+/// Tests the Aspire resources without an orchestrator, whose event the tests send themselves. tests/system/dotnet runs a whole AppHost.
+/// </summary>
 public sealed class AppHostTests
 {
     [Fact]
@@ -36,7 +38,7 @@ public sealed class AppHostTests
     }
 
     [Fact]
-    public async Task A_cluster_that_does_not_start_says_why()
+    public async Task A_cluster_that_fails_to_start_logs_the_reason()
     {
         IDistributedApplicationBuilder builder = Builder();
         KapellResource cluster = builder.AddKapell("cluster", new() { ApiServerOnly = true, Manifests = ["absent.yaml"] }).Resource;

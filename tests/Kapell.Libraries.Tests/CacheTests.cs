@@ -7,7 +7,7 @@ namespace Kapell.Libraries.Tests;
 public sealed class CacheTests : StoreTest
 {
     [Fact]
-    public async Task The_cache_reads_all_pages_and_follows_transactions_whole()
+    public async Task The_cache_reads_all_pages_and_applies_transactions_atomically()
     {
         foreach (int[] hundred in Enumerable.Range(0, 2100).Chunk(100))
         {

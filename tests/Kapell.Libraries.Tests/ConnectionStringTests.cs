@@ -6,7 +6,7 @@ namespace Kapell.Libraries.Tests;
 public sealed class ConnectionStringTests
 {
     [Fact]
-    public void Urls_alone_are_endpoints() =>
+    public void Bare_URLs_are_endpoints() =>
         Assert.Equal(["http://a:1", "https://b:2"], EtcdClientOptions.Parse("a:1, https://b:2").Endpoints);
 
     [Fact]
@@ -34,6 +34,6 @@ public sealed class ConnectionStringTests
     [InlineData("https://a:1;CertFile=c", "need each other")]
     [InlineData("a:1;CaFile=ca", "https://")]
     [InlineData("a:1;User='u", "NAME=VALUE")]
-    public void Mistakes_are_refused_with_the_reason(string text, string reason) =>
+    public void Invalid_connection_strings_are_refused_with_the_reason(string text, string reason) =>
         Assert.Contains(reason, Assert.Throws<FormatException>(() => EtcdClientOptions.Parse(text)).Message);
 }

@@ -60,7 +60,7 @@ public sealed class HostTests : StoreTest
     }
 
     [Fact]
-    public async Task One_replica_of_a_leader_service_works_and_the_next_follows_at_its_stop()
+    public async Task One_replica_of_a_leader_service_runs_and_the_next_takes_over_when_it_stops()
     {
         using Replica first = new(Etcd), second = new(Etcd);
         await first.StartAsync(Late);

@@ -58,7 +58,7 @@ public sealed class KeyTests : StoreTest
     }
 
     [Fact]
-    public async Task A_user_logs_in_and_again_when_the_token_is_refused()
+    public async Task A_user_logs_in_again_when_the_token_is_refused()
     {
         await using EtcdClient root = Connect("User=root;Password=\"se;cret\""), wrong = Connect("User=root;Password=no");
         await root.PutAsync("k", "before authentication is on");

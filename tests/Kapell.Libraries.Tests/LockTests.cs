@@ -10,7 +10,7 @@ namespace Kapell.Libraries.Tests;
 public sealed class LockTests : StoreTest
 {
     [Fact]
-    public async Task Waiters_get_the_lock_in_order_and_one_that_gives_up_leaves_the_queue()
+    public async Task Waiters_get_the_lock_in_order_and_a_cancelled_one_leaves_the_queue()
     {
         EtcdLock first = await EtcdLock.AcquireAsync(Etcd, "l", Hour, Late);
         Assert.Null(await EtcdLock.TryAcquireAsync(Etcd, "l", cancellation: Late));
@@ -45,7 +45,7 @@ public sealed class LockTests : StoreTest
     }
 
     [Fact]
-    public async Task The_lock_excludes_that_of_etcds_lock_service()
+    public async Task The_lock_and_the_lock_service_of_etcd_exclude_each_other()
     {
         using GrpcChannel channel = GrpcChannel.ForAddress(Store.Endpoint);
         Kapell.Etcd.Protocol.Locks.Lock.LockClient service = new(channel);
@@ -114,7 +114,7 @@ public sealed class LockTests : StoreTest
     }
 
     [Fact]
-    public async Task A_candidate_leads_again_after_a_loss_and_resigns_at_its_stop()
+    public async Task A_candidate_leads_again_after_losing_leadership_and_resigns_when_stopped()
     {
         EtcdElection election = new(Etcd, "e") { TimeToLive = Hour };
         await using IAsyncEnumerator<string?> leaders = election.ObserveAsync(Late).GetAsyncEnumerator(Late);
@@ -146,14 +146,14 @@ public sealed class LockTests : StoreTest
     }
 
     [Fact]
-    public async Task An_exception_of_the_leader_resigns_and_reaches_the_caller()
+    public async Task An_exception_in_the_leader_callback_resigns_and_reaches_the_caller()
     {
         EtcdElection election = new(Etcd, "e") { TimeToLive = Hour };
         await Assert.ThrowsAsync<FormatException>(() => election.RunAsync("a", static (_, _) => throw new FormatException(), Late));
         Assert.Null(await election.GetLeaderAsync());
     }
 
-    /// <summary>A clock that counts the timers which were set, so that a test knows when its subject waits again.</summary>
+    /// <summary>A fake clock that counts the timers created, so that a test can tell when the code under test is waiting again.</summary>
     private sealed class TimerLog : FakeTimeProvider
     {
         private readonly System.Collections.Concurrent.ConcurrentBag<TimeSpan> _set = [];

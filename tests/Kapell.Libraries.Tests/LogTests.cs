@@ -12,7 +12,7 @@ public sealed class LogTests : IDisposable
     public void Dispose() => _kept.Delete(recursive: true);
 
     [Fact]
-    public async Task Entries_reach_the_logger_and_a_cluster_without_failure_keeps_no_files()
+    public async Task Log_entries_reach_the_logger_and_a_cluster_without_failures_keeps_no_log_files()
     {
         using Categories seen = new();
         using ILoggerFactory logs = LoggerFactory.Create(b => b.AddProvider(seen));
@@ -35,7 +35,7 @@ public sealed class LogTests : IDisposable
     }
 
     [Fact]
-    public async Task A_stores_kept_log_goes_on_to_its_end()
+    public async Task A_kept_store_log_is_written_until_shutdown()
     {
         TestStore store = await TestStore.StartAsync(new() { LogFolder = _kept.FullName });
         string log = Path.Combine(store.KeepLogs(), "etcd.log");

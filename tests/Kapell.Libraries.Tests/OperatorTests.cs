@@ -17,7 +17,7 @@ public sealed class OperatorTests
     private static readonly ObjectKey Key = new("default", "a");
 
     [Fact]
-    public async Task A_controller_repairs_what_it_owns_and_retries_its_clean_up()
+    public async Task A_controller_repairs_owned_objects_and_retries_its_finalizer()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(ApiOnly);
         KubeClient client = cluster.CreateClient();
@@ -83,7 +83,7 @@ public sealed class OperatorTests
     }
 
     [Fact]
-    public async Task The_cluster_is_found_in_the_variable_then_the_pod_then_the_home_folder()
+    public async Task The_config_is_taken_from_KUBECONFIG_then_the_pod_then_the_home_folder()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(ApiOnly);
         string folder = Path.GetDirectoryName(cluster.KubeconfigPath)!;

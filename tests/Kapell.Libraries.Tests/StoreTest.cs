@@ -4,10 +4,10 @@ using Xunit;
 
 namespace Kapell.Libraries.Tests;
 
-/// <summary>Gives each test a store of its own, and a token that ends a test that hangs.</summary>
+/// <summary>Base class that gives each test its own store and a cancellation token that ends a hanging test.</summary>
 public abstract class StoreTest : IAsyncLifetime
 {
-    /// <summary>A time to live that no busy machine lets run out.</summary>
+    /// <summary>A lease TTL long enough never to expire on a busy machine.</summary>
     protected static readonly TimeSpan Hour = TimeSpan.FromHours(1);
     private readonly CancellationTokenSource _late = new(TimeSpan.FromMinutes(3));
 
