@@ -11,7 +11,7 @@ namespace Kapell.Fuzz;
 /// Kapell.Fuzz [--seconds S] [--seed N] [--only NAME]   fuzz each target, then a live member, for S seconds each (default 2)
 /// Kapell.Fuzz --again NAME FILE                        replay a saved input
 /// </code>
-/// Prints one line per target with the number of inputs; exits with 0 if there are no findings.
+/// Prints one line per target with the number of inputs; exits with 0 if no input failed.
 /// </summary>
 internal static class Program
 {

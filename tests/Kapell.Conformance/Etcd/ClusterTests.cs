@@ -346,7 +346,7 @@ public sealed class ClusterTests
         Assert.Equal(1, code);
         Assert.Contains("3 voting members, fewer than --min-voters=4", said, StringComparison.Ordinal);
 
-        // As in etcd, adding a learner that is not marked as a replacement is refused while the cluster is unhealthy.
+        // An unhealthy cluster refuses a learner that is not marked as a replacement, as etcd does.
         MemberAddRequest learner = new() { PeerURLs = { "http://127.0.0.1:1" }, IsLearner = true };
         Assert.Equal("Unavailable: etcdserver: unhealthy cluster",
             await StoreClient.RefusalAsync(cluster.Members(alive).MemberAddAsync(learner)));

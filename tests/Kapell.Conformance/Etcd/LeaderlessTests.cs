@@ -38,7 +38,7 @@ public sealed class LeaderlessTests
             cancellationToken: Cancellation);
         Assert.Equal(NoLeader, await StoreClient.RefusalAsync(() => late.ResponseStream.MoveNext(Cancellation)));
 
-        // Without "hasleader", serializable reads still work, and the watch resumes once there is a leader again.
+        // Without "hasleader", serializable reads still work, and the watch resumes after the next election.
         Assert.Equal("1", await cluster.GetAsync(survivor, "a", serializable: true));
         cluster.Start((survivor + 1) % 3);
         await cluster.UntilAsync("writes are taken again", async () => await cluster.PutAsync(survivor, "a", "2") > 0);

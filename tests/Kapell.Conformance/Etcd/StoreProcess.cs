@@ -47,7 +47,7 @@ internal sealed class StoreProcess : IDisposable
         string data = directory ?? NewDirectory();
         for (int attempt = 1; ; attempt++)
         {
-            // Another process may take the port before the store binds it: retry in that case.
+            // Retry if another process takes the port before the store binds it.
             (ProgramRun run, int port) = Launch(kind, data, more);
             StoreProcess store = new(kind, data, directory is null, run, port);
             if (await store.IsHealthyAsync(cancellation))

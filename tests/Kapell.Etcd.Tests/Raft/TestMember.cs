@@ -70,7 +70,7 @@ internal sealed class TestMember
         }
     }
 
-    /// <summary>Completes the oldest pending disk write. Returns false if there is none.</summary>
+    /// <summary>Completes the oldest pending disk write. Returns false if no write is pending.</summary>
     public bool FlushOne()
     {
         if (!_writing.TryDequeue(out Ready? ready))

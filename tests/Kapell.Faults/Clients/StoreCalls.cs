@@ -104,7 +104,7 @@ internal sealed class StoreCalls(TestCluster cluster, History history)
         }
         catch (RpcException e)
         {
-            // These codes mean that the request had no effect; after any other error the outcome is unknown.
+            // The following codes mean that the request had no effect; after any other error the outcome is unknown.
             bool refused = e.StatusCode is StatusCode.InvalidArgument or StatusCode.FailedPrecondition or StatusCode.NotFound
                 or StatusCode.OutOfRange
                 or StatusCode.ResourceExhausted;

@@ -237,7 +237,7 @@ internal sealed class Nemesis(TestCluster cluster, FaultCounts counts, Prng prng
         return kinds.First(k => (at -= k.Weight) < 0).Name;
     }
 
-    // Reserves a random member that has no fault at the moment; returns null if there is none.
+    // Reserves a random member that has no fault at the moment; returns null if all have one.
     private int? Hold(Prng own)
     {
         lock (_lock)

@@ -121,7 +121,7 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
         }
     }
 
-    /// <summary>Waits until all leases, which are no longer renewed, have expired.</summary>
+    /// <summary>Waits until all leases have expired; the clients have stopped renewing them.</summary>
     private async Task LeasesEndAsync()
     {
         long begun = Stopwatch.GetTimestamp();

@@ -29,7 +29,7 @@ internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
     private static readonly string[] Unexpected = ["failed unexpectedly", "Unhandled exception", "cannot go on",
         "An unhandled exception was thrown by the application"];
 
-    // These methods could legitimately stop the member from serving: by adding a member that never starts, removing itself, or an alarm.
+    // Methods to skip: adding a member that never starts, removing this member or raising an alarm would rightly stop it from serving.
     private static readonly HashSet<string> Spared = ["MemberAdd", "MemberRemove", "MemberUpdate", "Alarm"];
 
     private int _read;

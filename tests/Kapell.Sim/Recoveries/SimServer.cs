@@ -31,6 +31,6 @@ internal sealed class SimServer(int number, EpochStore store)
 
     public MemberProcess? Process => Store.Raft.Member(Member)!.Process is { Ended: false } process ? process : null;
 
-    /// <summary>The other known servers that are reachable and have a running member.</summary>
+    /// <summary>The known peers that are reachable and have a running member.</summary>
     public SimServer[] Answering => [.. Known.Where(s => s != this && s.Side == Side && s.Process is not null)];
 }

@@ -16,7 +16,7 @@ internal sealed class Agenda
     public void In(long microseconds, Action action) => _due.Enqueue(action, (Now + microseconds, _turn++));
 
     /// <summary>
-    /// Runs the next event that is due by <paramref name="until"/>. If there is none, advances the clock to that time and returns false.
+    /// Runs the next event that is due by <paramref name="until"/>. Otherwise advances the clock to that time and returns false.
     /// </summary>
     public bool Next(long until)
     {

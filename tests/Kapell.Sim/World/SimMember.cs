@@ -38,7 +38,7 @@ internal sealed class SimMember(int number, Founding founding, Prng prng)
         set => Disk.Overwrite(MarksFile, Encoding.UTF8.GetBytes(string.Join('\n', value)));
     }
 
-    /// <summary>The start marks on the copy of the disk; null if there is no copy.</summary>
+    /// <summary>The start marks on the copy of the disk; null without a copy.</summary>
     public IReadOnlyList<string>? MarksOfCopy => _copy is null ? null : MarksOf(_copy);
 
     public bool Runs => Process is { Ended: false };
