@@ -31,7 +31,7 @@ catch (FlagException e)
 }
 catch (Exception e) when (e is IOException or Win32Exception or StatusException)
 {
-    // A program that is not there, or does not do what is asked of it.
+    // A child program is missing or has failed, or the API server refused a request.
     Console.Error.WriteLine($"Error: {e.Message}");
     return 1;
 }

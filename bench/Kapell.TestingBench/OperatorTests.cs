@@ -8,12 +8,12 @@ using Operator;
 
 namespace Kapell.TestingBench;
 
-/// <summary>The measured work, the same on every cluster. It needs no controller but the operator, as envtest has none.</summary>
+/// <summary>The measured operator tests, the same on every cluster. They need no built-in controller, because envtest has none.</summary>
 internal static class OperatorTests
 {
     private static readonly GroupVersionResource Definitions = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
 
-    /// <summary>Installs the definition and starts the operator. Each test creates a Website, awaits its status, and deletes it.</summary>
+    /// <summary>Installs the CRD and starts the operator. Each test creates a Website, awaits its status, and deletes it.</summary>
     public static async Task RunAsync(KubeClient client, IEnumerable<int> tests)
     {
         using CancellationTokenSource stop = new(TimeSpan.FromMinutes(10));

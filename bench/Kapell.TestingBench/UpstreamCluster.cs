@@ -61,7 +61,7 @@ internal sealed class UpstreamCluster(string assets) : IDisposable
         _folder.Delete(recursive: true);
     }
 
-    /// <summary>One self-signed certificate serves as the server's, the administrator's and the signer of tokens.</summary>
+    /// <summary>Writes one self-signed certificate that serves for TLS, for the administrator and for signing tokens.</summary>
     private static X509Certificate2 WriteCertificate(string certificateFile, string keyFile)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);

@@ -3,10 +3,10 @@ using System.Text;
 
 namespace Kapell.Bench.Charts;
 
-/// <summary>Points of one line, by rising x.</summary>
+/// <summary>One line of a chart: its name and its points in ascending order of x.</summary>
 internal sealed record Series(string Name, IReadOnlyList<(double X, double Y)> Points);
 
-/// <summary>Lines over a logarithmic x axis, as an SVG file.</summary>
+/// <summary>A line chart with a logarithmic x axis, saved as an SVG file.</summary>
 internal sealed class LineChart(string title, string xTitle, string yTitle)
 {
     private const int Width = 720;
@@ -51,7 +51,7 @@ internal sealed class LineChart(string title, string xTitle, string yTitle)
     }
 }
 
-/// <summary>Groups of bars, as an SVG file: one group a case, one bar a contender.</summary>
+/// <summary>A grouped bar chart, saved as an SVG file: one group per case, one bar per contender.</summary>
 internal sealed class BarChart(string title, string yTitle)
 {
     private const int GroupWidth = 90;
@@ -102,7 +102,7 @@ internal sealed class BarChart(string title, string yTitle)
     }
 }
 
-/// <summary>What both kinds of chart draw with.</summary>
+/// <summary>The SVG drawing primitives that the line chart and the bar chart share.</summary>
 internal sealed class SvgPage
 {
     private static readonly string[] Colors = ["#2563eb", "#f59e0b", "#16a34a", "#dc2626"];
@@ -118,7 +118,7 @@ internal sealed class SvgPage
 
     public static string Color(int i) => Colors[i % Colors.Length];
 
-    /// <summary>1, 2 or 5 times a power of ten, not below the value.</summary>
+    /// <summary>Rounds the value up to 1, 2 or 5 times a power of ten.</summary>
     public static double RoundUp(double value)
     {
         double power = Math.Pow(10, Math.Floor(Math.Log10(Math.Max(value, 1e-9))));

@@ -8,7 +8,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Bench.Etcd;
 
-/// <summary>A number of connections to one endpoint, and the keys and values to use there.</summary>
+/// <summary>A pool of connections to one etcd endpoint, with the keys and the value that the load uses.</summary>
 internal sealed class EtcdConnections : IDisposable
 {
     private readonly IDisposable[] _connections;
@@ -53,7 +53,7 @@ internal sealed class EtcdConnections : IDisposable
 
     public CallInvoker Channel(int client) => _invokers[client % _invokers.Length];
 
-    /// <summary>A client for each of the callers, spread over the connections.</summary>
+    /// <summary>Creates one gRPC client per load client, assigned to the connections round-robin.</summary>
     public T[] ForClients<T>(int clients, Func<CallInvoker, T> make) => [.. Enumerable.Range(0, clients).Select(c => make(Channel(c)))];
 
     /// <summary>Writes every key once.</summary>

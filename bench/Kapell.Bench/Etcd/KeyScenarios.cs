@@ -4,7 +4,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Bench.Etcd;
 
-/// <summary>Operations on keys: a client of the store for each client of the load.</summary>
+/// <summary>Base class of the scenarios that call etcd's KV service, with one gRPC client per load client.</summary>
 internal abstract class KeyScenario(string target, BenchOptions options) : IScenario
 {
     public LatencyRecorder? Deliveries => null;
@@ -29,7 +29,7 @@ internal abstract class KeyScenario(string target, BenchOptions options) : IScen
         return ValueTask.CompletedTask;
     }
 
-    /// <summary>The keys that the operations need.</summary>
+    /// <summary>Writes the keys that the operations need before the run.</summary>
     protected virtual Task FillAsync(CancellationToken cancellation) => Etcd.FillAsync(cancellation);
 }
 
@@ -57,7 +57,7 @@ internal sealed class ListScenario(string target, BenchOptions options) : KeySce
             cancellationToken: cancellation);
 }
 
-/// <summary>As the storage of a Kubernetes API server writes: if the revision is as expected put, else read.</summary>
+/// <summary>Updates a key by compare-and-swap, as kube-apiserver does: put if the mod revision matches, otherwise read.</summary>
 internal sealed class TxnScenario(string target, BenchOptions options) : KeyScenario(target, options)
 {
     private readonly long[] _revisions = new long[options.Clients.Value];
@@ -65,7 +65,7 @@ internal sealed class TxnScenario(string target, BenchOptions options) : KeyScen
 
     protected override async Task FillAsync(CancellationToken cancellation)
     {
-        // A key for each client, so that a comparison fails for no other reason than a fault.
+        // Each client has its own key, so a failed comparison means a fault and never contention.
         _keys = [.. Enumerable.Range(0, Options.Clients.Value).Select(i =>
             ByteString.CopyFromUtf8(Etcd.Key(i % Etcd.KeyCount).ToStringUtf8() + "-" + i))];
         for (int i = 0; i < _keys.Length; i++)

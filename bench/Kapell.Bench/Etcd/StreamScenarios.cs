@@ -8,8 +8,8 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Bench.Etcd;
 
 /// <summary>
-/// Puts under a prefix that many watch, over connections of their own: in life too who watches is another client than who writes. An
-/// operation is over when every watcher has its event, or puts would outrun what is watched, and the faster store would owe more.
+/// Puts keys under a prefix that many watchers watch. The watchers use separate connections, as in production. An operation ends when every
+/// watcher has received its event; otherwise puts would outrun delivery and the faster store would have the larger backlog.
 /// </summary>
 internal sealed class WatchScenario(string target, BenchOptions options) : IScenario
 {
@@ -79,7 +79,7 @@ internal sealed class WatchScenario(string target, BenchOptions options) : IScen
             }
             catch (Exception e) when (_stop.IsCancellationRequested && e is RpcException or OperationCanceledException)
             {
-                // The end of the run.
+                // The watch was cancelled because the run is over.
             }
             catch (RpcException e)
             {
@@ -88,7 +88,7 @@ internal sealed class WatchScenario(string target, BenchOptions options) : IScen
         }
     }
 
-    /// <summary>What a value begins with: when it was put, and by which client.</summary>
+    /// <summary>The header of each value: the timestamp of the put and the number of the client that sent it.</summary>
     private static class Marking
     {
         public static void Write(Span<byte> value, long at, int client)

@@ -13,7 +13,7 @@ internal enum KubeOperation
     Patch,
 }
 
-/// <summary>ConfigMaps in a namespace of their own, which is deleted at the end.</summary>
+/// <summary>Creates, gets, lists or patches ConfigMaps in a temporary namespace, which is deleted at the end.</summary>
 internal sealed class KubeScenario(string target, BenchOptions options, KubeOperation operation) : IScenario
 {
     private readonly KubeObjects _kube = new(target, options);
@@ -41,7 +41,7 @@ internal sealed class KubeScenario(string target, BenchOptions options, KubeOper
     public ValueTask DisposeAsync() => _kube.DisposeAsync();
 }
 
-/// <summary>The namespace, its ConfigMaps, and a client for each connection.</summary>
+/// <summary>The benchmark's namespace and ConfigMaps, with one API client per connection.</summary>
 internal sealed class KubeObjects : IAsyncDisposable
 {
     private readonly KubeClient[] _clients;

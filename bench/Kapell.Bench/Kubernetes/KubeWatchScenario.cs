@@ -8,8 +8,8 @@ using Kapell.Machinery;
 namespace Kapell.Bench.Kubernetes;
 
 /// <summary>
-/// Patches ConfigMaps that many watch; the time of the patch and its client travel in the object. As with the store's watches, an operation
-/// is over when every watcher has its event, or a faster server would owe more.
+/// Patches ConfigMaps that many watchers watch; the object carries the patch's timestamp and client. An operation ends when every watcher
+/// has received its event; otherwise a faster server would have the larger backlog.
 /// </summary>
 internal sealed class KubeWatchScenario(string target, BenchOptions options) : IScenario
 {
@@ -68,7 +68,7 @@ internal sealed class KubeWatchScenario(string target, BenchOptions options) : I
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
-            // The end of the run.
+            // The watch was cancelled because the run is over.
         }
         catch (Exception e) when (e is HttpRequestException or IOException or StatusException)
         {

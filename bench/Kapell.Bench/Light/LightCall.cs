@@ -4,20 +4,22 @@ using Grpc.Core;
 
 namespace Kapell.Bench.Light;
 
-/// <summary>One call of a connection. What comes is told by the connection's reader, and whoever waits for it goes on there.</summary>
+/// <summary>One gRPC call on a connection. The connection's read loop delivers the responses and runs continuations inline.</summary>
 internal abstract class LightCall(string path)
 {
     private const int PrefixBytes = 5;
-    private readonly ArrayBufferWriter<byte> _partial = new(); // The begin of a message that has not come whole.
+    private readonly ArrayBufferWriter<byte> _partial = new(); // The start of a message that has not fully arrived.
     private int _wanted;
 
-    /// <summary><c>/etcdserverpb.KV/Put</c>.</summary>
+    /// <summary>The HTTP/2 path of the gRPC method, such as <c>/etcdserverpb.KV/Put</c>.</summary>
     public string Path => path;
 
-    /// <summary>Given by the connection, under its lock, when the first message goes out.</summary>
+    /// <summary>The HTTP/2 stream ID. The connection assigns it under its lock when the first message is sent.</summary>
     public int Stream { get; set; }
 
-    /// <summary>A piece of the answer: mostly one message. A message in many pieces is copied once, however many they are.</summary>
+    /// <summary>
+    /// Consumes the payload of a DATA frame, usually one whole message. A message that spans several frames is copied only once.
+    /// </summary>
     public void Data(ReadOnlySpan<byte> piece)
     {
         while (_partial.WrittenCount > 0 && piece.Length > 0)
@@ -51,7 +53,7 @@ internal abstract class LightCall(string path)
         }
     }
 
-    /// <summary>The call's last word.</summary>
+    /// <summary>Completes the call with its final gRPC status.</summary>
     public abstract void End(Status status);
 
     protected abstract void Message(ReadOnlySpan<byte> payload);
@@ -59,11 +61,11 @@ internal abstract class LightCall(string path)
     private static int LengthOf(ReadOnlySpan<byte> message) => BinaryPrimitives.ReadInt32BigEndian(message[1..]);
 }
 
-/// <summary>One answer.</summary>
+/// <summary>A unary gRPC call: one request and one response.</summary>
 internal sealed class LightUnaryCall<TResponse>(string path, Marshaller<TResponse> marshaller) : LightCall(path)
     where TResponse : class
 {
-    // Goes on in the reader's thread.
+    // Continuations run synchronously on the thread that reads the socket.
     private readonly TaskCompletionSource<TResponse> _done = new();
     private TResponse? _answer;
     private Status _status;
@@ -89,13 +91,13 @@ internal sealed class LightUnaryCall<TResponse>(string path, Marshaller<TRespons
     protected override void Message(ReadOnlySpan<byte> payload) => _answer = LightMessage.Read(marshaller, payload);
 }
 
-/// <summary>Messages both ways. One reader at a time.</summary>
+/// <summary>A bidirectional streaming gRPC call. Supports one reader at a time.</summary>
 internal sealed class LightStreamCall<TRequest, TResponse>(LightConnection connection, Method<TRequest, TResponse> method)
     : LightCall(method.FullName), IClientStreamWriter<TRequest>, IAsyncStreamReader<TResponse>
     where TRequest : class
     where TResponse : class
 {
-    private readonly Queue<TResponse> _come = new(); // Locked for the fields below too.
+    private readonly Queue<TResponse> _come = new(); // Unread responses. Also the lock for the fields below.
     private TaskCompletionSource<bool>? _waiting;
     private Status? _ended;
 
@@ -103,7 +105,7 @@ internal sealed class LightStreamCall<TRequest, TResponse>(LightConnection conne
 
     public WriteOptions? WriteOptions { get; set; }
 
-    public Status Status => _ended ?? throw new InvalidOperationException("the call goes on");
+    public Status Status => _ended ?? throw new InvalidOperationException("the call has not ended yet");
 
     public Task WriteAsync(TRequest message) => WriteAsync(message, CancellationToken.None);
 

@@ -7,12 +7,12 @@ using Kapell.Etcd.Rpc.Http2;
 namespace Kapell.Bench.Light;
 
 /// <summary>
-/// One HTTP/2 connection for gRPC over plain TCP, as cheap as can be: a load generator shares its cores with the server that it measures.
-/// Whoever waits for an answer goes on in the thread that reads the socket, and what is asked in answer to one read goes out in one write.
+/// A minimal HTTP/2 client connection for gRPC over plain TCP. It must be cheap, because the load generator shares its cores with the
+/// measured server. Continuations run on the thread that reads the socket, and the requests that they send are batched into one write.
 /// </summary>
 internal sealed class LightConnection : IDisposable
 {
-    /// <summary>Of one request's message: it must fit into the window that a stream begins with.</summary>
+    /// <summary>The maximum size of a request message, which must fit into a stream's initial flow-control window.</summary>
     public const int RequestBytesMax = 48 * 1024;
 
     private const int WindowDefault = 65535;
@@ -21,7 +21,7 @@ internal sealed class LightConnection : IDisposable
     private const int HeaderBytesMax = 64 * 1024;
 
     private readonly Socket _socket;
-    private readonly Lock _lock = new(); // Guards the fields below, but for those of the reader.
+    private readonly Lock _lock = new(); // Guards the fields below, except those of the read loop.
     private readonly Dictionary<int, LightCall> _calls = [];
     private readonly Queue<(LightCall Call, byte[] Message, bool Ends)> _held = new();
     private readonly LightHeaders _headers;
@@ -33,7 +33,7 @@ internal sealed class LightConnection : IDisposable
     private Status? _broken;
     private CancellationToken _cancellation;
 
-    // The reader's.
+    // Only the read loop writes these fields.
     private readonly HpackBlocks _hpack = new(new HpackDecoder(4096, HeaderBytesMax));
     private ArrayBufferWriter<byte>? _headerBlock;
     private int _unacknowledged;
@@ -41,7 +41,7 @@ internal sealed class LightConnection : IDisposable
 
     private LightConnection(Socket socket, string authority) => (_socket, _headers) = (socket, new LightHeaders(authority));
 
-    /// <exception cref="RpcException">Nobody listens there.</exception>
+    /// <exception cref="RpcException">The TCP connection could not be established.</exception>
     public static LightConnection Open(Uri address)
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -60,9 +60,9 @@ internal sealed class LightConnection : IDisposable
         return connection;
     }
 
-    /// <summary>Headers, when they have not gone out yet, and a message of the call; empty for none.</summary>
+    /// <summary>Sends a message on the call's stream, preceded by the headers if it is the first. An empty span sends no message.</summary>
     /// <param name="message">Not longer than <see cref="RequestBytesMax"/>.</param>
-    /// <param name="cancellation">Ends the connection.</param>
+    /// <param name="cancellation">Cancels the whole connection, not just this call.</param>
     public void Send(LightCall call, ReadOnlySpan<byte> message, bool ends, CancellationToken cancellation)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(message.Length, RequestBytesMax);
@@ -88,7 +88,7 @@ internal sealed class LightConnection : IDisposable
         call.End(_broken.Value);
     }
 
-    /// <summary>The call is of no more interest.</summary>
+    /// <summary>Cancels the call and resets its stream with RST_STREAM.</summary>
     public void Cancel(LightCall call)
     {
         lock (_lock)
@@ -110,7 +110,7 @@ internal sealed class LightConnection : IDisposable
     private void Begin()
     {
         Span<byte> settings = stackalloc byte[12];
-        BinaryPrimitives.WriteUInt16BigEndian(settings, 2); // No pushes.
+        BinaryPrimitives.WriteUInt16BigEndian(settings, 2); // SETTINGS_ENABLE_PUSH = 0.
         BinaryPrimitives.WriteInt32BigEndian(settings[2..], 0);
         BinaryPrimitives.WriteUInt16BigEndian(settings[6..], 4);
         BinaryPrimitives.WriteInt32BigEndian(settings[8..], OurWindow);
@@ -125,7 +125,7 @@ internal sealed class LightConnection : IDisposable
         _ = Task.Run(ReadAsync);
     }
 
-    // One token in practice; its registration lives as long as the process's work.
+    // All calls share one token in practice, so its registration is never disposed.
     private void Watch(CancellationToken cancellation)
     {
         if (cancellation != _cancellation && cancellation.CanBeCanceled)
@@ -170,7 +170,7 @@ internal sealed class LightConnection : IDisposable
         Frame(FrameType.WindowUpdate, 0, stream, payload);
     }
 
-    // While the reader hands out answers, what they lead to is collected.
+    // Starts a flush, except while the read loop dispatches responses: the requests that they trigger are batched into one write.
     private void Kick()
     {
         if (!_isFlushing && _filling.WrittenCount > 0 && _batchThread != Environment.CurrentManagedThreadId)
@@ -235,7 +235,7 @@ internal sealed class LightConnection : IDisposable
                 filled -= taken;
                 if (wasThere)
                 {
-                    // The server sends faster than this reads: the other connections have their turn, or their answers would seem late.
+                    // The server sends faster than this loop reads. Yield, or the other connections' latencies would look too high.
                     await Task.Yield();
                 }
             }
@@ -257,7 +257,7 @@ internal sealed class LightConnection : IDisposable
             FrameHead head = FrameHead.Read(bytes[at..]);
             if (head.Length > FrameBytes)
             {
-                throw new Http2Exception(Http2ErrorCode.FrameSizeError, "a frame larger than allowed");
+                throw new Http2Exception(Http2ErrorCode.FrameSizeError, "a frame exceeds the maximum frame size");
             }
 
             if (bytes.Length - at < FrameHead.Bytes + head.Length)
@@ -316,12 +316,12 @@ internal sealed class LightConnection : IDisposable
 
                 break;
             case FrameType.GoAway:
-                throw new Http2Exception(Http2ErrorCode.NoError, "the server goes away");
+                throw new Http2Exception(Http2ErrorCode.NoError, "the server sent GOAWAY");
             case FrameType.WindowUpdate when head.Stream == 0:
                 Allow(BinaryPrimitives.ReadInt32BigEndian(payload));
                 break;
             default:
-                break; // Windows of streams: a request is smaller than the one it begins with.
+                break; // Per-stream WINDOW_UPDATE is ignored: a request fits into the initial window.
         }
     }
 
@@ -363,7 +363,7 @@ internal sealed class LightConnection : IDisposable
         End(head);
     }
 
-    // A stream that ends without the status of gRPC.
+    // Fails the call if the server ends its stream without a grpc-status trailer.
     private void End(FrameHead head)
     {
         if (head.Has(FrameHead.EndStream))

@@ -7,8 +7,8 @@ using Kapell.Etcd.Rpc.Http2;
 namespace Kapell.Bench.Light;
 
 /// <summary>
-/// The header blocks of requests, as gRPC's clients send them: what was said once is a number in the table of the connection afterwards
-/// (RFC 7541).
+/// Encodes request headers with HPACK (RFC 7541) as gRPC clients do: after its first use, a field is sent as an index into the connection's
+/// dynamic table.
 /// </summary>
 internal sealed class LightHeaders(string authority)
 {
@@ -17,10 +17,10 @@ internal sealed class LightHeaders(string authority)
     private const byte SchemeHttp = 0x86;
     private const byte Indexed = 0x80;
     private const byte LiteralIndexed = 0x40;
-    private readonly Dictionary<(string Name, string Value), int> _places = []; // In the order in which they came into the table.
+    private readonly Dictionary<(string Name, string Value), int> _places = []; // Each field's insertion order in the dynamic table.
     private readonly ArrayBufferWriter<byte> _block = new(256);
 
-    /// <summary>Valid until the next call; must be sent before what the next one gives.</summary>
+    /// <summary>Encodes a request's header block. The span is valid until the next call, and blocks must be sent in order.</summary>
     public ReadOnlySpan<byte> Encode(string path)
     {
         _block.ResetWrittenCount();
@@ -33,7 +33,7 @@ internal sealed class LightHeaders(string authority)
         return _block.WrittenSpan;
     }
 
-    /// <summary>What the trailers of a call say; null when these are the headers before its answer.</summary>
+    /// <summary>Reads the gRPC status from a call's trailers; null if the fields are the initial response headers.</summary>
     public static Status? StatusOf(List<HpackHeader> fields)
     {
         string? code = null;
@@ -55,7 +55,7 @@ internal sealed class LightHeaders(string authority)
             : new Status((StatusCode)int.Parse(code, CultureInfo.InvariantCulture), message);
     }
 
-    // Fewer than 64 fields and 4096 bytes: nothing ever leaves the table, and an index is one byte.
+    // The dynamic table stays below 64 fields and 4096 bytes, so nothing is evicted and an index fits into one byte.
     private void Field(string name, string value)
     {
         if (_places.TryGetValue((name, value), out int place))

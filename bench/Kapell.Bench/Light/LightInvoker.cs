@@ -2,7 +2,7 @@ using Grpc.Core;
 
 namespace Kapell.Bench.Light;
 
-/// <summary>Lets the generated clients call over a <see cref="LightConnection"/>.</summary>
+/// <summary>A <c>CallInvoker</c> that runs the generated gRPC clients over a <see cref="LightConnection"/>.</summary>
 internal sealed class LightInvoker(Uri address) : CallInvoker, IDisposable
 {
     private readonly LightConnection _connection = LightConnection.Open(address);
@@ -34,15 +34,15 @@ internal sealed class LightInvoker(Uri address) : CallInvoker, IDisposable
 
     public override TResponse BlockingUnaryCall<TRequest, TResponse>(Method<TRequest, TResponse> method, string? host, CallOptions options,
         TRequest request) =>
-        throw new NotSupportedException("calls are asynchronous");
+        throw new NotSupportedException("blocking calls are not supported");
 
     public override AsyncServerStreamingCall<TResponse> AsyncServerStreamingCall<TRequest, TResponse>(
         Method<TRequest, TResponse> method, string? host, CallOptions options, TRequest request) =>
-        throw new NotSupportedException("no scenario streams from the server alone");
+        throw new NotSupportedException("server streaming calls are not supported");
 
     public override AsyncClientStreamingCall<TRequest, TResponse> AsyncClientStreamingCall<TRequest, TResponse>(
         Method<TRequest, TResponse> method, string? host, CallOptions options) =>
-        throw new NotSupportedException("no scenario streams to the server alone");
+        throw new NotSupportedException("client streaming calls are not supported");
 
     public void Dispose() => _connection.Dispose();
 }

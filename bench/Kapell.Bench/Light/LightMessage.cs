@@ -4,7 +4,7 @@ using Grpc.Core;
 
 namespace Kapell.Bench.Light;
 
-/// <summary>Messages with the prefix of gRPC, by the marshallers of the generated clients.</summary>
+/// <summary>Serializes and parses gRPC messages with the marshallers of the generated clients.</summary>
 internal static class LightMessage
 {
     [ThreadStatic]
@@ -13,7 +13,7 @@ internal static class LightMessage
     [ThreadStatic]
     private static Reader? _reader;
 
-    /// <summary>Valid until the next one on this thread.</summary>
+    /// <summary>Serializes a message with gRPC's 5-byte prefix. The span is valid until the next call on this thread.</summary>
     public static ReadOnlySpan<byte> Write<T>(Marshaller<T> marshaller, T message)
     {
         Writer writer = _writer ??= new Writer();
@@ -42,7 +42,7 @@ internal static class LightMessage
 
         public ReadOnlySpan<byte> Done()
         {
-            // The written part is ours to change: the prefix comes last.
+            // The length is known only now, so it is patched into the prefix. The buffer is private to this writer.
             Span<byte> all = System.Runtime.InteropServices.MemoryMarshal.AsMemory(_bytes.WrittenMemory).Span;
             BinaryPrimitives.WriteInt32BigEndian(all[1..], all.Length - 5);
             return all;

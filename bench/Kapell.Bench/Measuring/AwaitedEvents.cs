@@ -1,12 +1,14 @@
 namespace Kapell.Bench.Measuring;
 
-/// <summary>The events of what each client wrote last: it is over when every watcher has its event.</summary>
+/// <summary>Tracks how many watchers have yet to receive the event of each client's latest write.</summary>
 internal sealed class AwaitedEvents(int clients, int watchers)
 {
     private readonly Operation[] _operations = [.. Enumerable.Range(0, clients).Select(static _ => new Operation())];
     private Exception? _failure;
 
-    /// <summary>Before the client writes; done when all watchers have the event. A client has one operation at a time.</summary>
+    /// <summary>
+    /// Called before the client writes. The task completes when all watchers have the event. A client has one operation at a time.
+    /// </summary>
     public Task Begin(int client)
     {
         TaskCompletionSource all = new();
@@ -21,7 +23,7 @@ internal sealed class AwaitedEvents(int clients, int watchers)
         return all.Task;
     }
 
-    /// <summary>One watcher has the event of this client's operation.</summary>
+    /// <summary>Records that one watcher has received the event of this client's write.</summary>
     public void Delivered(int client)
     {
         Operation operation = _operations[client];
@@ -31,7 +33,7 @@ internal sealed class AwaitedEvents(int clients, int watchers)
         }
     }
 
-    /// <summary>A watch is gone: each operation from now on says so, and nobody waits for ever.</summary>
+    /// <summary>Fails all pending and future operations after a watch broke, so that no client waits forever.</summary>
     public void Failed(Exception failure)
     {
         Volatile.Write(ref _failure, failure);

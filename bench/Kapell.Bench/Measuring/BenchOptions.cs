@@ -2,11 +2,11 @@ using Kapell.Base;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>What to do how often to whom, from the command line.</summary>
+/// <summary>The command-line options of a scenario: targets, load and content.</summary>
 internal sealed class BenchOptions
 {
     private readonly FlagSet _flags = new("Kapell.Bench SCENARIO", """
-        Drives an etcd or Kubernetes API endpoint and prints throughput, latency and what the server spent.
+        Drives an etcd or Kubernetes API endpoint and prints throughput, latency and the server's CPU and memory use.
 
         Scenarios against etcd (--target http://HOST:PORT):
           put               one key per operation
@@ -22,10 +22,10 @@ internal sealed class BenchOptions
           kube-list         list --range-limit ConfigMaps of a namespace
           kube-patch        merge patch of a ConfigMap
           kube-watch        patch ConfigMaps that --watchers watch; also prints the time from patch to event
-        With flags of their own (scale --help):
+        Commands with their own flags (for example: scale --help):
           suite             every operation on Kapell's store and etcd in turn: a table and charts
-          cluster           what a pod costs the whole control plane, with simulated nodes
-          scheduler         upstream's workloads for schedulers, on one or two of them in turn
+          cluster           the control plane's CPU time per pod, with simulated nodes
+          scheduler         upstream's scheduler_perf workloads, on one scheduler or on two in turn
           watches           memory of the server per watch
           scale             growth of cost and memory with the number of keys, and a steady load on the full store
           disk              the same steady load on a file, without a store
@@ -36,19 +36,19 @@ internal sealed class BenchOptions
         _flags.Group("Targets");
         Target = _flags.String("target", "http://127.0.0.1:2379", "URL of an etcd endpoint, or path of a kubeconfig");
         Versus = _flags.String("versus", "", "a second target: both are run in turn (A, B, A, B) and compared");
-        ServerPid = _flags.Int("server-pid", 0, "process of the target, for its CPU and memory");
-        VersusPid = _flags.Int("versus-pid", 0, "process of the second target");
+        ServerPid = _flags.Int("server-pid", 0, "process ID of the target, to measure its CPU and memory");
+        VersusPid = _flags.Int("versus-pid", 0, "process ID of the second target");
         _flags.Group("Load");
         Connections = _flags.Int("conns", 8, "connections");
-        Clients = _flags.Int("clients", 64, "operations at a time");
+        Clients = _flags.Int("clients", 64, "concurrent operations");
         Total = _flags.Long("total", 0, "operations per run; 0: run for --duration");
         Duration = _flags.Duration("duration", TimeSpan.FromSeconds(5), "length of a run");
-        WarmUp = _flags.Duration("warm-up", TimeSpan.FromSeconds(1), "load before the first run of each target that is not counted");
+        WarmUp = _flags.Duration("warm-up", TimeSpan.FromSeconds(1), "length of the unmeasured load before each target's first run");
         Rounds = _flags.Int("rounds", 3, "runs of each target when two are compared");
         _flags.Group("Content");
         KeySize = _flags.Int("key-size", 32, "bytes of a key");
         ValueSize = _flags.Int("val-size", 256, "bytes of a value");
-        Keys = _flags.Int("keys", 1000, "different keys");
+        Keys = _flags.Int("keys", 1000, "number of distinct keys");
         RangeLimit = _flags.Int("range-limit", 100, "keys or objects in one list");
         Watchers = _flags.Int("watchers", 100, "watchers in the watch scenarios");
         Seed = _flags.Long("seed", 1, "seed of keys and values");
@@ -94,7 +94,7 @@ internal sealed class BenchOptions
 
     public string Help => _flags.Help();
 
-    /// <summary>False when help was asked for.</summary>
+    /// <summary>Parses and validates the arguments. Returns false if the help should be printed instead.</summary>
     public bool Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);

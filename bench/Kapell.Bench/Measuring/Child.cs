@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>A program that runs beside this one and ends with it; what it prints goes to a file.</summary>
+/// <summary>A child process that is killed on disposal. Its output goes to a log file.</summary>
 internal sealed class Child : IAsyncDisposable
 {
     private readonly Process _process;
@@ -12,9 +12,9 @@ internal sealed class Child : IAsyncDisposable
 
     public int Id => _process.Id;
 
-    /// <param name="command">The program and what comes before its arguments, such as <c>kapell etcd</c>.</param>
-    /// <param name="log">The file for its output.</param>
-    /// <exception cref="IOException">It cannot be started.</exception>
+    /// <param name="command">The program and any leading arguments, such as <c>kapell etcd</c>.</param>
+    /// <param name="log">The file that receives stdout and stderr.</param>
+    /// <exception cref="IOException">The process cannot be started.</exception>
     public static Child Start(string command, IReadOnlyList<string> arguments, string log)
     {
         string[] words = command.Split(' ', StringSplitOptions.RemoveEmptyEntries);
@@ -30,7 +30,7 @@ internal sealed class Child : IAsyncDisposable
         return new Child(process, log);
     }
 
-    /// <exception cref="IOException">With the last lines that it printed.</exception>
+    /// <exception cref="IOException">The process has exited. The message has the last lines of its log.</exception>
     public void ThrowIfEnded()
     {
         if (_process.HasExited)

@@ -4,7 +4,7 @@ using System.Numerics;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>Counts latencies in buckets 1/64 of an octave wide, from any number of threads.</summary>
+/// <summary>A latency histogram with 64 buckets per power of two. Any number of threads may record at once.</summary>
 internal sealed class LatencyRecorder
 {
     private const int SubBits = 6;
@@ -46,7 +46,7 @@ internal sealed class LatencyRecorder
         return TimeSpan.Zero;
     }
 
-    /// <summary>Quantiles, the longest, and a histogram, a line each.</summary>
+    /// <summary>Prints the quantiles, the maximum and the histogram buckets, one per line.</summary>
     public async Task WriteAsync(TextWriter output)
     {
         foreach (double share in (double[])[0.5, 0.9, 0.99, 0.999, 0.9999])
@@ -62,7 +62,7 @@ internal sealed class LatencyRecorder
         }
     }
 
-    /// <summary>How many lie above the bound before and not above this one.</summary>
+    /// <summary>Counts the latencies per interval: above the previous bound, up to and including each bound.</summary>
     public IEnumerable<(double UpToMilliseconds, long Count)> ByMilliseconds(IReadOnlyList<double> bounds)
     {
         int bucket = 0;

@@ -2,8 +2,8 @@ using System.Diagnostics;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>One measured run.</summary>
-/// <param name="Events">That watchers were given while it went on; a server may owe them more at its end.</param>
+/// <summary>The result of one measured run.</summary>
+/// <param name="Events">The watch events delivered during the run. The server may still have undelivered ones at its end.</param>
 internal sealed record RunResult(
     long Operations, long Errors, string FirstError, TimeSpan Elapsed, LatencyRecorder Latency, LatencyRecorder? Deliveries,
     long Events, TimeSpan? ServerCpu, long ServerResidentBytes)
@@ -12,12 +12,12 @@ internal sealed record RunResult(
 
     public double? CpuMicrosecondsPerOperation => ServerCpu is { } cpu && Operations > 0 ? cpu.TotalMicroseconds / Operations : null;
 
-    /// <summary>Null for what has no watchers.</summary>
+    /// <summary>The server's CPU time per watch event; null for a scenario without watchers.</summary>
     public double? CpuMicrosecondsPerEvent => ServerCpu is { } cpu && Events > 0 ? cpu.TotalMicroseconds / Events : null;
 }
 
-/// <summary>A closed loop: each client begins its next operation when the last one is answered.</summary>
-/// <param name="pids">The processes whose CPU and memory count, all together; none: not measured.</param>
+/// <summary>Generates closed-loop load: each client starts its next operation when the previous one has completed.</summary>
+/// <param name="pids">The processes whose CPU time and memory are summed. Empty: neither is measured.</param>
 internal sealed class Runner(BenchOptions options, IScenario scenario, IReadOnlyList<int> pids)
 {
     private long _next;
@@ -30,7 +30,7 @@ internal sealed class Runner(BenchOptions options, IScenario scenario, IReadOnly
             (long errors, string firstError) = await LoadAsync(latency, 0, options.WarmUp.Value, cancellation);
             if (errors > 0 && latency.Total() == 0)
             {
-                // A target that answers nothing right is not worth measuring.
+                // Every warm-up operation failed, so there is nothing to measure.
                 throw new HttpRequestException(firstError);
             }
         }
@@ -82,7 +82,7 @@ internal sealed class Runner(BenchOptions options, IScenario scenario, IReadOnly
                         firstError = e.Message;
                     }
 
-                    // A target that is down must not be asked a million times a second.
+                    // Back off, so that a target that is down does not get a million requests a second.
                     await Task.Delay(10, cancellation);
                 }
             }

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>What a server process has used so far, from /proc.</summary>
+/// <summary>A server process's CPU time so far and its resident memory, read from /proc.</summary>
 internal readonly record struct ServerUsage(TimeSpan Cpu, long ResidentBytes);
 
 internal static class ServerProcess
@@ -10,7 +10,7 @@ internal static class ServerProcess
     // USER_HZ: 100 on every Linux that .NET runs on.
     private const long TicksPerSecond = 100;
 
-    /// <summary>The sum; null when there is none.</summary>
+    /// <summary>Sums the usage of the processes; null if no process ID is given.</summary>
     public static ServerUsage? Sample(IReadOnlyList<int> pids)
     {
         ServerUsage? all = null;
@@ -22,7 +22,7 @@ internal static class ServerProcess
         return all;
     }
 
-    /// <summary>Null without a process id; a process that does not exist is an error of the caller.</summary>
+    /// <summary>Reads the usage of one process; null for process ID 0. Throws if the process does not exist.</summary>
     public static ServerUsage? Sample(int pid)
     {
         if (pid == 0)

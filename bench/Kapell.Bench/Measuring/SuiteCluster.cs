@@ -7,7 +7,9 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>Members of one store as processes on loopback, with fresh data and the same flags whoever they are.</summary>
+/// <summary>
+/// A cluster of etcd or Kapell members as processes on loopback, with empty data directories and the same flags for both.
+/// </summary>
 internal sealed class SuiteCluster : IAsyncDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
@@ -20,11 +22,11 @@ internal sealed class SuiteCluster : IAsyncDisposable
 
     public IReadOnlyList<int> Pids => [.. _members.Select(static m => m.Id)];
 
-    /// <summary>Where clients call: the leader.</summary>
+    /// <summary>The client URL of the leader.</summary>
     public string Url { get; private set; } = "";
 
-    /// <param name="command">The program and what comes before its flags, such as <c>kapell etcd</c>.</param>
-    /// <exception cref="IOException">It cannot be started, or has no leader after a minute.</exception>
+    /// <param name="command">The program and any leading arguments, such as <c>kapell etcd</c>.</param>
+    /// <exception cref="IOException">A member cannot be started, or the cluster has no leader after a minute.</exception>
     public static async Task<SuiteCluster> StartAsync(
         string name, string command, IReadOnlyList<string> flags, int members, string directory, CancellationToken cancellation)
     {
@@ -102,7 +104,7 @@ internal sealed class SuiteCluster : IAsyncDisposable
                 }
                 catch (RpcException) when (!cancellation.IsCancellationRequested)
                 {
-                    // Not up yet.
+                    // The member is not serving yet.
                 }
             }
 

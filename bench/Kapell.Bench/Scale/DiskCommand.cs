@@ -6,8 +6,8 @@ using Kapell.Bench.Measuring;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// What is left of a steady load's latencies when there is no store: at the same rate, something is written to a file and flushed, all that
-/// waits in one go. No store that syncs what it acknowledges has a better tail on that disk.
+/// Measures the disk's baseline latency without a store: writes to a file at a steady rate and syncs all pending writes as one batch. No
+/// store that syncs before it acknowledges can have a lower tail latency on that disk.
 /// </summary>
 internal static class DiskCommand
 {
@@ -16,11 +16,11 @@ internal static class DiskCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
     {
         FlagSet flags = new("Kapell.Bench disk", """
-            Writes to a file at a steady rate and flushes it, all that waits in one go, and prints from when each write was due to when it was
-            on the disk: what a store's latency under that load cannot fall below. The file is made, and deleted at the end.
+            Writes to a file at a steady rate and syncs all pending writes as one batch. Prints the latency from when each write was due
+            to when it was on the disk: a lower bound for any store under that load. The file is deleted at the end.
             """);
         FlagValue<string> file = flags.String("file", "kapell-bench.tmp", "file to write, on the disk that is measured");
-        FlagValue<int> rate = flags.Int("rate", 1000, "writes a second, due whether or not the last are on the disk");
+        FlagValue<int> rate = flags.Int("rate", 1000, "writes per second, whether or not earlier ones have been synced");
         FlagValue<int> size = flags.Int("size", 400, "bytes of a write");
         FlagValue<TimeSpan> duration = flags.Duration("duration", TimeSpan.FromSeconds(30), "length of the load");
         flags.Examples.Add("Kapell.Bench disk --file /var/lib/etcd/bench.tmp --duration 1m");

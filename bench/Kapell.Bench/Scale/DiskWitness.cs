@@ -4,9 +4,8 @@ using Kapell.Bench.Measuring;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// Writes a little to a file of its own and flushes it, a few hundred times a second, and notes when that took so long that the disk stood
-/// still: whoever wrote to it then, waited. On a disk that serves one request behind the other, as
-/// a virtual machine's, that is all who write to it.
+/// Detects disk stalls: syncs a small write to a separate file a few hundred times a second and records the slow syncs. On a disk that
+/// serves requests one at a time, as a virtual machine's does, such a stall delays every writer.
 /// </summary>
 internal sealed class DiskWitness : IDisposable
 {
@@ -14,16 +13,16 @@ internal sealed class DiskWitness : IDisposable
 
     private const int WriteBytes = 400;
 
-    /// <summary>Longer than the thread can be kept from running behind a flush that was quick, on two processors that are busy.</summary>
+    /// <summary>A sync this slow is a stall: scheduling delay alone stays below it, even on two busy processors.</summary>
     private static readonly TimeSpan Slow = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan Nap = TimeSpan.FromMilliseconds(4);
 
     private readonly FlushedFile _file;
     private readonly Thread _thread;
-    private readonly List<(long From, long To)> _stalls = []; // In order; guarded by itself.
+    private readonly List<(long From, long To)> _stalls = []; // In time order. Lock the list to access it.
     private volatile bool _isOver;
 
-    /// <param name="path">On the disk of whoever is measured; must not be there.</param>
+    /// <param name="path">A file on the measured server's disk. It must not exist yet.</param>
     public DiskWitness(string path)
     {
         _file = new FlushedFile(path, Flag);
@@ -31,10 +30,10 @@ internal sealed class DiskWitness : IDisposable
         _thread.Start();
     }
 
-    /// <summary>What it took, of all.</summary>
+    /// <summary>The latencies of all syncs of the probe file.</summary>
     public LatencyRecorder Flushes { get; } = new();
 
-    /// <summary>The parts of a time, in timestamps, in which the disk stood still; in order, none overlaps another.</summary>
+    /// <summary>Returns the disk stalls clipped to an interval of Stopwatch timestamps, in order and without overlaps.</summary>
     public IReadOnlyList<(long From, long To)> Within(long from, long to)
     {
         lock (_stalls)

@@ -4,8 +4,8 @@ using Kapell.Storage;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// A file that is written and flushed as a write-ahead log is: it has its length, and what is written later changes nothing but bytes that
-/// are there. Deleted at the end.
+/// A temporary file that is written and synced like a write-ahead log: it is preallocated, so later writes only overwrite existing bytes.
+/// Deleted on disposal.
 /// </summary>
 internal sealed class FlushedFile : IDisposable
 {
@@ -15,7 +15,7 @@ internal sealed class FlushedFile : IDisposable
     private readonly IDiskFile _file;
     private long _at;
 
-    /// <exception cref="FlagException">There is such a file, or no such folder.</exception>
+    /// <exception cref="FlagException">The file exists already, or its folder does not exist.</exception>
     public FlushedFile(string path, string flag)
     {
         Demand(path, flag);
@@ -38,7 +38,7 @@ internal sealed class FlushedFile : IDisposable
         }
     }
 
-    /// <exception cref="FlagException">There is such a file, which would be deleted at the end, or no such folder.</exception>
+    /// <exception cref="FlagException">The file exists already (it would be deleted at the end), or its folder does not exist.</exception>
     public static void Demand(string path, string flag)
     {
         if (Path.Exists(path) || !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(path))))
@@ -47,7 +47,7 @@ internal sealed class FlushedFile : IDisposable
         }
     }
 
-    /// <summary>Returns when it is on the disk.</summary>
+    /// <summary>Writes the bytes and returns when they are synced. Wraps around at the end of the file.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         _at = _at + bytes.Length > FileBytes ? 0 : _at;

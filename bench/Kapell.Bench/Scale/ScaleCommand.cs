@@ -6,7 +6,7 @@ using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Scale;
 
-/// <summary>Growth of cost and memory with the number of keys, then a steady load on the full store.</summary>
+/// <summary>Measures how CPU cost and memory grow with the number of keys, then runs a steady load on the full store.</summary>
 internal static class ScaleCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
@@ -60,7 +60,7 @@ internal static class ScaleCommand
         return 0;
     }
 
-    /// <summary>Until the server has done what the filling left behind: a cost measured meanwhile would be its as well.</summary>
+    /// <summary>Waits until the server is idle, so that background work left from filling does not distort the measurement.</summary>
     private static async Task SettleAsync(ScaleOptions options, CancellationToken cancellation)
     {
         for (int i = 0; i < 120; i++)
@@ -123,7 +123,7 @@ internal static class ScaleCommand
             }
             catch (Exception e) when (e is OperationCanceledException or Grpc.Core.RpcException && compacting.IsCancellationRequested)
             {
-                // The load is over.
+                // The compactions were cancelled because the load has ended.
             }
         }
 

@@ -9,7 +9,9 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Bench.Scale;
 
-/// <summary>Keys by number, made when they are needed: ten million of them would be the generator's whole memory.</summary>
+/// <summary>
+/// The load of the scale command. Keys are derived from their numbers on demand: ten million would not fit into the generator's memory.
+/// </summary>
 internal sealed class ScaleLoad : IDisposable
 {
     private const int PutsPerTxnMax = 64;
@@ -40,8 +42,8 @@ internal sealed class ScaleLoad : IDisposable
         _value = ByteString.CopyFrom(value);
     }
 
-    /// <summary>Waits until the target answers, half a minute at most.</summary>
-    /// <exception cref="RpcException">It does not.</exception>
+    /// <summary>Connects to the target, retrying for up to 30 seconds.</summary>
+    /// <exception cref="RpcException">The target did not answer in time.</exception>
     public static async Task<ScaleLoad> ConnectAsync(ScaleOptions options, CancellationToken cancellation)
     {
         Uri address = new(options.Target.Value);
@@ -61,7 +63,7 @@ internal sealed class ScaleLoad : IDisposable
         }
     }
 
-    /// <summary>Spread over the whole range of keys, so that neighbours in time are none in order: the hard case for an index.</summary>
+    /// <summary>Returns the key for a number. Consecutive numbers are scattered over the key space, the worst case for an index.</summary>
     public ByteString Key(long number) =>
         ByteString.CopyFromUtf8("scale/" + Scatter(number).ToString(_format, System.Globalization.CultureInfo.InvariantCulture));
 
@@ -114,13 +116,13 @@ internal sealed class ScaleLoad : IDisposable
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.OutOfRange)
         {
-            // Compacted to there already: nothing was written since.
+            // The store is already compacted to this revision: nothing was written since the last compaction.
         }
     }
 
     /// <summary>
-    /// Sends at the rate, whoever is late; each latency counts from when its put was due. By a thread of its own: the platform's timers are
-    /// late by a millisecond or two.
+    /// Sends puts at a fixed rate without waiting for responses (open loop); each latency is measured from when its put was due. Runs on a
+    /// dedicated thread, because .NET's timers fire one or two milliseconds late.
     /// </summary>
     public Task SteadyAsync(int rate, TimeSpan duration, long keys, LatencyRecorder latency, LatencyRecorder lateness, Stalls stalls,
         CancellationToken cancellation) =>
@@ -195,11 +197,11 @@ internal sealed class ScaleLoad : IDisposable
         }
     }
 
-    /// <summary>A number of 48 bits for each of 32 bits, no two alike: the multiplier is odd.</summary>
+    /// <summary>Maps a 32-bit number to a unique 48-bit one: multiplying by an odd number modulo 2^48 is a bijection.</summary>
     private static long Scatter(long number) => (number * 0x9E3779B97F4BL) & 0xFFFF_FFFF_FFFFL;
 
     /// <summary>
-    /// Puts that are not answered. Only counted: a list of them would be most of what the generator's collector has to keep.
+    /// Counts the puts in flight. A list of their tasks would be most of the live heap in the generator's garbage collections.
     /// </summary>
     private sealed class UnderWay
     {

@@ -2,33 +2,34 @@ using Kapell.Base;
 
 namespace Kapell.Bench.Scale;
 
-/// <summary>How large the store is to grow, and how it is driven then.</summary>
+/// <summary>The command-line options of the scale command: the store's sizes and the load at each size.</summary>
 internal sealed class ScaleOptions
 {
     private readonly FlagSet _flags = new("Kapell.Bench scale", """
         Fills a store step by step, measures what an operation costs at each size, then drives the full store at a steady rate with
-        compactions and prints every latency as a histogram, and of each stall what time the machine did not give: a thread on each
-        processor sleeps and reads 512 MB here and there; and what the flushes of the log and the collector took, by /metrics each
-        second. With --disk-witness also what time the disk stood still for another who writes and flushes a little. Writes a chart of the cost by size when --chart is given.
+        compactions and prints a latency histogram. For each stall it prints the time lost to the machine (a thread on each processor
+        sleeps and makes random reads in 512 MB) and the server's WAL fsync and GC times (from /metrics, each second). With
+        --disk-witness it also detects disk stalls, by syncing small writes to a separate file. Writes a chart of the cost by size when
+        --chart is given.
         """);
 
     public ScaleOptions()
     {
         Target = _flags.String("target", "http://127.0.0.1:2379", "URL of an etcd endpoint whose store is empty");
-        ServerPid = _flags.Int("server-pid", 0, "process of the target, for its CPU and memory");
+        ServerPid = _flags.Int("server-pid", 0, "process ID of the target, to measure its CPU and memory");
         Sizes = _flags.List("sizes", ["10000", "100000", "1000000", "10000000"], "keys at each step, rising");
         Fill = _flags.Bool("fill", true, "Fill the store; false when an earlier run did, with the same sizes");
         KeySize = _flags.Int("key-size", 64, "bytes of a key");
         ValueSize = _flags.Int("val-size", 256, "bytes of a value");
         Connections = _flags.Int("conns", 8, "connections");
-        Clients = _flags.Int("clients", 100, "operations at a time when cost is measured");
+        Clients = _flags.Int("clients", 100, "concurrent operations while cost is measured");
         Step = _flags.Duration("step", TimeSpan.FromSeconds(5), "length of each measurement of cost");
         Duration = _flags.Duration("duration", TimeSpan.FromMinutes(10), "length of the steady load; 0: none");
         Rate = _flags.Int("rate", 1000,
-            "puts a second of the steady load, over the existing keys; sent whether or not the last are answered");
+            "puts a second of the steady load, over the existing keys; sent without waiting for responses");
         CompactEvery = _flags.Duration("compact-every", TimeSpan.FromSeconds(60), "time between compactions to the newest revision");
         DiskWitness = _flags.String(Scale.DiskWitness.Flag, "",
-            "new file on the target's disk, written and flushed 200 times a second beside the load to see when the disk stands still; "
+            "new file on the target's disk, written and synced 200 times a second during the load to detect disk stalls; "
                 + "deleted at the end");
         Chart = _flags.String("chart", "", "file for the chart of CPU per operation by number of keys (SVG)");
         _flags.Examples.Add("Kapell.Bench scale --target http://127.0.0.1:2379 --server-pid 11 --sizes 10000,1000000 --duration 1m");
@@ -66,7 +67,7 @@ internal sealed class ScaleOptions
 
     public string Help => _flags.Help();
 
-    /// <summary>False when help was asked for.</summary>
+    /// <summary>Parses and validates the arguments. Returns false if the help should be printed instead.</summary>
     public bool Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
@@ -94,7 +95,7 @@ internal sealed class ScaleOptions
 
         if (DiskWitness.Value.Length > 0)
         {
-            // Not only after the store was filled.
+            // Check the path now, so that a mistake is reported before the store is filled.
             FlushedFile.Demand(DiskWitness.Value, Scale.DiskWitness.Flag);
         }
 

@@ -4,15 +4,15 @@ using System.Globalization;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// When during a steady load puts were slow, and what else was late then: if the generator's own thread was, the machine stood still, or
-/// had more to do than processors; if not, the server did. What witnesses saw of the machine is told
-/// beside it, and what is left of a put without that.
+/// Groups the slow puts of a steady load into stalls and reports their likely causes. If the generator's own thread was late too, the
+/// machine was paused or overloaded; otherwise the server stalled. The report also has the time lost to the machine, and the latencies
+/// without that time.
 /// </summary>
 internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target)
 {
     private const string About =
-        "; the longest, with how late the generator's own thread was, and what time a processor did not give, and the flushes of the log "
-        + "and the collector in these seconds:";
+        "; the longest, with the generator's own delay, the time lost to the machine, and the server's WAL fsyncs "
+        + "and GC pauses in those seconds:";
 
     private const int Shown = 10;
     private const int KeptMax = 100_000;
@@ -26,11 +26,11 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
 
     private static readonly TimeSpan VerySlow = TimeSpan.FromMilliseconds(50);
 
-    private readonly List<(TimeSpan Due, TimeSpan Took, TimeSpan SentLate)> _slow = []; // Guarded by itself.
-    private readonly List<(TimeSpan At, TimeSpan Took)> _pauses = []; // Of the generator; guarded by _slow.
+    private readonly List<(TimeSpan Due, TimeSpan Took, TimeSpan SentLate)> _slow = []; // Lock the list to access it.
+    private readonly List<(TimeSpan At, TimeSpan Took)> _pauses = []; // The generator's GC pauses; guarded by _slow.
     private readonly List<(TimeSpan From, TimeSpan To)> _compactions = []; // Guarded by _slow.
 
-    /// <summary>A put is answered. From any thread.</summary>
+    /// <summary>Records a completed put if it was slow. Thread-safe.</summary>
     public void Answered(long dueAt, TimeSpan sentLate)
     {
         TimeSpan took = Stopwatch.GetElapsedTime(dueAt);
@@ -48,7 +48,7 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
         }
     }
 
-    /// <summary>All of the generator stood still for its own collector.</summary>
+    /// <summary>Records a garbage collection pause of the load generator itself.</summary>
     public void Paused(TimeSpan took)
     {
         lock (_slow)
@@ -57,7 +57,7 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
         }
     }
 
-    /// <summary>A compaction was asked for then, and is answered.</summary>
+    /// <summary>Records a compaction that was requested at the given timestamp and has just completed.</summary>
     public void Compacted(long from)
     {
         lock (_slow)
@@ -66,7 +66,7 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
         }
     }
 
-    /// <summary>The longest, a line each.</summary>
+    /// <summary>Prints the longest stalls, one per line, and the totals of the machine and the disk.</summary>
     public async Task WriteAsync(TextWriter output)
     {
         (List<Stall> stalls, (TimeSpan From, TimeSpan To)[] compactions) = Gather();
@@ -94,13 +94,13 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
             CultureInfo.InvariantCulture,
             $"  the machine: a thread on each processor that only sleeps was kept waiting {gaps} times for over 5 ms, at the longest "
                 + $"{longestGap.TotalMilliseconds:F1} ms; its reads of memory took five times as long, or more, for "
-                + $"{slow.TotalMilliseconds:F0} ms, all processors together; it gave {witnesses.Stolen.TotalMilliseconds:F0} ms of them to "
-                + $"others"));
+                + $"{slow.TotalMilliseconds:F0} ms, all processors summed; the hypervisor took {witnesses.Stolen.TotalMilliseconds:F0} ms "
+                + $"as steal time"));
         if (witnesses.Disk?.Flushes is { } flushes)
         {
             await output.WriteLineAsync(string.Create(
                 CultureInfo.InvariantCulture,
-                $"  the disk, for another who writes and flushes a little: {flushes.Total()} times, p50 "
+                $"  the disk, probed with small synced writes: {flushes.Total()} times, p50 "
                     + $"{flushes.Quantile(0.5).TotalMilliseconds:F2}, p99 {flushes.Quantile(0.99).TotalMilliseconds:F2}, p99.9 "
                     + $"{flushes.Quantile(0.999).TotalMilliseconds:F2}, longest {flushes.Max.TotalMilliseconds:F1} ms"));
         }
@@ -109,7 +109,7 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
         {
             await output.WriteLineAsync(string.Create(
                 CultureInfo.InvariantCulture,
-                $"  without that {left.Count(static t => t > Kept)} puts took over {Kept.TotalMilliseconds:F0} ms, "
+                $"  without time lost to the machine, {left.Count(static t => t > Kept)} puts took over {Kept.TotalMilliseconds:F0} ms, "
                     + $"{left.Count(static t => t > VerySlow)} over {VerySlow.TotalMilliseconds:F0} ms, the longest "
                     + $"{left.Max().TotalMilliseconds:F1} ms"));
         }
@@ -138,7 +138,7 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
         }
     }
 
-    /// <summary>What of each slow put's time no processor was away for.</summary>
+    /// <summary>Returns each slow put's latency minus the time lost to the machine and the disk.</summary>
     private TimeSpan[] Left()
     {
         lock (_slow)
@@ -162,9 +162,9 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
         TargetTold told = target.Of(At(stall.At), At(stall.End));
         string text = told.Flush switch
         {
-            null => "flushes not told",
-            { Ticks: long.MaxValue } => "a flush longer than the histogram tells",
-            { } atMost => string.Create(CultureInfo.InvariantCulture, $"flushes of up to {atMost.TotalMilliseconds:F0} ms"),
+            null => "no fsync metrics",
+            { Ticks: long.MaxValue } => "an fsync above the histogram's last bucket",
+            { } atMost => string.Create(CultureInfo.InvariantCulture, $"fsyncs of up to {atMost.TotalMilliseconds:F0} ms"),
         };
         text += told.Collector is { } still
             ? string.Create(CultureInfo.InvariantCulture,

@@ -6,23 +6,23 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// What time of each processor the machine that this one runs on gave to others, as the kernel counts it (proc_stat(5), steal): to ten
-/// milliseconds, of which many in a row are a stall that no program here can do anything about.
+/// Samples each processor's steal time, which the hypervisor gave to other guests (proc_stat(5)). The resolution is 10 ms. A run of stolen
+/// ticks is a stall that no program on this machine can avoid.
 /// </summary>
 internal sealed class StolenTime : IDisposable
 {
     private const string Path = "/proc/stat";
-    private const int Steal = 8; // Words after the processor's name.
-    private const int BufferBytes = 16384; // The processors come first.
+    private const int Steal = 8; // The column of steal time in a "cpuN" line.
+    private const int BufferBytes = 16384; // Enough for the cpu lines, which come first in the file.
     private const int KeptMax = 1_000_000;
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(10); // USER_HZ
     private static readonly TimeSpan Nap = TimeSpan.FromMilliseconds(8);
 
-    private readonly List<(long At, long Ticks)>[] _stolen; // Whenever it has grown; each guarded by itself.
+    private readonly List<(long At, long Ticks)>[] _stolen; // Per processor, each increase of steal time. Lock a list to access it.
     private readonly Thread _thread;
     private volatile bool _isOver;
 
-    /// <param name="processors">How many are looked at.</param>
+    /// <param name="processors">The number of processors to sample.</param>
     public StolenTime(int processors)
     {
         _stolen = [.. Enumerable.Range(0, processors).Select(static _ => new List<(long, long)>())];
@@ -30,7 +30,7 @@ internal sealed class StolenTime : IDisposable
         _thread.Start();
     }
 
-    /// <summary>What of a time, in timestamps, a processor was not given; no more than all of it.</summary>
+    /// <summary>Returns a processor's steal time within an interval, in Stopwatch ticks, capped at the interval's length.</summary>
     public long Within(int processor, long from, long to)
     {
         List<(long At, long Ticks)> stolen = _stolen[processor];
@@ -40,7 +40,7 @@ internal sealed class StolenTime : IDisposable
         }
     }
 
-    /// <summary>Of all processors together, until now.</summary>
+    /// <summary>The steal time of all processors since sampling began.</summary>
     public TimeSpan Total => Stopwatch.GetElapsedTime(0, _stolen.Sum(static stolen =>
     {
         lock (stolen)
@@ -59,7 +59,7 @@ internal sealed class StolenTime : IDisposable
     {
         if (!File.Exists(Path))
         {
-            return; // Not Linux: nothing is said of it.
+            return; // Not Linux: steal time is reported as zero.
         }
 
         using SafeFileHandle file = File.OpenHandle(Path);

@@ -4,9 +4,8 @@ using System.Globalization;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// Asks the target each second, in /metrics, what it has waited for since: for flushes of its write-ahead log, by the histogram that etcd
-/// has too (no put is answered before its flush, so a stall beside a flush that took as long is the
-/// disk's), and for the collector of .NET's memory.
+/// Scrapes the target's /metrics each second for WAL fsync latency (the histogram that etcd has too) and .NET GC pauses. No put is
+/// acknowledged before its fsync, so a stall that coincides with an equally long fsync is caused by the disk.
 /// </summary>
 internal sealed class TargetTimes : IAsyncDisposable
 {
@@ -19,7 +18,7 @@ internal sealed class TargetTimes : IAsyncDisposable
 
     private readonly HttpClient _http;
     private readonly ThreadTimes _threads;
-    private readonly List<Told> _told = []; // In order; guarded by itself.
+    private readonly List<Told> _told = []; // In time order. Lock the list to access it.
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _asking;
 
@@ -30,7 +29,7 @@ internal sealed class TargetTimes : IAsyncDisposable
         _asking = Task.Run(AskAsync);
     }
 
-    /// <summary>Of the seconds in which a time, in timestamps, lies.</summary>
+    /// <summary>Aggregates the one-second samples that overlap an interval of Stopwatch timestamps.</summary>
     public TargetTold Of(long from, long to)
     {
         lock (_told)
@@ -82,15 +81,16 @@ internal sealed class TargetTimes : IAsyncDisposable
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
-            // The load is over.
+            // Scraping was cancelled because the load has ended.
         }
         catch (Exception e) when (e is HttpRequestException or IOException or OperationCanceledException)
         {
-            // A target without /metrics: what follows is told as unknown.
+            // The target serves no /metrics: later stalls are reported without these figures.
         }
     }
 
-    // Only what is looked at, and never the whole page as one string: that would be collected with all that is old, and hold up the load.
+    // Reads line by line and keeps only the needed metrics. The whole page as one string would land on the large object heap, and the
+    // resulting full GC would stall the load.
     private async Task<List<string>> LinesAsync()
     {
         using StreamReader page = new(await _http.GetStreamAsync("/metrics", _stop.Token));
@@ -107,7 +107,7 @@ internal sealed class TargetTimes : IAsyncDisposable
         return lines;
     }
 
-    // Each bucket counts all below its bound: the first that has grown by as much as the last holds the longest.
+    // Buckets are cumulative: the first bucket that grew as much as the +Inf bucket contains the longest fsync.
     private static TimeSpan? Longest(List<(TimeSpan Bound, long Count)> before, List<(TimeSpan Bound, long Count)> now)
     {
         if (now.Count == 0 || before.Count != now.Count)
@@ -142,9 +142,9 @@ internal sealed class TargetTimes : IAsyncDisposable
         (TimeSpan Ran, TimeSpan Waited)? Busiest);
 }
 
-/// <summary>What a target did in some seconds; null: it did not tell.</summary>
-/// <param name="Flush">The bound of the histogram that the longest flush did not pass.</param>
-/// <param name="Collector">For how long all stood still for it.</param>
-/// <param name="Full">Collections of all generations.</param>
-/// <param name="Busiest">Of the thread that ran most in one of the seconds: for how long it ran, and was ready to and did not.</param>
+/// <summary>The target's fsync, GC and thread figures for a few seconds. A null value was not available.</summary>
+/// <param name="Flush">The upper bound of the histogram bucket that contains the longest fsync.</param>
+/// <param name="Collector">The total time of GC pauses.</param>
+/// <param name="Full">The number of generation 2 collections.</param>
+/// <param name="Busiest">The run time and run-queue wait of the thread that ran most in any one second.</param>
 internal readonly record struct TargetTold(TimeSpan? Flush, TimeSpan? Collector, long Full, (TimeSpan Ran, TimeSpan Waited)? Busiest);

@@ -2,15 +2,13 @@ using System.Globalization;
 
 namespace Kapell.Bench.Scale;
 
-/// <summary>
-/// For how long the threads of a process ran, and were ready to and did not (Linux,
-/// Documentation/scheduler/sched-stats.rst, /proc/PID/schedstat).
-/// </summary>
+/// <summary>Reads the run time and run-queue wait of a process's threads from /proc/PID/task/TID/schedstat.</summary>
+/// <remarks>Linux: Documentation/scheduler/sched-stats.rst</remarks>
 internal sealed class ThreadTimes(int process)
 {
     private Dictionary<string, (TimeSpan Ran, TimeSpan Waited)> _before = [];
 
-    /// <summary>Of the thread that ran most since the last time that this was asked; null: nothing is known.</summary>
+    /// <summary>Returns the times of the thread that ran most since the previous call; null if they are unknown.</summary>
     public (TimeSpan Ran, TimeSpan Waited)? Busiest()
     {
         Dictionary<string, (TimeSpan Ran, TimeSpan Waited)> now = [];
@@ -29,7 +27,7 @@ internal sealed class ThreadTimes(int process)
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                // It has ended meanwhile.
+                // The thread has exited since the directory was listed.
             }
         }
 

@@ -8,7 +8,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Bench.Scale;
 
-/// <summary>What a watch that is only there costs in memory of the server, and whether the last of many still hears of its key.</summary>
+/// <summary>Measures the server's memory per idle watch, and checks that the last of many watches still receives events.</summary>
 internal static class WatchesCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
@@ -16,9 +16,9 @@ internal static class WatchesCommand
         FlagSet flags = new("Kapell.Bench watches",
             "Opens many watches, each on a key of its own, and prints the resident memory of the server per watch.");
         FlagValue<string> target = flags.String("target", "http://127.0.0.1:2379", "URL of an etcd endpoint");
-        FlagValue<int> pid = flags.Int("server-pid", 0, "process of the target");
-        FlagValue<int> watches = flags.Int("watches", 100_000, "watches in all");
-        FlagValue<int> streams = flags.Int("streams", 10, "streams they are spread over");
+        FlagValue<int> pid = flags.Int("server-pid", 0, "process ID of the target");
+        FlagValue<int> watches = flags.Int("watches", 100_000, "total number of watches");
+        FlagValue<int> streams = flags.Int("streams", 10, "number of gRPC streams that carry the watches");
         flags.Examples.Add("Kapell.Bench watches --target http://127.0.0.1:2379 --server-pid 11 --watches 1000000");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -55,7 +55,7 @@ internal static class WatchesCommand
         await output.WriteLineAsync(string.Create(
             CultureInfo.InvariantCulture,
             $"{each * streams.Value} watches on {streams.Value} streams: {(after - before) / 1e6:F1} MB more, "
-                + $"{(after - before) / (double)(each * streams.Value):F0} B a watch; the last one heard: {heard}"));
+                + $"{(after - before) / (double)(each * streams.Value):F0} B a watch; the last one got its event: {heard}"));
         return heard ? 0 : 1;
     }
 

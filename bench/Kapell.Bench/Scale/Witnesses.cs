@@ -4,39 +4,38 @@ using System.Runtime.InteropServices;
 namespace Kapell.Bench.Scale;
 
 /// <summary>
-/// A thread on each processor that sleeps a millisecond at a time and then reads a little here and there of much memory. It notes when it
-/// was not let run again for so long that no program's turn explains it: the machine stood still there, or its kernel was busy; and when
-/// the reads took a multiple of the processor time that they take: the machine or its memory gave less than its kernel counts. Says what
-/// part of a put's time was nobody's who serves it.
+/// Measures how much of a put's latency was lost to the machine rather than to the server. A thread pinned to each processor sleeps for a
+/// millisecond and then makes random reads in a large array. It records wake-ups too late for normal scheduling (the machine was paused, or
+/// its kernel busy) and reads that took several times their usual CPU time (the processor or its memory was slowed down).
 /// </summary>
 internal sealed partial class Witnesses : IDisposable
 {
     private const int ProcessorsMax = 16;
     private const int KeptMax = 100_000;
 
-    /// <summary>A thread that wakes has its turn within a slice of the scheduler, which is 3 ms on two processors.</summary>
+    /// <summary>A wake-up this late is a stall: a woken thread normally runs within one scheduler slice, 3 ms on two processors.</summary>
     private static readonly TimeSpan Late = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan Nap = TimeSpan.FromMilliseconds(1);
 
-    private const int MemoryItems = 1 << 26; // 512 MB, shared: more than any cache has.
-    private const int Reads = 64; // Each waits for the one before: some 10 µs.
-    private const int Slow = 5; // Times what it takes; an interrupt costs less.
+    private const int MemoryItems = 1 << 26; // 512 MB, shared by the threads: larger than any CPU cache.
+    private const int Reads = 64; // Each read depends on the previous one: about 10 µs in total.
+    private const int Slow = 5; // The slowdown factor that counts as a stall; an interrupt costs less.
     private const int CalibrationRuns = 500;
     private const int ThreadTime = 3; // CLOCK_THREAD_CPUTIME_ID
 
     private readonly ulong[] _memory = GC.AllocateUninitializedArray<ulong>(MemoryItems);
     private readonly Thread[] _threads;
-    private readonly List<Gap>[] _gaps; // In order; each guarded by itself.
+    private readonly List<Gap>[] _gaps; // Per processor, in time order. Lock a list to access it.
     private readonly StolenTime _stolen;
     private volatile bool _isOver;
 
-    /// <param name="disk">What it saw is missing too.</param>
+    /// <param name="disk">An optional disk probe, whose stalls also count as lost time.</param>
     public Witnesses(DiskWitness? disk = null)
     {
         Disk = disk;
         _gaps = [.. Enumerable.Range(0, Math.Min(Environment.ProcessorCount, ProcessorsMax)).Select(static _ => new List<Gap>())];
         _stolen = new StolenTime(_gaps.Length);
-        _memory.AsSpan().Fill(1); // Pages that nobody wrote to are none.
+        _memory.AsSpan().Fill(1); // Touch every page: untouched pages have no physical memory behind them.
         _threads = [.. Enumerable.Range(0, _gaps.Length)
             .Select(p => new Thread(() => Watch(p)) { IsBackground = true, Name = $"witness {p}" })];
         Array.ForEach(_threads, static t => t.Start());
@@ -44,12 +43,10 @@ internal sealed partial class Witnesses : IDisposable
 
     public DiskWitness? Disk { get; }
 
-    /// <summary>What the machine that this one runs on gave to others, of all processors together.</summary>
+    /// <summary>The time that the hypervisor gave to other guests, summed over all processors.</summary>
     public TimeSpan Stolen => _stolen.Total;
 
-    /// <summary>
-    /// How often one was kept waiting and the longest of these times; and for how long, of all together, the machine was slow.
-    /// </summary>
+    /// <summary>The number of late wake-ups, the longest of them, and the total time of slow memory reads on all processors.</summary>
     public (int Count, TimeSpan Longest, TimeSpan Slow) Gaps
     {
         get
@@ -72,14 +69,16 @@ internal sealed partial class Witnesses : IDisposable
         }
     }
 
-    /// <summary>What of a time, in timestamps, the disk stood still, or the processor that missed most did not give.</summary>
+    /// <summary>
+    /// Returns the time lost within an interval of Stopwatch timestamps: disk stalls plus the loss of the worst processor.
+    /// </summary>
     public TimeSpan Missing(long from, long to)
     {
         IReadOnlyList<(long From, long To)> still = Disk?.Within(from, to) ?? [];
         long disk = still.Sum(static s => s.To - s.From);
         return Stopwatch.GetElapsedTime(0, disk + (long)Enumerable.Range(0, _gaps.Length).Max(processor =>
         {
-            // None twice: what was stolen is what a thread was late by, and neither counts beside a disk that stood still.
+            // Avoid double counting: steal time and late wake-ups overlap, and time within a disk stall is counted already.
             double stolen = _stolen.Within(processor, from, to) - still.Sum(s => _stolen.Within(processor, s.From, s.To));
             List<Gap> gaps = _gaps[processor];
             lock (gaps)
@@ -103,7 +102,7 @@ internal sealed partial class Witnesses : IDisposable
         ulong mask = 1UL << processor;
         if (SetAffinity(0, sizeof(ulong), ref mask) != 0)
         {
-            return; // Not a processor of this process: nothing is said of it.
+            return; // The process may not run on this processor, so it is not probed.
         }
 
         ulong at = (ulong)processor + 1;
@@ -143,8 +142,8 @@ internal sealed partial class Witnesses : IDisposable
         }
     }
 
-    /// <summary>Nanoseconds of this thread's processor time that the reads took.</summary>
-    /// <param name="at">Where to go on; changed.</param>
+    /// <summary>Makes the random reads and returns their thread CPU time in nanoseconds.</summary>
+    /// <param name="at">The pseudo-random position in the array, advanced by each read.</param>
     private double Work(ref ulong at)
     {
         _ = GetTime(ThreadTime, out TimeSpec begun);
@@ -169,6 +168,6 @@ internal sealed partial class Witnesses : IDisposable
         public nint Nanoseconds;
     }
 
-    /// <summary>Timestamps, and what share of that time the processor did not give.</summary>
+    /// <summary>An interval of Stopwatch timestamps, and the fraction of it that the processor lost.</summary>
     private readonly record struct Gap(long From, long To, double Share);
 }

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>Creates what a workload needs.</summary>
+/// <summary>Creates the namespaces, nodes, pods and volumes of a scheduler workload.</summary>
 internal sealed class BenchObjects(KubeClient client, CancellationToken cancellation)
 {
     private const string Driver = "bench.example.com";
@@ -37,7 +37,7 @@ internal sealed class BenchObjects(KubeClient client, CancellationToken cancella
         await CreateAsync(Resources.Pods, ns, shape.Create(ns, name));
     }
 
-    /// <summary>A volume and a claim that have each other already.</summary>
+    /// <summary>Creates a PersistentVolume and a claim that are already bound to each other.</summary>
     private async Task CreateVolumeAsync(string ns, string name)
     {
         string volume = $"{ns}-{name}";

@@ -4,7 +4,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>A server that has too much to do says so, and is asked again.</summary>
+/// <summary>Retries a create request while the API server answers 429 Too Many Requests.</summary>
 internal static class BusyServer
 {
     private const int TooManyRequests = 429;

@@ -4,14 +4,15 @@ using Kapell.Bench.Charts;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>What a pod costs the whole control plane, in clusters of several sizes.</summary>
+/// <summary>Measures the control plane's CPU time per pod in clusters of several sizes.</summary>
 internal static class ClusterCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
     {
         FlagSet flags = new("Kapell.Bench cluster", """
-            Starts a store, an API server, controllers, a scheduler and simulated nodes, each as a process, and creates deployments until their pods run.
-            Prints the CPU time of each process for a pod, without what the nodes cost anyway, its memory at the end, and how old the oldest lease is.
+            Starts a store, an API server, controllers, a scheduler and simulated nodes, each as a process, and creates deployments
+            until their pods run. Prints the CPU time of each process per pod, minus the idle cost of the nodes, its final memory, and
+            the age of the oldest node lease.
             """);
         FlagValue<IReadOnlyList<string>> sizes = flags.List("nodes", ["200", "1000", "5000"], "sizes of the cluster");
         FlagValue<int> pods = flags.Int("pods", 3000, "pods of all deployments");
@@ -28,7 +29,7 @@ internal static class ClusterCommand
 
         int[] nodes = [.. sizes.Value.Select(
             static s => int.TryParse(s, NumberStyles.None, CultureInfo.InvariantCulture, out int n) && n > 0 ? n
-                : throw new FlagException($"--nodes: \"{s}\" is no size"))];
+                : throw new FlagException($"--nodes: \"{s}\" is not a positive number"))];
         if (pods.Value < 1)
         {
             throw new FlagException("--pods must be above zero");

@@ -7,10 +7,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>What one process used.</summary>
+/// <summary>One component's CPU time per pod and its resident memory.</summary>
 internal sealed record ComponentCost(string Name, double CpuMicroseconds, double Megabytes);
 
-/// <summary>One cluster of simulated nodes, and deployments on it.</summary>
+/// <summary>One run of the cluster command: starts simulated nodes, creates deployments and measures each component.</summary>
 internal sealed class ClusterRun(SchedulingCluster cluster, string kapell, int nodes, int pods, CancellationToken cancellation)
 {
     private const int ReplicasMax = 500;
@@ -27,7 +27,7 @@ internal sealed class ClusterRun(SchedulingCluster cluster, string kapell, int n
             (await cluster.Client.ListAsync(Resources.Nodes, "", new ListOptions { MetadataOnly = true },
                 cancellation)).Items.Count == nodes);
 
-        // What the nodes cost without any pod, for each lease that is renewed: a busy machine renews fewer.
+        // Measure the idle cost of the nodes. It is scaled by lease renewals, not by time, because a busy machine renews fewer leases.
         await Task.Delay(Idle, cancellation);
         (Dictionary<string, ServerUsage> before, long first) = (cluster.Usage(), await RenewalsAsync());
         await Task.Delay(Idle, cancellation);
@@ -57,7 +57,7 @@ internal sealed class ClusterRun(SchedulingCluster cluster, string kapell, int n
         ];
     }
 
-    /// <summary>How many leases the API server has renewed, by its own count.</summary>
+    /// <summary>Reads the number of lease renewals from the API server's request metrics.</summary>
     private async Task<long> RenewalsAsync()
     {
         using HttpRequestMessage request = new(HttpMethod.Get, "metrics");

@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>What goes on beside the measured pods.</summary>
+/// <summary>Generates a workload's background activity while the measured pods are being scheduled.</summary>
 internal sealed class Disturber(KubeClient client, Disturbance kind)
 {
     private const string Churned = "churned";
@@ -30,7 +30,7 @@ internal sealed class Disturber(KubeClient client, Disturbance kind)
         }
         catch (OperationCanceledException) when (over.IsCancellationRequested)
         {
-            // All pods have their nodes.
+            // The run is over: all measured pods are bound.
         }
     }
 
@@ -69,7 +69,7 @@ internal sealed class Disturber(KubeClient client, Disturbance kind)
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // None is left.
+            // All pods of the group are deleted already.
         }
     }
 

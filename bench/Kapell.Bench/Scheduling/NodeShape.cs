@@ -3,18 +3,18 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>What the nodes are like: objects that nobody stands behind.</summary>
+/// <summary>The template of a workload's nodes, which are only API objects and have no kubelet.</summary>
 internal sealed record NodeShape
 {
     private const string Zone = "topology.kubernetes.io/zone";
 
-    /// <summary>The nodes are dealt out to them in turn.</summary>
+    /// <summary>The zones, assigned to the nodes round-robin.</summary>
     public IReadOnlyList<string> Zones { get; init; } = [];
 
-    /// <summary>Of five nodes, how many no pod may go to.</summary>
+    /// <summary>How many of every five nodes have a NoSchedule taint.</summary>
     public int TaintedOfFive { get; init; }
 
-    /// <summary>How many CSI volumes each takes; 0 for no driver.</summary>
+    /// <summary>The CSI volume limit of each node; 0 for no CSI driver.</summary>
     public int Volumes { get; init; }
 
     public string Pods { get; init; } = "110";

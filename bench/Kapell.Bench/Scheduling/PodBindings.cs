@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>Watches the pods of a namespace: when each came, and when it had its node.</summary>
+/// <summary>Watches the pods of a namespace and measures the time from each pod's creation to its binding.</summary>
 internal sealed class PodBindings : IAsyncDisposable
 {
     private readonly KubeClient _client;
@@ -24,12 +24,12 @@ internal sealed class PodBindings : IAsyncDisposable
         _watching = Task.Run(() => WatchAsync(from));
     }
 
-    /// <summary>From the first sight of a pod to the first with its node, both by the same watch.</summary>
+    /// <summary>The latencies from a pod's ADDED event to its first event with a node name, both seen by the same watch.</summary>
     public LatencyRecorder Times { get; } = new();
 
     public int Missing => _expected - Volatile.Read(ref _bound);
 
-    /// <summary>Done when the expected number of pods have their nodes.</summary>
+    /// <summary>Completes when the expected number of pods are bound.</summary>
     public Task All => _done.Task;
 
     public static async Task<PodBindings> BeginAsync(KubeClient client, string ns, int expected, CancellationToken cancellation)
@@ -59,7 +59,7 @@ internal sealed class PodBindings : IAsyncDisposable
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
-            // The end of the run.
+            // The watch was cancelled because the run is over.
         }
         catch (Exception e) when (e is HttpRequestException or IOException or StatusException)
         {

@@ -2,17 +2,17 @@ using System.Text.Json.Nodes;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>What pods of one kind ask for.</summary>
+/// <summary>The template of a workload's pods: label, resource requests and scheduling constraints.</summary>
 /// <param name="Label">One label, <c>key=value</c>; empty for none.</param>
-/// <param name="Cpu">Empty for a pod without requests.</param>
-/// <param name="Spec">More of its spec, as JSON.</param>
+/// <param name="Cpu">The CPU request; empty for a pod without requests.</param>
+/// <param name="Spec">Additional fields of the pod spec, as JSON.</param>
 internal sealed record PodShape(string Label = "", string Cpu = "100m", string Spec = "{}")
 {
     private const string Memory = "500Mi";
 
     public static PodShape Plain { get; } = new();
 
-    /// <summary>Whether each has a volume and a claim of its own.</summary>
+    /// <summary>Whether each pod has its own PersistentVolume and claim.</summary>
     public bool HasVolume { get; init; }
 
     public JsonObject Create(string ns, string name)

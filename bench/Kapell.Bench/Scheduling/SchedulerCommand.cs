@@ -2,7 +2,7 @@ using Kapell.Base;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>Upstream's workloads for schedulers, on any program that takes kube-scheduler's flags.</summary>
+/// <summary>Runs upstream's scheduler_perf workloads against any program that accepts kube-scheduler's flags.</summary>
 internal static class SchedulerCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
@@ -13,13 +13,13 @@ internal static class SchedulerCommand
 
             Workloads: {string.Join(", ", Workloads.All.Select(static w => w.Name))}.
             """);
-        FlagValue<IReadOnlyList<string>> names = flags.List("workload", ["SchedulingBasic"], "which of them, or all");
+        FlagValue<IReadOnlyList<string>> names = flags.List("workload", ["SchedulingBasic"], "names of workloads, or all");
         FlagValue<int> nodes = flags.Int("nodes", 500, "nodes that exist only as objects");
         FlagValue<int> pods = flags.Int("pods", 1000, "measured pods; fewer where a workload has no room for them");
         FlagValue<int> rate = flags.Int("rate", 0, "pods created each second; 0: as fast as the API server takes them");
         FlagValue<string> scheduler = flags.String("scheduler", "kapell kube-scheduler", "command of the scheduler");
-        FlagValue<string> versus = flags.String("versus", "", "command of a second one");
-        FlagValue<int> rounds = flags.Int("rounds", 1, "runs of each");
+        FlagValue<string> versus = flags.String("versus", "", "command of a second scheduler to compare with");
+        FlagValue<int> rounds = flags.Int("rounds", 1, "runs of each scheduler");
         FlagValue<string> kapell = flags.String("kapell", "kapell", "the program that has the store and the API server");
         flags.Examples.Add("Kapell.Bench scheduler --workload SchedulingBasic,TopologySpreading --nodes 5000 --versus kube-scheduler");
         flags.Parse(args);

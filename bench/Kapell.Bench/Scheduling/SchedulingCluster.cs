@@ -6,7 +6,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>A store and an API server with fresh data on loopback, and one scheduler on them.</summary>
+/// <summary>A store, an API server and one scheduler as processes on loopback, started with empty data.</summary>
 internal sealed class SchedulingCluster : IAsyncDisposable
 {
     private const string Bench = "bench";
@@ -28,11 +28,11 @@ internal sealed class SchedulingCluster : IAsyncDisposable
 
     public int SchedulerPid => _scheduler!.Id;
 
-    /// <summary>Store, API server and scheduler.</summary>
+    /// <summary>The process IDs of the store, the API server and the scheduler.</summary>
     public IReadOnlyList<int> Pids => [.. _store.Pids, _server.Id, _scheduler!.Id];
 
     /// <param name="kapell">The program that has the store and the API server.</param>
-    /// <param name="directory">For all files; it goes at the end.</param>
+    /// <param name="directory">The directory for all of the cluster's files, deleted on disposal.</param>
     public static async Task<SchedulingCluster> StartAsync(string kapell, string directory, CancellationToken cancellation)
     {
         string File(string name) => Path.Combine(directory, name);
@@ -43,7 +43,7 @@ internal sealed class SchedulingCluster : IAsyncDisposable
             await System.IO.File.WriteAllTextAsync(File("tokens.key"), key.ExportRSAPrivateKeyPem(), cancellation);
         }
 
-        // As in a real cluster: the API server shares its time by who asks.
+        // Each component has its own user, as in a real cluster, because API Priority and Fairness classifies requests by user.
         await System.IO.File.WriteAllTextAsync(File("tokens.csv"), $"""
             {Bench},{Bench},{Bench},system:masters
             {Scheduler},system:kube-scheduler,{Scheduler},
@@ -52,7 +52,7 @@ internal sealed class SchedulingCluster : IAsyncDisposable
 
             """, cancellation);
 
-        // Nothing that changes pods or nodes on their way in, as in upstream's own test.
+        // Admission plugins that mutate pods or nodes are disabled, as in upstream's scheduler_perf.
         Child server = Child.Start(kapell + " kube-apiserver",
         [
             "--etcd-servers", store.Url, "--bind-address", "127.0.0.1", "--secure-port", $"{port}", "--cert-dir", File("certificates"),
@@ -69,7 +69,7 @@ internal sealed class SchedulingCluster : IAsyncDisposable
                 """, cancellation);
         }
 
-        // No limit of requests: upstream's default of 50 a second is what would be measured.
+        // Raise the client's rate limit, or the benchmark would only measure upstream's default of 50 QPS.
         await System.IO.File.WriteAllTextAsync(File("scheduler.yaml"), $$"""
             {"apiVersion":"kubescheduler.config.k8s.io/v1","kind":"KubeSchedulerConfiguration","leaderElection":{"leaderElect":false},
              "clientConnection":{"kubeconfig":"{{File(Scheduler + ".kubeconfig")}}","qps":5000,"burst":5000} }
@@ -87,20 +87,20 @@ internal sealed class SchedulingCluster : IAsyncDisposable
         }
     }
 
-    /// <param name="command">Anything that takes kube-scheduler's flags.</param>
+    /// <param name="command">Any program that accepts kube-scheduler's flags.</param>
     public void StartScheduler(string command) =>
         _scheduler = Child.Start(command, ["--config", Path.Combine(_directory, "scheduler.yaml"), "--secure-port", "0"],
             Path.Combine(_directory, "scheduler.log"));
 
-    /// <summary>Starts another component.</summary>
-    /// <param name="name">controllers, or simulated nodes: who it is for the API server.</param>
-    /// <param name="command">Its program.</param>
-    /// <param name="flags">Those besides its kubeconfig.</param>
+    /// <summary>Starts an additional component as a child process.</summary>
+    /// <param name="name">"controllers" or "simulated nodes": selects the component's kubeconfig and user.</param>
+    /// <param name="command">The program and any leading arguments.</param>
+    /// <param name="flags">The component's flags other than --kubeconfig.</param>
     public void Start(string name, string command, params string[] flags) =>
         _others.Add((name, Child.Start(command, [$"--kubeconfig={Path.Combine(_directory, name + ".kubeconfig")}", .. flags],
             Path.Combine(_directory, name + ".log"))));
 
-    /// <summary>Of each component.</summary>
+    /// <summary>Returns the CPU time and memory of each component, by name.</summary>
     public Dictionary<string, ServerUsage> Usage()
     {
         (string Name, int Process)[] all = [("store", _store.Pids[0]), ("API server", _server.Id), ("scheduler", _scheduler!.Id),
@@ -108,7 +108,7 @@ internal sealed class SchedulingCluster : IAsyncDisposable
         return all.ToDictionary(static c => c.Name, static c => ServerProcess.Sample(c.Process)!.Value);
     }
 
-    /// <exception cref="IOException">With what it said last.</exception>
+    /// <exception cref="IOException">A component has exited. The message has the last lines of its log.</exception>
     public void ThrowIfSchedulerEnded()
     {
         _scheduler?.ThrowIfEnded();
@@ -151,7 +151,7 @@ internal sealed class SchedulingCluster : IAsyncDisposable
                     throw new IOException($"the API server does not answer after {Patience.TotalSeconds} s: {e.Message}");
                 }
 
-                await Task.Delay(100, cancellation); // Not up yet.
+                await Task.Delay(100, cancellation); // The API server is not ready yet.
             }
         }
     }

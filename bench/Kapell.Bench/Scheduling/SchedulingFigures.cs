@@ -3,9 +3,9 @@ using System.Globalization;
 namespace Kapell.Bench.Scheduling;
 
 /// <summary>The scheduler's CPU, memory and latency in one run, or their medians over several runs.</summary>
-/// <param name="SchedulerCpu">Microseconds of the scheduler for each pod.</param>
-/// <param name="AllCpu">The same, with store and API server.</param>
-/// <param name="Median">Milliseconds until half of the pods had their nodes.</param>
+/// <param name="SchedulerCpu">The scheduler's CPU time per pod, in microseconds.</param>
+/// <param name="AllCpu">The CPU time per pod of scheduler, store and API server together, in microseconds.</param>
+/// <param name="Median">The median time from a pod's creation to its binding, in milliseconds.</param>
 internal sealed record SchedulingFigures(double SchedulerCpu, double AllCpu, double PerSecond, double Median, double P99, double Megabytes)
 {
     public static string Head(bool compares) => compares
@@ -27,7 +27,7 @@ internal sealed record SchedulingFigures(double SchedulerCpu, double AllCpu, dou
         }
     }
 
-    /// <param name="other">The second scheduler's; null when there is one.</param>
+    /// <param name="other">The figures of the second scheduler; null if only one was run.</param>
     public string Line(string workload, int nodes, int pods, SchedulingFigures? other)
     {
         string Cell(Func<SchedulingFigures, double> value) =>

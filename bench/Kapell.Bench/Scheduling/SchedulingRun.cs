@@ -4,11 +4,11 @@ using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>One workload with one scheduler: what is there before, then the measured pods.</summary>
+/// <summary>One run of a workload with one scheduler: creates the nodes and initial pods, then the measured pods.</summary>
 internal sealed class SchedulingRun(SchedulingCluster cluster, Workload workload, int nodes, int pods, int rate,
     CancellationToken cancellation)
 {
-    /// <summary>The namespace of the pods that are there before.</summary>
+    /// <summary>The namespace of the initial pods, which are created before the measurement.</summary>
     public const string Before = "sched-setup";
 
     /// <summary>The namespace of the pods that are measured.</summary>
@@ -16,7 +16,8 @@ internal sealed class SchedulingRun(SchedulingCluster cluster, Workload workload
 
     private const int AtOnce = 16;
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-    private static readonly TimeSpan Afterwards = TimeSpan.FromSeconds(1); // events are written beside the work
+    // The scheduler writes events asynchronously; their CPU time counts too.
+    private static readonly TimeSpan Afterwards = TimeSpan.FromSeconds(1);
     private readonly BenchObjects _objects = new(cluster.Client, cancellation);
 
     public async Task<SchedulingFigures> RunAsync(string scheduler)
@@ -45,7 +46,9 @@ internal sealed class SchedulingRun(SchedulingCluster cluster, Workload workload
             bindings.Times.Quantile(0.5).TotalMilliseconds, bindings.Times.Quantile(0.99).TotalMilliseconds, now.ResidentBytes / 1e6);
     }
 
-    /// <summary>At least one pod has its node when this ends: the scheduler has begun.</summary>
+    /// <summary>
+    /// Creates the initial pods and waits for their binding. There is at least one, which proves that the scheduler is running.
+    /// </summary>
     private async Task PrepareAsync()
     {
         PodGroup[] groups = [new(PodShape.Plain, 1.0 / nodes), .. workload.Before];

@@ -1,6 +1,6 @@
 namespace Kapell.Bench.Scheduling;
 
-/// <summary>The workloads by name.</summary>
+/// <summary>The definitions of all scheduler workloads.</summary>
 internal static class Workloads
 {
     private const string Host = "kubernetes.io/hostname";

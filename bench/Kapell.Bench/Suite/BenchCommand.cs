@@ -6,7 +6,7 @@ using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Suite;
 
-/// <summary>One target, or two in turn.</summary>
+/// <summary>Runs a scenario against one target, or alternately against two and compares them.</summary>
 internal static class BenchCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)

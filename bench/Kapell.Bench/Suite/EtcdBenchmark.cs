@@ -10,23 +10,23 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Bench.Suite;
 
 /// <summary>
-/// etcd's own load generator (tools/benchmark of its repository) as a child, with as many connections as its documentation has: one for
-/// each client, but not over a hundred. A run is a number of operations, not a time of them;
-/// what the connections cost the server counts too.
+/// Runs etcd's own load generator as a child process, with one connection per client and at most 100, as in etcd's documentation. A run is
+/// a fixed number of operations, not a duration, and its cost includes setting up the connections.
 /// </summary>
-/// <param name="program">Its file.</param>
+/// <remarks>etcd: tools/benchmark</remarks>
+/// <param name="program">The path of the benchmark executable.</param>
 internal sealed partial class EtcdBenchmark(string program)
 {
     private const int ConnectionsMax = 100; // etcd's docs, op-guide/performance.md: --conns=100 --clients=1000
     private const int WatchedStreams = 100;
 
-    // Without a rate, its own limit of puts is zero, at which newer versions of the library that keeps it panic.
+    // The value of --put-rate. The tool's default gives a limit of zero, on which newer versions of its rate limiter panic.
     private const string NoLimit = "1000000";
 
     private static readonly string[] Puts = ["--key-size", "64", "--val-size", "256", "--key-space-size", "10000"];
     private static readonly string RangedKey = new('k', 64);
 
-    /// <summary>As many operations as take about this time, going by the last run; a number to begin with when there was none.</summary>
+    /// <summary>Estimates from the previous run how many operations fill the duration; the first run uses a fixed number.</summary>
     public static long TotalFor(string scenario, int clients, SuiteFigures? last, TimeSpan duration)
     {
         long first = clients == 1 ? 1000 : 10_000;
@@ -34,8 +34,8 @@ internal sealed partial class EtcdBenchmark(string program)
         return Math.Max(scenario == "watch" ? first / 5 : first, (long)(puts * duration.TotalSeconds));
     }
 
-    /// <exception cref="IOException">It failed, or printed nothing of what it measured.</exception>
-    /// <exception cref="FlagException">It has no such scenario.</exception>
+    /// <exception cref="IOException">The tool failed or printed no results.</exception>
+    /// <exception cref="FlagException">The tool has no equivalent of the scenario.</exception>
     public async Task<SuiteFigures> RunAsync(SuiteCluster cluster, string scenario, int clients, long total, CancellationToken cancellation)
     {
         using (GrpcChannel channel = GrpcChannel.ForAddress(cluster.Url))
@@ -51,7 +51,7 @@ internal sealed partial class EtcdBenchmark(string program)
         TimeSpan used = ServerProcess.Sample(cluster.Pids)!.Value.Cpu - before;
         long operations = scenario == "watch" ? total * WatchedStreams : total;
 
-        // Of watch it prints how long after one event the next came.
+        // For watch the tool prints the interval between events, which is not a latency.
         double p99 = scenario == "watch" ? double.NaN : Last(Percentile(), output) * 1000;
         return new SuiteFigures(used.TotalMicroseconds / operations, Last(PerSecond(), output), p99);
     }
@@ -71,7 +71,7 @@ internal sealed partial class EtcdBenchmark(string program)
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 
-    // The last one printed: watch tells of making the watches first.
+    // Use the last match: the watch benchmark first prints figures for creating the watches.
     private static double Last(Regex figure, string output) => figure.Matches(output) is [.., { } last]
         ? double.Parse(last.Groups[1].Value, CultureInfo.InvariantCulture)
         : throw new IOException($"etcd's benchmark printed no {figure}:\n{output}");
@@ -89,7 +89,7 @@ internal sealed partial class EtcdBenchmark(string program)
             ?? throw new IOException($"{program} cannot be started");
         try
         {
-            child.ErrorDataReceived += static (_, _) => { }; // Thousands of lines about its connections.
+            child.ErrorDataReceived += static (_, _) => { }; // Discard thousands of log lines about connections.
             child.BeginErrorReadLine();
             string output = await child.StandardOutput.ReadToEndAsync(cancellation);
             await child.WaitForExitAsync(cancellation);

@@ -4,7 +4,7 @@ using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Suite;
 
-/// <summary>The lines that are printed.</summary>
+/// <summary>Formats the results of a scenario as text.</summary>
 internal static class Report
 {
     private const string Columns = "     {0,9} {1,9} {2,9} {3,9} {4,9} {5,9} {6,8} {7,7} {8,6}";
@@ -40,7 +40,7 @@ internal static class Report
         return text.ToString();
     }
 
-    /// <summary>A over B, round by round: the median ratio, and the lowest and highest.</summary>
+    /// <summary>Formats the ratios of A to B per round: their median, minimum and maximum.</summary>
     public static string Compare(List<RunResult> a, List<RunResult> b)
     {
         StringBuilder text = new("A / B, median of the rounds (lowest to highest):");

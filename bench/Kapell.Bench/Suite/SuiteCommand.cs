@@ -6,7 +6,9 @@ using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Suite;
 
-/// <summary>Every operation on two stores in turn, started here with the same flags: a table with the ratios, and charts.</summary>
+/// <summary>
+/// Starts Kapell's store and etcd with the same flags, runs each scenario on both in turn, and writes a table and charts.
+/// </summary>
 internal static class SuiteCommand
 {
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
@@ -16,16 +18,16 @@ internal static class SuiteCommand
             number of clients. Prints a table of the median of the rounds; --out writes it and charts to a folder. With --benchmark the load
             comes from etcd's own tools/benchmark, with a connection for each client, but a hundred at most.
             """);
-        FlagValue<string> ours = flags.String("kapell", "kapell etcd", "command of the one store");
-        FlagValue<string> theirs = flags.String("etcd", "etcd", "command of the other");
+        FlagValue<string> ours = flags.String("kapell", "kapell etcd", "command that starts Kapell's store");
+        FlagValue<string> theirs = flags.String("etcd", "etcd", "command that starts etcd");
         FlagValue<IReadOnlyList<string>> members = flags.List("members", ["1", "3"], "sizes of the cluster");
-        FlagValue<IReadOnlyList<string>> clients = flags.List("clients", ["1", "100", "1000"], "operations at a time");
+        FlagValue<IReadOnlyList<string>> clients = flags.List("clients", ["1", "100", "1000"], "numbers of concurrent operations");
         FlagValue<IReadOnlyList<string>> scenarios = flags.List("scenarios", ["put", "range", "range-serial", "txn", "lease", "watch"],
-            "operations, as of Kapell.Bench");
-        FlagValue<int> rounds = flags.Int("rounds", 3, "runs of each, in turn");
+            "names of scenarios");
+        FlagValue<int> rounds = flags.Int("rounds", 3, "runs of each store, in turn");
         FlagValue<TimeSpan> duration = flags.Duration("duration", TimeSpan.FromSeconds(3), "length of a run");
         FlagValue<string> folder = flags.String("out", "", "folder for the table and the charts");
-        FlagValue<string> benchmark = flags.String("benchmark", "", "file of etcd's own benchmark, to drive both; none: this program does");
+        FlagValue<string> benchmark = flags.String("benchmark", "", "path of etcd's benchmark tool; empty: use the built-in load");
         flags.Examples.Add("Kapell.Bench suite --benchmark ./benchmark --clients 100,1000 --scenarios put,range");
         flags.Examples.Add("Kapell.Bench suite --kapell \"./kapell etcd\" --etcd etcd --out /tmp/suite");
         flags.Parse(args);
@@ -77,10 +79,10 @@ internal static class SuiteCommand
         return 0;
     }
 
-    /// <param name="last">What the run before gave; null for the first.</param>
+    /// <param name="last">The figures of the previous run; null for the first.</param>
     private delegate Task<SuiteFigures> Load(SuiteCluster cluster, SuiteFigures? last);
 
-    /// <summary>In turn, after one run of each that does not count.</summary>
+    /// <summary>Runs the load alternately on both clusters, after one warm-up run on each, and returns the medians.</summary>
     private static async Task<(SuiteFigures A, SuiteFigures B)> MeasureAsync(SuiteCluster a, SuiteCluster b, int rounds, Load run)
     {
         (SuiteFigures ours, SuiteFigures theirs) = (await run(a, null), await run(b, null));
@@ -102,7 +104,7 @@ internal static class SuiteCommand
         await using IScenario work = BenchCommand.Open(cluster.Url, options);
         await work.PrepareAsync(cancellation);
         Runner runner = new(options, work, cluster.Pids);
-        await runner.WarmUpAsync(cancellation); // A thousand clients that begin at once are another load than a thousand that work.
+        await runner.WarmUpAsync(cancellation); // Keep the burst of a thousand clients starting at once out of the measurement.
         return SuiteFigures.Of(await runner.RunAsync(cancellation));
     };
 
@@ -154,7 +156,7 @@ internal sealed record SuiteFigures(double CpuMicroseconds, double PerSecond, do
     }
 }
 
-/// <summary>One operation at one load: both stores and the ratios.</summary>
+/// <summary>One row of the suite's table: both stores' figures and their ratios for one scenario and load.</summary>
 internal sealed record SuiteRow(int Members, string Scenario, int Clients, SuiteFigures Ours, SuiteFigures Theirs)
 {
     public const string Head =
