@@ -5,7 +5,7 @@ using Microsoft.CodeAnalysis.Text;
 
 namespace Kapell.Lines;
 
-/// <summary>Where the code of a line may go on in the next.</summary>
+/// <summary>Finds the best token boundary at which to break a line of code.</summary>
 internal static class BreakPlace
 {
     private const int ShortMin = 24;
@@ -46,7 +46,7 @@ internal static class BreakPlace
             return null;
         }
 
-        // Within what began on a line before, the next part stands below this one.
+        // If the construct began on an earlier line, this line is a continuation already: keep its indentation.
         bool isSibling = place.Owner.SpanStart < line.Start + margin;
         SyntaxToken previous = tokens[place.At - 1];
         return new TextChange(TextSpan.FromBounds(previous.Span.End, place.Next.SpanStart),
@@ -56,7 +56,7 @@ internal static class BreakPlace
     private static bool InText(SyntaxToken token) =>
         token.Parent!.AncestorsAndSelf().OfType<InterpolatedStringExpressionSyntax>().Any(s => s.SpanStart < token.SpanStart);
 
-    /// <returns>The node that may be broken between two tokens, and how many levels deeper it should count.</returns>
+    /// <returns>The node that allows a break between the two tokens, and a penalty in nesting levels; null if none does.</returns>
     private static (SyntaxNode Owner, int Penalty)? Owner(SyntaxToken before, SyntaxToken next)
     {
         SyntaxNode parent = before.Parent!, nextParent = next.Parent!;
@@ -113,7 +113,7 @@ internal static class BreakPlace
         }
     }
 
-    /// <summary>The whole of a sum, a condition or a chain of calls.</summary>
+    /// <summary>Returns the outermost node of a chain of binary operators, conditionals or method calls.</summary>
     private static SyntaxNode Chain(SyntaxNode node)
     {
         while (node.Parent is { } parent && parent.SpanStart == node.SpanStart && (parent.IsKind(node.Kind())
@@ -123,7 +123,7 @@ internal static class BreakPlace
             node = parent;
         }
 
-        // The last branch of a condition may be another one.
+        // The false branch of a conditional expression may be another conditional expression.
         while (node is ConditionalExpressionSyntax && node.Parent is ConditionalExpressionSyntax outer && outer.WhenFalse == node)
         {
             node = outer;

@@ -5,13 +5,13 @@ using Microsoft.CodeAnalysis.Text;
 
 namespace Kapell.Lines;
 
-/// <summary>Breaks comments between words, and takes long ones off the end of a line.</summary>
+/// <summary>Wraps long comments between words, and moves long trailing comments above their line.</summary>
 internal static partial class Comments
 {
     private const int LastMin = 30;
     private const string Summary = "<summary>", SummaryEnd = "</summary>";
 
-    /// <summary>What is too much goes to the next line of the comment, or makes one.</summary>
+    /// <summary>Moves the words beyond the limit to the comment's next line, or to a new line.</summary>
     public static TextChange? Wrap(SourceText source, TextLine line, int columnsMax)
     {
         Match parts = Line().Match(line.ToString());
@@ -42,7 +42,7 @@ internal static partial class Comments
 
         if (rest.Length < LastMin && LastSpace(content, content.Length * 2 / 3) is > 0 and int earlier)
         {
-            (at, rest) = (earlier, content[(earlier + 1)..]); // No word stands alone.
+            (at, rest) = (earlier, content[(earlier + 1)..]); // Break earlier, to avoid a very short last line.
         }
 
         return new TextChange(line.Span, $"{prefix}{content[..at]}\n{prefix}{rest}");
@@ -62,7 +62,7 @@ internal static partial class Comments
         string margin = content[..(content.Length - content.TrimStart().Length)];
         string code = source.ToString(TextSpan.FromBounds(line.Start, comment.SpanStart)).TrimEnd();
         string text = comment.ToString();
-        // A sentence of its own begins with a capital letter, unless it names code.
+        // A comment on its own line begins with a capital letter, unless its first word names code.
         Match first = Word().Match(text);
         if (first.Success)
         {
@@ -76,7 +76,7 @@ internal static partial class Comments
     [GeneratedRegex("^(?<prefix>\\s*///? ?)(?<text>.*)$")]
     private static partial Regex Line();
 
-    // Not within a tag: an attribute may have spaces.
+    // Matches a space outside XML tags, so that a tag with attributes is never split.
     [GeneratedRegex(" (?![^<>]*(?<!=)/?>(?<=<[^<>]*))")]
     private static partial Regex Space();
 

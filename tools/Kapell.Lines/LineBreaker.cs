@@ -5,7 +5,7 @@ using Microsoft.CodeAnalysis.Text;
 
 namespace Kapell.Lines;
 
-/// <summary>Breaks the long lines of one file, one place a line and pass: first where the outermost expression may be broken.</summary>
+/// <summary>Breaks the long lines of one file. Each pass makes one break per line, preferring the outermost expression.</summary>
 internal sealed class LineBreaker(string text)
 {
     private const int ColumnsMax = 140;
@@ -14,7 +14,7 @@ internal sealed class LineBreaker(string text)
     private const string RawQuotes = "\"\"\"";
     private readonly List<int> _tooLong = [];
 
-    /// <summary>Lines that stay too long, by number from 0. Lines within raw strings are data and do not count.</summary>
+    /// <summary>The zero-based numbers of lines that stay too long. Lines inside raw strings are data and are exempt.</summary>
     public IReadOnlyList<int> TooLong => _tooLong;
 
     public string Run()
@@ -73,7 +73,7 @@ internal sealed class LineBreaker(string text)
         return BreakPlace.Find(root, line, ColumnsMax, Indent) is { } place ? place : Strings.Split(root, line, ColumnsMax, Indent);
     }
 
-    /// <summary>The line ends, or is wholly, within a string of several lines.</summary>
+    /// <summary>Whether the line continues a multi-line string literal.</summary>
     private static bool IsData(SyntaxNode root, TextLine line)
     {
         SyntaxToken last = root.FindToken(line.End);

@@ -4,7 +4,7 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace Kapell.Lines;
 
-/// <summary>Compares the tokens of two texts. A string may have become a sum of strings.</summary>
+/// <summary>Checks that two source texts have the same tokens, except that a string may be split into a concatenation.</summary>
 internal static class SameCode
 {
     public static bool Is(string before, string after) => Tokens(before) == Tokens(after);

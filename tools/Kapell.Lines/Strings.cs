@@ -5,7 +5,7 @@ using Microsoft.CodeAnalysis.Text;
 
 namespace Kapell.Lines;
 
-/// <summary>Makes a sum of two strings of one that is too long for a line.</summary>
+/// <summary>Splits a string literal that is too long for its line into a concatenation of two.</summary>
 internal static class Strings
 {
     private const int ShortMin = 20;
@@ -16,7 +16,7 @@ internal static class Strings
         SyntaxToken token = root.FindToken(limit);
         if (!IsText(token) && root.DescendantTokens(TextSpan.FromBounds(line.Start, limit)).LastOrDefault(IsText) is { RawKind: > 0 } last)
         {
-            token = last; // Only what follows the string is beyond the limit.
+            token = last; // Only the code after the string exceeds the limit.
         }
 
         SyntaxNode? whole = token.Parent?.AncestorsAndSelf()
@@ -25,7 +25,7 @@ internal static class Strings
         int from;
         if (whole is InterpolatedStringExpressionSyntax { StringStartToken.Text: "$\"" } interpolated)
         {
-            // Between words of a text part; the last that fits.
+            // Split at the last space before the limit that is in literal text, not in an interpolation.
             InterpolatedStringTextSyntax? part = interpolated.Contents.OfType<InterpolatedStringTextSyntax>()
                 .LastOrDefault(t => SpaceIn(t, limit) > 0);
             if (part is null)
@@ -57,7 +57,7 @@ internal static class Strings
         return new TextChange(new TextSpan(from, 0), $"\"\n{new string(' ', SumMargin(whole, line) ?? margin + indent)}+ {mark}");
     }
 
-    /// <summary>Where the lines of a sum stand that the string is a part of already.</summary>
+    /// <summary>Returns the column of the <c>+</c> if the string is already part of a multi-line concatenation; otherwise null.</summary>
     private static int? SumMargin(SyntaxNode whole, TextLine line)
     {
         if (whole.Parent is not BinaryExpressionSyntax { OperatorToken: var plus } sum || !plus.IsKind(SyntaxKind.PlusToken))

@@ -6,13 +6,13 @@ using System.Text.RegularExpressions;
 
 namespace Kapell.Mutants;
 
-/// <summary>A copy of the repository with all mutants in one build, each behind its switch.</summary>
+/// <summary>A copy of the repository that compiles all mutants into one build, each behind a run-time switch.</summary>
 internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyList<string> tests)
 {
-    private readonly Dictionary<int, (int First, int Last)> _places = []; // lines of the copy
+    private readonly Dictionary<int, (int First, int Last)> _places = []; // Each mutant's line range in the copy.
 
-    /// <summary>Builds, and leaves out those mutants that the compiler refuses.</summary>
-    /// <returns>The others, by number.</returns>
+    /// <summary>Builds the copy, dropping the mutants that do not compile.</summary>
+    /// <returns>The mutants that compiled, by number.</returns>
     public SortedDictionary<int, Mutant> Build(IReadOnlyList<Mutant> mutants)
     {
         SortedDictionary<int, Mutant> good = new(mutants.Select(static (m, i) => KeyValuePair.Create(i, m)).ToDictionary());
@@ -31,7 +31,8 @@ internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyLi
                     int line = int.Parse(error.Groups[2].Value, CultureInfo.InvariantCulture);
                     int[] here = [.. good.Where(m => m.Value.File == file).Select(static m => m.Key)],
                         guilty = [.. here.Where(n => _places[n].First <= line && line <= _places[n].Last)];
-                    refused.UnionWith(guilty.Length > 0 ? guilty : here); // a variable without a value is missed further down
+                    // An error outside every mutant, such as an unassigned variable, drops all mutants of the file.
+                    refused.UnionWith(guilty.Length > 0 ? guilty : here);
                 }
 
                 if (code != 0 && refused.Count == 0)
@@ -124,7 +125,7 @@ internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyLi
             written.Add(file);
         }
 
-        // Files that the repository had when the copy was made.
+        // Delete source files left from an earlier copy that the repository no longer has.
         foreach (string old in Directory.EnumerateFiles(folder, "*.cs", SearchOption.AllDirectories)
             .Select(f => Path.GetRelativePath(folder, f))
             .Where(f => !written.Contains(f) && !f.Split('/').Any(static p => p is "obj" or "bin")))
@@ -139,7 +140,7 @@ internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyLi
         }
     }
 
-    // Only what differs: the rest need not be compiled again.
+    // Writes the file only if its content differs, so that the build stays incremental.
     private void Put(string file, byte[] bytes)
     {
         string path = Path.Combine(folder, file);

@@ -5,9 +5,7 @@ using Microsoft.CodeAnalysis.CSharp.Syntax;
 
 namespace Kapell.Mutants;
 
-/// <summary>
-/// Finds what can be broken in a file: comparisons, conditions, arithmetic, constants, and statements that can be left out.
-/// </summary>
+/// <summary>Finds the possible mutations in a file: comparisons, conditions, arithmetic, constants and removable statements.</summary>
 internal static class Candidates
 {
     private static readonly Dictionary<SyntaxKind, string> Operators = new()
@@ -28,7 +26,7 @@ internal static class Candidates
 
     private static (string What, string Broken)? Break(SyntaxNode node) => node switch
     {
-        // A variable that a pattern declares has no value on the other side of a switch.
+        // Skip expressions that declare a pattern variable: it would be unassigned in the mutated branch.
         _ when node is ExpressionSyntax && node.DescendantNodes().Any(static n => n is SingleVariableDesignationSyntax) => null,
         BinaryExpressionSyntax b when Operators.TryGetValue(b.Kind(), out string? other) =>
             ($"{b.OperatorToken.Text} is {other}: {Short(b)}", Either($"{b.Left} {other} {b.Right}", b)),
@@ -67,13 +65,13 @@ internal static class Candidates
     private static bool CanBeLeftOut(ExpressionSyntax e) => e switch
     {
         AwaitExpressionSyntax or InvocationExpressionSyntax or PostfixUnaryExpressionSyntax => true,
-        // A local variable might have no value without its assignment.
+        // Keep simple assignments to plain names: removing one could leave a local variable unassigned.
         AssignmentExpressionSyntax a => a.Left is MemberAccessExpressionSyntax or ElementAccessExpressionSyntax
             || !a.IsKind(SyntaxKind.SimpleAssignmentExpression),
         _ => false,
     };
 
-    /// <summary>The compiler wants a constant here, or the node is no code that runs.</summary>
+    /// <summary>Whether the node must be a compile-time constant or is not executable code, so that it cannot be mutated.</summary>
     private static bool IsConstant(SyntaxNode node) => node.AncestorsAndSelf().Any(static n =>
         n is AttributeSyntax or PatternSyntax or CaseSwitchLabelSyntax or ParameterSyntax or EnumMemberDeclarationSyntax
         || (n is FieldDeclarationSyntax f && f.Modifiers.Any(SyntaxKind.ConstKeyword))

@@ -3,7 +3,7 @@ using Xunit.v3;
 
 [assembly: MutantHook]
 
-/// <summary>Tells <see cref="MutantSwitch"/> which tests run.</summary>
+/// <summary>Reports the start and end of each test to <see cref="MutantSwitch"/>.</summary>
 [AttributeUsage(AttributeTargets.Assembly)]
 public sealed class MutantHookAttribute : BeforeAfterTestAttribute
 {

@@ -1,6 +1,6 @@
 namespace Kapell.Mutants;
 
-/// <summary>Draws mutants by chance: a line of the code first, then one of the things that can be broken there.</summary>
+/// <summary>Draws random mutants: first a source line, then one of the mutations possible on that line.</summary>
 internal static class Lottery
 {
     public static IReadOnlyList<Mutant> Draw(string root, IEnumerable<string> projects, string only, int seed, int count)
@@ -15,7 +15,7 @@ internal static class Lottery
         string[] texts = [.. files.Select(f => File.ReadAllText(Path.Combine(root, f)))];
         int[] lines = [.. texts.Select(static t => t.Count(static c => c == '\n'))];
         Dictionary<int, IReadOnlyList<Mutant>> candidates = [];
-#pragma warning disable CA5394 // chance decides which lines are broken, not a secret
+#pragma warning disable CA5394 // The random choice of lines is not security-sensitive.
         Random random = new(seed);
         List<Mutant> drawn = [];
         while (drawn.Count < count)

@@ -3,9 +3,9 @@ using System.Diagnostics;
 using System.Globalization;
 using Kapell.Mutants;
 
-// Breaks lines of the control plane by chance, and shows which changes no test notices that needs no cluster.
+// Mutation testing: mutates random lines of the control plane and lists the mutants that the tests without a cluster miss.
 //   Kapell.Mutants --seed 7 [--count 50] [--folder DIR] [--only src/Kapell.Controllers/Jobs,src/Kapell.Scheduler]
-//   Kapell.Mutants --seed 7 --count 400 --reach    only which of the lines no test reaches: one run of all tests
+//   Kapell.Mutants --seed 7 --count 400 --reach    runs all tests once and only lists the lines that none reaches
 string[] projects = ["Kapell.ApiServer", "Kapell.Controllers", "Kapell.Kinds", "Kapell.Kubelet", "Kapell.Scheduler"];
 string[] tests = ["Kapell.Control.Tests", "Kapell.Kube.Tests"];
 string Argument(string name, string otherwise) =>
@@ -16,7 +16,7 @@ string root = BrokenCopy.Run("git", ["rev-parse", "--show-toplevel"], Environmen
     only = Argument("--only", "src/");
 string folder = Path.GetFullPath(Argument("--folder", Path.Combine(Path.GetTempPath(), "kapell-mutants")));
 
-// The compiler refuses some: a few more are drawn, and the first that are left count.
+// Some mutants do not compile, so draw extra ones and keep the first that do.
 IReadOnlyList<Mutant> drawn = Lottery.Draw(root, projects, only, seed, count + (count / 3) + 2);
 (int Number, Mutant Mutant)[] mutants =
     [.. new BrokenCopy(root, folder, tests).Build(drawn).Take(count).Select(static m => (m.Key, m.Value))];

@@ -2,8 +2,8 @@ using System.Collections.Concurrent;
 using System.Globalization;
 
 /// <summary>
-/// Switches the mutants of this build. <c>KAPELL_MUTANT</c> names the one that is on;
-/// <c>KAPELL_MUTANT_REACHED</c> a file for who reaches which.
+/// Turns the mutants of this build on and off. <c>KAPELL_MUTANT</c> is the number of the active mutant. <c>KAPELL_MUTANT_REACHED</c> names
+/// a file that records which tests reach which mutants.
 /// </summary>
 public static class MutantSwitch
 {
@@ -50,7 +50,7 @@ public static class MutantSwitch
         }
     }
 
-    // A shared server works for whoever runs now, not for the test that once started it.
+    // Code in a shared server is attributed to all running tests, not to the finished test that started the server.
     private static void Note(int mutant)
     {
         string[] running = s_running;

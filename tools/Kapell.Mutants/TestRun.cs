@@ -3,13 +3,13 @@ using System.Text.Json;
 
 namespace Kapell.Mutants;
 
-/// <summary>One process of a project's tests, and what it reported. Tests are known by xunit's ids of their cases.</summary>
+/// <summary>Runs a test project in one process and parses its results. Tests are identified by xunit's test case IDs.</summary>
 internal sealed class TestRun
 {
-    /// <param name="ids">None means all tests.</param>
+    /// <param name="ids">The tests to run; empty for all.</param>
     public TestRun(string folder, string project, IReadOnlyCollection<string> ids, Dictionary<string, string> environment, TimeSpan limit)
     {
-        environment["DOTNET_TieredPGO"] = "0"; // the process is too short to gain from it
+        environment["DOTNET_TieredPGO"] = "0"; // The process is too short-lived to gain from PGO.
         string[] chosen = ids.Count == 0 ? [] : ["-stopOnFail", .. ids.SelectMany(static id => (string[])["-id", id])];
         long began = Stopwatch.GetTimestamp();
         (Code, Output) = BrokenCopy.Run($"{folder}/tests/{project}/bin/Release/net10.0/{project}",
@@ -21,17 +21,17 @@ internal sealed class TestRun
         }
     }
 
-    /// <summary>The exit code; -1 when the time was up.</summary>
+    /// <summary>The exit code; -1 after a timeout.</summary>
     public int Code { get; }
 
     public string Output { get; }
 
     public TimeSpan Time { get; }
 
-    /// <summary>The names of the tests that began.</summary>
+    /// <summary>The display names of the tests that started, by ID.</summary>
     public Dictionary<string, string> Names { get; } = [];
 
-    /// <summary>The seconds of the tests that ended.</summary>
+    /// <summary>The durations in seconds of the tests that finished, by ID.</summary>
     public Dictionary<string, double> Seconds { get; } = [];
 
     public HashSet<string> Failed { get; } = [];
@@ -45,7 +45,7 @@ internal sealed class TestRun
         }
         catch (JsonException)
         {
-            return; // the process ended in the middle of a line
+            return; // The process exited in the middle of a line.
         }
 
         string Id() => message.GetProperty("TestCaseUniqueID").GetString()!;

@@ -3,16 +3,16 @@ using System.Globalization;
 
 namespace Kapell.Mutants;
 
-/// <summary>Runs the tests against each mutant: only those that reach it, the quickest first, and all where nobody knows.</summary>
+/// <summary>Runs the tests that reach each mutant, the fastest first. A mutant in a static initializer gets all tests.</summary>
 internal sealed class Trials(string folder, IReadOnlyList<string> projects)
 {
-    private const int Slowdown = 4; // how much longer than usual tests may take
-    private static readonly double[] Rounds = [5, 30, double.MaxValue]; // seconds of tests for one process, whose start costs a few
+    private const int Slowdown = 4; // The timeout, as a multiple of the tests' usual duration.
+    private static readonly double[] Rounds = [5, 30, double.MaxValue]; // Seconds of tests per process; starting a process costs a few.
     private static readonly TimeSpan Start = TimeSpan.FromSeconds(30);
     private readonly ConcurrentDictionary<string, TestRun> _sound = new();
     private readonly ConcurrentDictionary<string, ILookup<int, string>> _reached = new();
 
-    /// <summary>One run of all tests with no mutant on, to learn which test reaches which, and how long it takes.</summary>
+    /// <summary>Runs all tests once without a mutant, to learn each test's duration and the mutants that it reaches.</summary>
     public void Explore()
     {
         Parallel.ForEach(projects, project =>
@@ -38,7 +38,7 @@ internal sealed class Trials(string folder, IReadOnlyList<string> projects)
 
     public bool IsReached(int number) => projects.Any(p => _reached[p][number].Any());
 
-    /// <returns>Who notices; null for nobody.</returns>
+    /// <returns>The name of the test that detects the mutant; null if the mutant survives.</returns>
     public string? Try(int number, Mutant mutant)
     {
         Dictionary<string, Queue<string>> waiting = projects.ToDictionary(static p => p, p => new Queue<string>(Choose(p, number, mutant)));
@@ -79,7 +79,7 @@ internal sealed class Trials(string folder, IReadOnlyList<string> projects)
                 break;
             }
 
-            // Those that failed, or were at work when the process ended, or else all.
+            // Suspect the tests that failed, or else those still running when the process exited, or else the whole batch.
             string[] suspects = [.. batch.Intersect(run.Failed.Count > 0 ? run.Failed : run.Names.Keys.Except(run.Seconds.Keys))];
             suspects = suspects.Length > 0 ? suspects : [.. batch];
             if (Confirm(number, project, suspects) is { } by)
@@ -93,7 +93,7 @@ internal sealed class Trials(string folder, IReadOnlyList<string> projects)
         return null;
     }
 
-    // A test may fail or hang because the machine is busy: it counts only when it passes without the mutant, and fails with it again.
+    // A busy machine can make a test fail or hang. A failure counts only if the test passes without the mutant and fails with it again.
     private string? Confirm(int number, string project, string[] suspects)
     {
         TestRun sound = Run(-1, project, suspects, TimeSpan.FromMinutes(10));

@@ -5,12 +5,12 @@ using k8s.Models;
 
 namespace Kapell.SchemaGen;
 
-/// <summary>The descriptions in the package's XML documentation, back on one line each.</summary>
+/// <summary>The descriptions of types and fields from KubernetesClient's XML documentation, each joined into one line.</summary>
 internal sealed partial class Descriptions
 {
     private readonly Dictionary<string, string> _texts = new(StringComparer.Ordinal);
 
-    /// <summary>The XML file lies in the package folder, whose path the build hands down as assembly metadata.</summary>
+    /// <summary>Loads the XML file from the NuGet package's folder, whose path the build passes as assembly metadata.</summary>
     public static Descriptions Load()
     {
         string folder = typeof(Descriptions).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()

@@ -1,6 +1,6 @@
 namespace Kapell.SchemaGen;
 
-/// <summary>What the checked-in table says of one type: package, whether it is one value for apply, and its fields' facts.</summary>
+/// <summary>One type's entry in facts.txt: its package, whether it is atomic for server-side apply, and its fields' attributes.</summary>
 internal sealed record TypeFacts(string Package, string Name, bool Atomic)
 {
     public Dictionary<string, Dictionary<string, string>> Fields { get; } = new(StringComparer.Ordinal);
@@ -8,7 +8,7 @@ internal sealed record TypeFacts(string Package, string Name, bool Atomic)
     public string FullName => Package + "." + Name;
 }
 
-/// <summary>The table of facts (facts.txt): indentation 0 is a package, 1 a type, 2 a field.</summary>
+/// <summary>The parsed facts.txt, in which indentation 0 is a package, 1 a type and 2 a field.</summary>
 internal sealed class Facts
 {
     private readonly Dictionary<string, List<TypeFacts>> _byName = new(StringComparer.OrdinalIgnoreCase);
@@ -44,13 +44,13 @@ internal sealed class Facts
         return facts;
     }
 
-    /// <param name="group">From a model's name that says its group (<c>Corev1Event</c>), or null.</param>
-    /// <param name="user">The package that refers to the type: its own types come first, then meta's, then core's.</param>
+    /// <param name="group">The API group in the model's name (<c>Corev1Event</c>), or null if the name has none.</param>
+    /// <param name="user">The package that refers to the type. The lookup prefers that package, then meta/v1, then core/v1.</param>
     public TypeFacts Find(string name, string? group, string user)
     {
         if (!_byName.TryGetValue(name, out List<TypeFacts>? all))
         {
-            // A type younger than the table (behind a feature gate upstream): it lives beside its user and has no facts.
+            // The type is newer than the table (feature-gated upstream): assume the referring package and no attributes.
             return new TypeFacts(user, name, Atomic: false);
         }
 

@@ -7,8 +7,8 @@ using k8s.Models;
 namespace Kapell.SchemaGen;
 
 /// <summary>
-/// Walks the models from the served kinds on and writes one JSON document: <c>{"types": {name: {description, atomic, kinds, fields}}}</c>.
-/// Kapell.Machinery's SchemaSet reads it.
+/// Writes the schema of all model types reachable from the served kinds as one JSON document, which Kapell.Machinery's SchemaSet reads:
+/// <c>{"types": {name: {description, atomic, kinds, fields}}}</c>.
 /// </summary>
 internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descriptions descriptions)
 {
@@ -56,7 +56,7 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
             KubernetesEntityAttribute entity = root.GetCustomAttribute<KubernetesEntityAttribute>()!;
             string package = PackageOf(entity, root);
             Visit(root, facts.Find(BaseName(root).Name, null, package));
-            // A name that two groups have gets its group in front of it (Resourcev1ResourceClaim), its list does not.
+            // A kind that exists in two groups has the group as a prefix (Resourcev1ResourceClaim), but its list type does not.
             Type? list = root.Assembly.GetType(root.FullName + "List")
                 ?? root.Assembly.GetType($"{root.Namespace}.V1{BaseName(root).Name}List");
             if (list is not null)
@@ -91,7 +91,7 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
             return "io.k8s.apimachinery.pkg.apis.meta.v1";
         }
 
-        // These two groups live in repositories of their own.
+        // The API types of these two groups are not in k8s.io/api but in their own repositories.
         if (entity.Group is "apiextensions.k8s.io" or "apiregistration.k8s.io")
         {
             string home = entity.Group == "apiextensions.k8s.io" ? "apiextensions-apiserver" : "kube-aggregator";
@@ -102,7 +102,7 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
         return $"io.k8s.api.{group}.{entity.ApiVersion}";
     }
 
-    // V1Pod, Corev1Event, V2HorizontalPodAutoscaler: group (or none), version, Go's name.
+    // A model's name is an optional group, the version and the Go type name: V1Pod, Corev1Event, V2HorizontalPodAutoscaler.
     private static (string? Group, string Name) BaseName(Type type)
     {
         Match match = ModelName().Match(type.Name);
@@ -184,7 +184,7 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
         json.WriteEndObject();
     }
 
-    // "[]io.k8s.api.core.v1.Container", "map[string]quantity", "int32".
+    // Returns a field's type in the schema's notation: "list:io.k8s.api.core.v1.Container", "map:quantity", "int32".
     private string Shape(Type type, string package, Dictionary<string, string> facts)
     {
         type = Nullable.GetUnderlyingType(type) ?? type;

@@ -1,8 +1,8 @@
 namespace Kapell.SchemaGen;
 
 /// <summary>
-/// The table of protobuf field numbers (wire.txt): indentation 0 is a package, 1 a type with its fields. A field's place is a path of
-/// numbers, for what lies beside the others in JSON may lie in a message of its own on the wire (<c>Volume.emptyDir</c> is 2/2).
+/// The table of protobuf field numbers (wire.txt): indentation 0 is a package, 1 a type with its fields. A field's position is a path of
+/// numbers, because a field that is inlined in JSON can be in a nested protobuf message (<c>Volume.emptyDir</c> is 2/2).
 /// </summary>
 internal sealed class WireFacts
 {
@@ -29,7 +29,7 @@ internal sealed class WireFacts
         return facts;
     }
 
-    /// <summary>By the field's name in JSON: <c>2/2*</c>. Empty when the type has no wire form.</summary>
+    /// <summary>Returns a type's protobuf paths, such as <c>2/2*</c>, by JSON field name. Empty if the type has no protobuf form.</summary>
     public Dictionary<string, string> Of(string package, string type)
     {
         Dictionary<string, string> places = new(StringComparer.Ordinal);
