@@ -1,7 +1,7 @@
 using System.Text;
 using Kapell.Etcd.Client;
 
-// Writes a key, reads it back, and hears of it through a watch.
+// Writes a key, reads it back, and receives its event through a watch.
 // dotnet run -- http://127.0.0.1:2379
 await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [args.FirstOrDefault() ?? "http://127.0.0.1:2379"] }, TimeProvider.System);
 byte[] key = Encoding.UTF8.GetBytes("greeting");

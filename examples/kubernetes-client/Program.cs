@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Machinery;
 
-// Makes a config map and lists those of its namespace.
+// Creates a ConfigMap and lists the ConfigMaps of its namespace.
 // KUBECONFIG=... dotnet run
 string file = Environment.GetEnvironmentVariable("KUBECONFIG") ?? "/var/lib/kapell/kubeconfig";
 using KubeClient client = new(Kubeconfig.LoadRestConfig(file), TimeProvider.System);

@@ -1,4 +1,4 @@
-# One object of the older version for each operator.
+# One object for each operator, in the older API version v1.
 apiVersion: example.com/v1
 kind: Site
 metadata: {name: hello}

@@ -7,7 +7,7 @@ using Microsoft.VisualStudio.TestTools.UnitTesting;
 
 namespace Example;
 
-/// <summary>One cluster for all tests of the class, and a namespace for each.</summary>
+/// <summary>The tests of this class share one cluster, and each test uses its own namespace.</summary>
 [TestClass]
 public sealed class PodTests(TestContext context)
 {

@@ -6,7 +6,7 @@ using NUnit.Framework.Interfaces;
 
 namespace Example;
 
-/// <summary>One cluster for all tests of the class, and a namespace for each.</summary>
+/// <summary>The tests of this class share one cluster, and each test uses its own namespace.</summary>
 public sealed class PodTests
 {
     private TestCluster _cluster = null!;

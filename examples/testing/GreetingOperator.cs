@@ -2,7 +2,7 @@ using System.Text.Json;
 using k8s;
 using k8s.Models;
 
-/// <summary>What is tested: for each Greeting, a Job that greets.</summary>
+/// <summary>The operator under test: creates a Job for each Greeting.</summary>
 public sealed class GreetingOperator(IKubernetes client)
 {
     public async Task RunAsync(CancellationToken stopping)

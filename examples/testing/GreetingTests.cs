@@ -36,17 +36,17 @@ public sealed class GreetingTests(GreetingCluster fixture) : IClassFixture<Greet
     private readonly IKubernetes _client = fixture.Client;
 
     [Fact]
-    public async Task A_greeting_is_said_once()
+    public async Task A_greeting_runs_one_job()
     {
         string space = await _cluster.CreateNamespaceAsync();
-        _cluster.Rules.ForImage("greeter", "exit=0,after=1s"); // what containers of this image do
+        _cluster.Rules.ForImage("greeter", "exit=0,after=1s"); // simulated containers of this image succeed after 1 s
         await _cluster.ApplyAsync("{apiVersion: example.com/v1, kind: Greeting, metadata: {name: hello}, spec: {to: world}}", space);
         V1Job job = await _cluster.UntilAsync(() => _client.BatchV1.ReadNamespacedJobAsync("hello", space), j => j.Status.CompletionTime is not null);
         Assert.Equal(1, job.Status.Succeeded);
     }
 
     [Fact]
-    public async Task Its_job_goes_with_the_greeting()
+    public async Task Deleting_a_greeting_deletes_its_job()
     {
         string space = await _cluster.CreateNamespaceAsync();
         await _cluster.ApplyAsync("{apiVersion: example.com/v1, kind: Greeting, metadata: {name: bye}, spec: {to: world}}", space);
@@ -56,7 +56,7 @@ public sealed class GreetingTests(GreetingCluster fixture) : IClassFixture<Greet
     }
 
     [Fact]
-    public async Task A_greeting_to_nobody_is_refused()
+    public async Task A_greeting_without_a_recipient_is_refused()
     {
         string space = await _cluster.CreateNamespaceAsync();
         HttpOperationException e = await Assert.ThrowsAsync<HttpOperationException>(() => _client.CustomObjects.CreateNamespacedCustomObjectAsync(

@@ -11,7 +11,7 @@ using k8s.Models;
 const string Group = "example.com", Plural = "sites", Finalizer = "example.com/page", Service = "site-operator.operators.svc";
 Kubernetes client = new(KubernetesClientConfiguration.InClusterConfig());
 
-// The API server calls these with HTTPS, and trusts the certificate that stands in the definition and in the webhook configuration.
+// The API server calls the webhooks over HTTPS. It trusts this certificate through the caBundle of the CRD and the webhook configuration.
 using X509Certificate2 certificate = MakeCertificate();
 string bundle = Convert.ToBase64String(Encoding.ASCII.GetBytes(certificate.ExportCertificatePem()));
 WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
@@ -35,7 +35,7 @@ while (true)
 {
     try
     {
-        // Look at everything, then wait until something changes: an event that was missed costs nothing.
+        // Reconcile all objects once a second. Polling is level-triggered, so no change can be missed.
         JsonElement list = (JsonElement)await client.CustomObjects.ListClusterCustomObjectAsync(Group, "v2", Plural);
         foreach (JsonElement site in list.GetProperty("items").EnumerateArray())
         {

@@ -8,7 +8,7 @@ GROUP, PLURAL, FINALIZER, NAME = "example.com", "boards", "example.com/page", "b
 
 
 class Hooks(BaseHTTPRequestHandler):
-    """What the API server asks: whether an object is good, and how it looks in another version."""
+    """The validating admission webhook and the conversion webhook."""
 
     protocol_version = "HTTP/1.1"
 
@@ -39,7 +39,7 @@ def converted(board, version):
 
 
 def serve():
-    """Answers with HTTPS, and returns the certificate that the API server must trust."""
+    """Starts the HTTPS webhook server, and returns the certificate that the API server must trust."""
     folder = tempfile.mkdtemp()
     host = f"{NAME}.operators.svc"
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "365", "-subj", f"/CN={host}",
@@ -96,7 +96,7 @@ register(serve())
 print("watching boards", flush=True)
 while True:
     try:
-        # Look at everything, then again: an event that was missed costs nothing.
+        # Reconcile all objects once a second. Polling is level-triggered, so no change can be missed.
         for item in client.CustomObjectsApi().list_cluster_custom_object(GROUP, "v2", PLURAL)["items"]:
             reconcile(item)
     except client.ApiException as e:

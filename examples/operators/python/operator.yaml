@@ -1,4 +1,4 @@
-# The definition of Board, and the operator that manages it.
+# The CustomResourceDefinition of Board, and the operator that manages it.
 apiVersion: v1
 kind: Namespace
 metadata: {name: operators}

@@ -49,6 +49,6 @@ with connect() as first, first.cursor() as table:
     table.execute("SELECT pg_advisory_xact_lock(1)")
     table.execute("CREATE TABLE IF NOT EXISTS orders (id serial PRIMARY KEY, item text NOT NULL)")
 
-# As the container's first process it gets no default answer to the signal that asks it to end.
+# PID 1 of a container has no default signal handlers, so it would ignore SIGTERM.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
 ThreadingHTTPServer(("", 8080), Shop).serve_forever()

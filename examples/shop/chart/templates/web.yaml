@@ -24,7 +24,7 @@ spec:
         ports: [{containerPort: 8080}]
         readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2}
         lifecycle:
-          # Requests that are on their way still come for a moment after the pod is told to end.
+          # Delay SIGTERM: requests still arrive for a moment, until the pod is removed from the service's endpoints.
           preStop: {exec: {command: [sleep, "5"]}}
 ---
 apiVersion: networking.k8s.io/v1
