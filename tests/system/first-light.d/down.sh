@@ -1,8 +1,8 @@
-# What a cluster leaves on the machine: nothing, also after a crash. Has a cluster of its own.
+# Checks that kapell down leaves nothing on the machine, even after a crash. Starts its own cluster.
 left=$(mktemp -d /tmp/kapell-left.XXXX)
 id=$(printf %s "$left" | sha256sum | cut -c1-8)
 quit_up() { timeout 120 "$kapell" up --offline --detach --data-dir "$left" --images "$images" --node-name=node1 --etcd-port=12479 --etcd-peer-port=12480 --secure-port=16543 --kubelet-port=20350 "$@"; }
-# Network namespaces, mounts, bridges, shims, folders for sockets, cgroups and rules, each with its name.
+# Prints the cluster's leftovers by name: network namespaces, mounts, bridges, shims, socket folders, cgroups and nftables tables.
 remains() {
   local n
   while read -r n; do [ ! -e "/run/netns/$n" ] || echo "namespace $n"; done <"$left/namespaces"
@@ -38,7 +38,7 @@ rm -rf "$left"; left=$before-next
 check "its range is free for the next cluster" quit_up --cluster-cidr=10.71.0.0/16
 "$kapell" down --data-dir "$left" >/dev/null; rm -rf "$left"; left=$before
 
-# The same path in another mount namespace is another cluster, although its processes look alike.
+# The same data path in another mount namespace is a different cluster, although its processes have the same command lines.
 mkdir "$left" "$left-other"
 export -f quit_up
 kapell=$kapell left=$left images=$images unshare --mount --net --propagation private bash -c '

@@ -1,4 +1,4 @@
-# What users, nodes and pods may do by default, as docs/security.md says.
+# Checks the default permissions of users, nodes and pods that docs/security.md describes.
 nobody() { su -s /bin/sh nobody -c "$1"; }
 open=$(stat -c %a "$dir"); chmod 755 "$dir"
 want "any user of the machine sees that the cluster is well" "API .* well" nobody "$kapell status --data-dir $dir"
@@ -49,7 +49,7 @@ port=$(field node "$name" .status.daemonEndpoints.kubeletEndpoint.Port)
 kubectl create serviceaccount g-monitor >/dev/null
 kubectl create clusterrole g-monitor --verb=get --resource=nodes/metrics >/dev/null
 kubectl create clusterrolebinding g-monitor --clusterrole=g-monitor --serviceaccount=default:g-monitor >/dev/null
-# ask ACCOUNT PATH: what the kubelet says to a pod's token.
+# ask ACCOUNT PATH: requests a path from the kubelet with a service account's token.
 ask() { curl -s --cacert "$dir/pki/ca.crt" -H "Authorization: Bearer $(kubectl create token "$1")" "https://127.0.0.1:$port$2"; }
 want "monitoring reads the kubelet's numbers with its token" "^kubelet_running_pods|^# HELP" ask g-monitor /metrics
 want "and nothing else there" "Forbidden \(user=system:serviceaccount:default:g-monitor, verb=get, resource=nodes, subresource\(s\)=\[pods proxy\]\)" ask g-monitor /pods

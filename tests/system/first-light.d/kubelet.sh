@@ -1,4 +1,4 @@
-# What a pod may ask of its node.
+# Tests the kubelet: init containers, environment, volumes, probes, hooks, limits, image errors and static pods.
 apply <<'Y'
 apiVersion: v1
 kind: ConfigMap

@@ -1,5 +1,5 @@
-# Two controller managers and two schedulers stand for election; their leaders are killed while pods are being made. No pod may be
-# made or bound twice. A store and an API server of their own, without a node agent; the certificates are the cluster's.
+# Two controller managers and two schedulers use leader election, and their leaders are killed while pods are being created. No pod may be
+# created or bound twice. Uses a separate store and API server without a kubelet, and the main cluster's certificates.
 ha=$dir/leaders && mkdir -p "$ha"
 pki=$dir/pki secure=${HA_PORT:-34980}
 store=$((secure + 1)) peer=$((secure + 2))

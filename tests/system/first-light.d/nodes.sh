@@ -1,4 +1,4 @@
-# A node that falls silent, and one that leaves.
+# Tests the node lifecycle: a node stops sending heartbeats, its pods are evicted, and the node is deleted.
 want "the node's lease" "$(kubectl get nodes -o jsonpath='{.items[0].metadata.name}')" kubectl get lease -n kube-node-lease
 apply <<'Y'
 apiVersion: v1

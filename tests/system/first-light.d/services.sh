@@ -1,4 +1,4 @@
-# Services, names and network policies, asked from a pod and from the node.
+# Tests services, DNS and network policies, from a pod and from the node.
 apply <<'Y'
 apiVersion: v1
 kind: Namespace
@@ -76,7 +76,7 @@ Y
 in_pod() { kubectl -n net exec client -- "$@"; }
 get() { in_pod timeout 3 wget -q -O - "$1"; }
 ask() { in_pod nslookup "$@"; }
-# How many different answers in so many tries.
+# answers URL COUNT: prints the number of distinct responses to COUNT requests.
 answers() { for ((i = 0; i < $2; i++)); do get "$1"; done | sort -u | wc -l; }
 soon "the pods of the services run" 60 "2/2 .*" kubectl -n net get deployment web
 soon "and the clients" 30 "Running Running" kubectl -n net get pods client member -o jsonpath='{.items[*].status.phase}'
@@ -112,7 +112,7 @@ eventually "a policy keeps others out" 10 refused
 want "and lets in whom it names" "^web-" kubectl -n net exec member -- wget -q -O - http://web/
 kubectl -n net delete networkpolicy only-members >/dev/null
 soon "without it all are back" 10 "^web-" get http://web/
-# UDP: the cluster's names behind a second service, with the port that TCP has too.
+# UDP: expose the cluster DNS through a second service that uses the same port for UDP and TCP.
 names=$(kubectl -n kube-system get endpointslices -l kubernetes.io/service-name=kube-dns -o jsonpath='{.items[0].endpoints[0].addresses[0]}')
 apply <<Y
 apiVersion: v1
@@ -131,7 +131,7 @@ second=$(kubectl -n net get service names -o jsonpath='{.spec.clusterIP}')
 soon "UDP to a service" 10 "Address: +$cluster" ask web.net.svc.cluster.local "$second"
 soon "and to the node's port" 10 "Address: +$cluster" ask web.net.svc.cluster.local "$node:31053"
 check "TCP on the same port" in_pod sh -c "telnet $second 53 </dev/null"
-# Slices that somebody else writes, for a service without a selector: two addresses with ports of their own.
+# A service without a selector, with two user-managed EndpointSlices that each have their own address and port.
 pods=$(kubectl -n net get pods -l app=web -o jsonpath='{.items[*].status.podIP}')
 apply <<Y
 apiVersion: v1

@@ -1,4 +1,4 @@
-"""A pseudo-terminal around a command: types SCRIPT in pieces, changes the window's size at RESIZE, ends with [exit CODE]."""
+"""Runs a command in a pseudo-terminal: types SCRIPT in pieces, resizes the window at RESIZE, and prints [exit CODE] last."""
 import fcntl, os, pty, select, signal, struct, sys, termios, time
 
 steps = os.environ.get("SCRIPT", "").split("|")
@@ -13,7 +13,7 @@ def size(rows, columns):
 
 size(30, 100)
 out, begun = b"", time.time()
-due = None  # Nothing is typed before the other side has said something, and has been quiet for a moment.
+due = None  # Type only after the command has printed something and then been quiet for a moment.
 while time.time() < begun + float(os.environ.get("MAX", "15")):
     if select.select([fd], [], [], 0.1)[0]:
         try:

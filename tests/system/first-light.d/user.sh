@@ -1,4 +1,4 @@
-# A user's session with one kubectl: KUBECTL names it, $PORT is free.
+# A typical user session with the kubectl binary in KUBECTL. The ports $PORT and $PORT + 1 must be free.
 kubectl=${KUBECTL:-kubectl}
 name=$(basename "$kubectl")
 tag=$(tr -dc a-z0-9 <<<"$name")

@@ -1,5 +1,5 @@
-# Containers that do what they can to reach the machine's own files through their volumes. // CVE-2021-25741
-# All under a limit of memory: that of the containers stands here, that of the control plane in tests/system/first-light.
+# Containers try to reach the host's files through symlinks in their volumes (CVE-2021-25741).
+# Memory is limited throughout: for the containers in this file, for the control plane in tests/system/first-light.
 process=$(cat "$dir/kapell.pid")
 mkdir -p "$dir/walls/volume/swap/sub" "$dir/walls/outside/sub" && touch "$dir/walls/outside/sub/of-the-machine" "$dir/walls/volume/swap/sub/of-the-volume"
 apply <<Y
@@ -33,7 +33,7 @@ Y
   sleep 0.8
 done
 eventually "others mount that folder all the while" 60 bash -c '! kubectl get pods -l walls=look --no-headers | grep -qE "Running|ContainerCreating"'
-# Pod by pod: one that was caught in the middle of an exchange has no log, and would end the others'.
+# Read the logs pod by pod: a pod that started in the middle of a swap has no log, which would abort one kubectl logs for all.
 seen=$(for pod in $(kubectl get pods -l walls=look -o name); do kubectl logs "$pod" 2>/dev/null; done)
 want "and see it" "of-the-volume" echo "$seen"
 want "none sees the machine's" "^0$" grep -c of-the-machine <<<"$seen"
@@ -55,7 +55,7 @@ spec:
 Y
 soon "a container plants links to endless files and pipes" 15 "1/1 +Running" kubectl get pod w-plant
 most() { awk '/VmHWM/ { print $2 }' "/proc/$process/status"; }
-echo 5 >"/proc/$process/clear_refs" # from now on
+echo 5 >"/proc/$process/clear_refs" # resets the peak resident memory (VmHWM)
 before=$(most)
 for i in $(seq 1 10); do kubectl create configmap walls --from-literal=k=v$i --dry-run=client -o yaml | kubectl apply -f - >/dev/null 2>&1; sleep 1; done
 after=$(most)

@@ -1,4 +1,4 @@
-# Controllers: each kind through its life.
+# Tests the workload controllers through the life cycle of each kind.
 node=$(kubectl get nodes -o jsonpath='{.items[0].metadata.name}')
 apply <<'Y'
 apiVersion: v1

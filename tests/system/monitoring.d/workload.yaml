@@ -1,4 +1,4 @@
-# Something to measure, and an account with the rights that the chart gives Prometheus.
+# A workload that produces metrics, and a service account with the permissions that the Helm chart gives Prometheus.
 apiVersion: v1
 kind: List
 items:

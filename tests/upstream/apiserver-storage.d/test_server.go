@@ -1,5 +1,5 @@
-// Package testserver stands in place of k8s.io/apiserver/pkg/storage/etcd3/testserver: where that one runs an etcd within the process, this
-// one starts the program that ETCD_PROGRAM names, with the flags that say what the configuration says. Its log lies in ETCD_LOGS.
+// Package testserver replaces k8s.io/apiserver/pkg/storage/etcd3/testserver. Instead of an embedded etcd it starts the program in
+// ETCD_PROGRAM, with flags derived from the configuration. The program's log goes to the folder ETCD_LOGS.
 package testserver
 
 import (
@@ -22,7 +22,7 @@ import (
 
 const patience = 30 * time.Second
 
-// NewTestConfig gives the configuration of a member with a folder and two ports of its own.
+// NewTestConfig returns the configuration of a member with a temporary folder and two free ports.
 func NewTestConfig(t testing.TB) *embed.Config {
 	cfg := embed.NewConfig()
 	cfg.Dir = t.TempDir()
@@ -42,7 +42,7 @@ func freeURL(t testing.TB) url.URL {
 	return url.URL{Scheme: "http", Host: net.JoinHostPort("localhost", strconv.Itoa(listener.Addr().(*net.TCPAddr).Port))}
 }
 
-// RunEtcd starts the program, gives a client of it when it answers, and ends it with the test.
+// RunEtcd starts the program and returns a client once it answers. The program is killed when the test ends.
 func RunEtcd(t testing.TB, cfg *embed.Config) *kubernetes.Client {
 	t.Helper()
 	if cfg == nil {

@@ -76,7 +76,7 @@ def lease(c):
         time.sleep(0.2)
 
 
-# That a second one has to wait is not asked: this client, with the tenacity that Debian has beside it, fails there by itself.
+# Lock contention is not tested: this client's retry code fails with Debian's version of tenacity, whatever the server does.
 def lock(c):
     with c.lock("/py/lock", ttl=20) as held:
         assert held.is_acquired()

@@ -1,5 +1,5 @@
-// What etcd's own Go client builds on top of the API, against three members: locks, elections, software transactions, leased reads,
-// namespaces, mirrors. Prints "ok NAME" or "not ok NAME: why" for each. Usage: clientv3 ENDPOINT,ENDPOINT,...
+// Tests the recipes of etcd's Go client against three members: locks, elections, STM, leased reads, namespaces and mirrors. Prints "ok
+// NAME" or "not ok NAME: why" for each. Usage: clientv3 ENDPOINT,ENDPOINT,...
 package main
 
 import (
@@ -126,7 +126,7 @@ func orphanedMutex(ctx context.Context) {
 	session, err := concurrency.NewSession(owner, concurrency.WithTTL(2))
 	must(err)
 	must(concurrency.NewMutex(session, "/orphan/").Lock(ctx))
-	owner.Close() // No goodbye: its lease runs out.
+	owner.Close() // Closes without unlocking, so the lease must expire.
 	heir, err := concurrency.NewSession(next)
 	must(err)
 	defer heir.Close()
@@ -166,7 +166,7 @@ func election(ctx context.Context) {
 }
 
 func transactions(ctx context.Context) {
-	// One member: reads within a transaction are of a revision that another member may not have yet, which it refuses, as etcd does.
+	// Use one member: STM reads at a fixed revision, which another member may not have yet and would then refuse, as etcd does.
 	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints[:1], DialTimeout: 10 * time.Second})
 	must(err)
 	defer client.Close()

@@ -2,7 +2,7 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 timeouts: { controlPlaneComponentHealthCheck: 2m, kubeletHealthCheck: 1m, tlsBootstrap: 2m }
 nodeRegistration:
-  ignorePreflightErrors: [SystemVerification] # it wants the kernel's configuration file
+  ignorePreflightErrors: [SystemVerification] # this check needs the kernel's configuration file
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
@@ -16,11 +16,11 @@ apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 cgroupDriver: cgroupfs # no systemd runs on these machines
 failSwapOn: false
-# Upstream's controller manager and scheduler end whenever their API server is away, and would wait minutes for their next start.
+# Upstream's controller manager and scheduler exit when their API server is down, and the default back-off would last minutes.
 featureGates: { KubeletCrashLoopBackOffMax: true }
 crashLoopBackOff: { maxContainerRestartPeriod: 5s }
 ---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 mode: nftables
-conntrack: { maxPerCore: 0 } # the table's size belongs to the whole kernel
+conntrack: { maxPerCore: 0 } # the conntrack table's size is a global kernel setting
