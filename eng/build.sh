@@ -1,16 +1,16 @@
-# For ./kapell, ./native and the scripts of tests/: which program runs these sources, and a build with a clock. Sourced; `root` is the folder
-# of the project.
+# Shell functions for ./kapell, ./native and the scripts in tests/: find an up-to-date kapell program, and build with a progress timer. The
+# script that sources this file sets `root` to the repository's folder.
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 
-# is_current PROGRAM STAMP: PROGRAM is there and no source is newer than STAMP.
+# is_current PROGRAM STAMP: succeeds if PROGRAM exists and no source file is newer than STAMP.
 is_current() {
   [ -x "$1" ] && [ -f "$2" ] &&
     [ -z "$(find "$root/src" "$root/tools" "$root"/Directory.* "$root/global.json" "$root/.editorconfig" -newer "$2" \
       -not -path '*/bin/*' -not -path '*/obj/*' -type f -print -quit)" ]
 }
 
-# Sets `program` to what runs these sources: KAPELL_PROGRAM where it is set, the native program where ./native made one of them, else
-# what is built here and now (Release) when a source has changed.
+# Sets `program` to KAPELL_PROGRAM if that is set, else to the native program if it is up to date, else to the Release build, which is
+# rebuilt first when a source file has changed.
 find_program() {
   program=${KAPELL_PROGRAM:-}
   [ -z "$program" ] || return 0
@@ -21,10 +21,10 @@ find_program() {
   is_current "$program" "$stamp" || compile "$stamp" building built build "$root/src/Kapell/Kapell.csproj"
 }
 
-# compile STAMP DOING DONE DOTNET-ARGUMENTS: runs dotnet with a clock on stderr (on a terminal; else one line at either end); STAMP gets
-# the time at which it began. On failure: the output, and 1.
-# The analyzers judge a change, not a build for use: ./test runs them, here they would double the time. One warm compiler serves
-# all projects, whatever the environment says.
+# compile STAMP DOING DONE DOTNET-ARGUMENTS: runs dotnet and reports progress on stderr (a timer on a terminal, else a line at the start and
+# the end). STAMP gets the build's start time. On failure it prints the output and returns 1.
+# Analyzers are off, because they would double the time; ./test runs them. All projects share one compiler server, whatever the environment
+# says.
 compile() {
   local stamp=$1 doing=$2 done=$3 started log ticker
   shift 3
@@ -46,5 +46,5 @@ compile() {
   clear_line; echo "kapell: $done in $(($(date +%s) - started)) s" >&2
 }
 
-# Takes the clock off a terminal's line.
+# Erases the progress timer from the terminal's line.
 clear_line() { [ ! -t 2 ] || printf '\r\033[K' >&2; }

@@ -1,4 +1,4 @@
-# Completes commands and flags of kapell. It asks the program itself, so it never lags behind.
+# Bash completion for kapell's commands and flags. It reads them from --help, so it is never out of date.
 _kapell() {
   local word=${COMP_WORDS[COMP_CWORD]} words
   if [ "$COMP_CWORD" -eq 1 ]; then
