@@ -20,7 +20,7 @@ internal static class ClientMeters
         "Time until the API server began to answer, by host and method.", null,
         new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60] });
     private static readonly Counter<long> Retries = Meter.CreateCounter<long>("workqueue_retries", null,
-        "Keys that a work queue got back after a failure.");
+        "Keys requeued after a failure.");
     private static readonly Histogram<double> QueueDurations = Meter.CreateHistogram("workqueue_queue_duration_seconds", null,
         "How long a key waited in a work queue for a worker.", null, QueueBuckets);
     private static readonly Histogram<double> WorkDurations = Meter.CreateHistogram("workqueue_work_duration_seconds", null,
@@ -39,12 +39,12 @@ internal static class ClientMeters
             "1 while this process holds the lease of that name, otherwise 0.");
     }
 
-    /// <summary>A later queue of the same name takes the place of this one.</summary>
+    /// <summary>Publishes a queue's depth and add count. A later queue of the same name replaces it.</summary>
     public static void Watch(string queue, Func<(int Depth, long Adds)> counts) => Queues[queue] = counts;
 
     public static void Lease(string name, bool isLeader) => Leases[name] = isLeader ? 1 : 0;
 
-    /// <param name="code">Null when no answer came.</param>
+    /// <param name="code">The HTTP status code, or null if there was no response.</param>
     public static void Request(HttpRequestMessage request, int? code, TimeSpan took)
     {
         if (Requests.Enabled)

@@ -8,10 +8,9 @@ public static class ClusterConfig
     private const string ServiceAccountFolder = "/var/run/secrets/kubernetes.io/serviceaccount";
 
     /// <summary>
-    /// Takes the first of: the file in the variable <c>KUBECONFIG</c>, the service account of the pod that this process runs in, and
-    /// <c>~/.kube/config</c>.
+    /// Loads the first configuration that exists: the file in <c>KUBECONFIG</c>, the pod's service account, or <c>~/.kube/config</c>.
     /// </summary>
-    /// <exception cref="KubeconfigException">None of them is there, or the one that is there cannot be used.</exception>
+    /// <exception cref="KubeconfigException">No configuration exists, or the one found is invalid.</exception>
     public static RestConfig Find() =>
         Find(Environment.GetEnvironmentVariable, ServiceAccountFolder, Environment.GetFolderPath(Environment.SpecialFolder.UserProfile));
 
@@ -31,7 +30,7 @@ public static class ClusterConfig
 
         string usual = Path.Combine(home, ".kube", "config");
         return File.Exists(usual) ? Kubeconfig.LoadRestConfig(usual)
-            : throw new KubeconfigException($"no cluster is found: this is no pod, and {usual} is missing; set KUBECONFIG");
+            : throw new KubeconfigException($"no cluster is found: not running in a pod, and {usual} is missing; set KUBECONFIG");
     }
 
     private static RestConfig InPod(string address, string folder)

@@ -2,10 +2,7 @@ using System.Diagnostics.Metrics;
 
 namespace Kapell.Client;
 
-/// <summary>
-/// How often a component failed on one object and went on: the counter <c>kapell.failures</c>, by component. Each failure also stands in
-/// the log.
-/// </summary>
+/// <summary>The metric <c>kapell.failures</c>: failures on single objects that a component survived. Each is also logged.</summary>
 public static class Failures
 {
     /// <summary>The name of the <c>Meter</c> with this library's metrics, for OpenTelemetry's <c>AddMeter</c>.</summary>

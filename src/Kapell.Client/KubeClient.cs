@@ -10,10 +10,9 @@ namespace Kapell.Client;
 /// A client of one Kubernetes API server over JSON. Safe for concurrent use; connections are shared by all requests and watches.
 /// </summary>
 /// <remarks>
-/// A refusal by the server is a <see cref="StatusException"/> with the server's own Status; a failure to talk to it is an
-/// <see cref="HttpRequestException"/>; a request over its time is a <see cref="TimeoutException"/>. Answers 429 and 5xx that carry
-/// Retry-After are tried again (at most ten times) for GET, PUT and DELETE only: whatever else
-/// may have happened stays the caller's to judge.
+/// An error response throws a <see cref="StatusException"/> with the server's Status, a connection failure an
+/// <see cref="HttpRequestException"/>, and a timeout a <see cref="TimeoutException"/>. Responses with Retry-After get up to ten attempts:
+/// 429 for every method, 5xx only for GET, PUT and DELETE. All other retries are up to the caller.
 /// </remarks>
 public sealed class KubeClient : IDisposable
 {
@@ -57,9 +56,7 @@ public sealed class KubeClient : IDisposable
     /// <summary>The server and credentials that this client uses.</summary>
     public RestConfig Config { get; }
 
-    /// <summary>
-    /// The connections of a configuration, for several clients that differ in user agent only. The caller disposes it last.
-    /// </summary>
+    /// <summary>Creates a connection pool to share among clients that differ only in user agent. Dispose it after the clients.</summary>
     public static HttpMessageHandler OpenTransport(RestConfig config) => Transport.Open(config);
 
     /// <summary>Reads one object. A missing one is a <see cref="StatusException"/> with <c>IsNotFound</c>.</summary>
@@ -94,7 +91,7 @@ public sealed class KubeClient : IDisposable
         List<KubeObject> all = [.. page.Items];
         while (page.Continue.Length > 0)
         {
-            // A continued list names its own resourceVersion inside the token (upstream: validated in list options).
+            // The continue token holds the resourceVersion, and the server refuses a request that names both.
             page = await ListPageAsync(resource, ns,
                 options with { Continue = page.Continue, ResourceVersion = "", ResourceVersionMatch = "" }, cancellation);
             all.AddRange(page.Items);
@@ -143,7 +140,7 @@ public sealed class KubeClient : IDisposable
         CancellationToken cancellation) =>
         ObjectAsync(HttpMethod.Patch, resource, key, KubeUrls.Object(resource, key, options), body, KubeUrls.PatchType(kind), cancellation);
 
-    /// <summary>Deletes one object; the answer is the object when it lives on (grace period, finalizers), else a Status.</summary>
+    /// <summary>Deletes one object. Returns the object if it still exists (grace period, finalizers), otherwise usually a Status.</summary>
     public Task<KubeObject> DeleteAsync(GroupVersionResource resource, ObjectKey key, DeleteOptions options,
         CancellationToken cancellation) =>
         ObjectAsync(HttpMethod.Delete, resource, key, KubeUrls.Object(resource, key, RequestOptions.None), options.ToJson(),
@@ -155,7 +152,7 @@ public sealed class KubeClient : IDisposable
         ReadAsync(HttpMethod.Delete, KubeUrls.List(resource, ns, selection), options.ToJson(), "application/json", "application/json",
             resource, "", cancellation);
 
-    /// <summary>GET of any other path (<c>/apis</c>, <c>/version</c>), answered as a JSON object.</summary>
+    /// <summary>Reads a JSON object from any path, such as <c>/apis</c> or <c>/version</c>.</summary>
     public async Task<KubeObject> GetPathAsync(string pathAndQuery, CancellationToken cancellation) => new(
         await ReadAsync(HttpMethod.Get, pathAndQuery, default, null, "application/json", new GroupResource("", ""), "", cancellation));
 
@@ -181,8 +178,8 @@ public sealed class KubeClient : IDisposable
     }
 
     /// <summary>
-    /// Sends any request as it is (path relative to the server), with our credentials; headers are read, the body is not. No retry, no
-    /// time limit, no check of the answer's code.
+    /// Sends a raw request (path relative to the server) with the client's credentials, and returns once the response headers have arrived.
+    /// Does not retry, time out or check the status code.
     /// </summary>
     public Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellation)
     {
@@ -191,7 +188,7 @@ public sealed class KubeClient : IDisposable
         return SendOnceAsync(request, cancellation);
     }
 
-    /// <summary>Throws the answer's Status when its code is no success, and disposes nothing.</summary>
+    /// <summary>Throws a <see cref="StatusException"/> if the response is an error. Does not dispose the response.</summary>
     public static async Task ThrowIfFailedAsync(
         HttpResponseMessage response, string verb, GroupResource resource, string name, CancellationToken cancellation)
     {
@@ -265,11 +262,12 @@ public sealed class KubeClient : IDisposable
         }
     }
 
-    // What was answered with 429 was not done, so any request may be sent again. After a 5xx nobody knows.
+    // A request answered with 429 was not executed, so any method may be retried. After a 5xx the outcome is unknown.
     private static bool IsIdempotent(HttpMethod method) =>
         method == HttpMethod.Get || method == HttpMethod.Put || method == HttpMethod.Delete;
 
-    // client-go: rest/with_retry.go checkWait: only 429 and 5xx, and only when the server names a time.
+    // Only 429 and 5xx responses with a Retry-After header are retried.
+    // Kubernetes: client-go/rest/with_retry.go checkWait
     private static TimeSpan? RetryAfter(HttpResponseMessage response)
     {
         if ((response.StatusCode == HttpStatusCode.TooManyRequests || (int)response.StatusCode >= 500)
@@ -324,7 +322,7 @@ public sealed class KubeClient : IDisposable
         }
         catch (OperationCanceledException e) when (!cancellation.IsCancellationRequested)
         {
-            // The handler's own limit for a new connection ends with this type, too.
+            // The handler's ConnectTimeout also throws OperationCanceledException.
             throw new TimeoutException($"the API server at {Config.Server} accepts no connection", e);
         }
     }

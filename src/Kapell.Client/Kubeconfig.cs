@@ -7,9 +7,10 @@ using YamlDotNet.RepresentationModel;
 namespace Kapell.Client;
 
 /// <summary>
-/// A kubeconfig file (client-go: clientcmd/api/v1): clusters, users, contexts, and the current context. Relative file names in it
-/// are relative to the file itself. Exec and auth-provider plugins are refused by name, not ignored.
+/// A kubeconfig file: clusters, users, contexts and the current context. Relative paths are resolved against the file's folder. Exec and
+/// auth-provider plugins are refused with an error.
 /// </summary>
+/// <remarks>Kubernetes: client-go/tools/clientcmd/api/v1</remarks>
 public sealed class Kubeconfig
 {
     private const int FileBytesMax = 4 * 1024 * 1024;
@@ -28,7 +29,7 @@ public sealed class Kubeconfig
     public string CurrentContext => Text(_root, "current-context");
 
     /// <summary>Reads a kubeconfig file.</summary>
-    /// <exception cref="KubeconfigException">The file is missing, too large or no kubeconfig.</exception>
+    /// <exception cref="KubeconfigException">The file is missing, too large or not a valid kubeconfig.</exception>
     public static Kubeconfig Load(string path)
     {
         FileInfo file = new(path);
@@ -63,16 +64,16 @@ public sealed class Kubeconfig
         }
         catch (Exception e) when (e is InvalidOperationException or ArgumentException)
         {
-            // The library's for some text that is no YAML; its words say nothing of that.
+            // YamlDotNet throws these for some invalid input, with messages that do not mention YAML.
             throw new KubeconfigException($"error loading config file \"{source}\": yaml: it is not valid YAML");
         }
     }
 
-    /// <summary>Reads the file and takes its current context.</summary>
+    /// <summary>Loads a kubeconfig file and returns the configuration of its current context.</summary>
     public static RestConfig LoadRestConfig(string path) => Load(path).ToRestConfig();
 
-    /// <summary>The configuration of one context; empty means the current one.</summary>
-    /// <exception cref="KubeconfigException">The context, or what it names, is not there or cannot be used.</exception>
+    /// <summary>Returns the client configuration of a context; an empty name selects the current context.</summary>
+    /// <exception cref="KubeconfigException">The context, its cluster or its user is missing or invalid.</exception>
     public RestConfig ToRestConfig(string context = "")
     {
         string contextName = context.Length > 0 ? context : CurrentContext;
@@ -177,7 +178,7 @@ public sealed class Kubeconfig
         }
     }
 
-    /// <summary>The <c>-data</c> form wins over the file, as in client-go.</summary>
+    /// <summary>Reads a PEM field. The inline <c>-data</c> form takes precedence over the file, as in client-go.</summary>
     private string? Pem(YamlMappingNode node, string field)
     {
         string data = Text(node, field + "-data");

@@ -1,6 +1,6 @@
 namespace Kapell.Client;
 
-/// <summary>The version of Kubernetes whose API and behaviour this program has.</summary>
+/// <summary>The Kubernetes version whose API and behaviour Kapell implements.</summary>
 public static class KubernetesVersion
 {
     /// <summary>The major and minor version of Kubernetes that Kapell implements.</summary>

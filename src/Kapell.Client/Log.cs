@@ -4,7 +4,7 @@ namespace Kapell.Client;
 
 internal static partial class Log
 {
-    [LoggerMessage(1, LogLevel.Debug, "{Verb} {Url}: attempt {Attempt} was put off by the server for {Seconds} s")]
+    [LoggerMessage(1, LogLevel.Debug, "{Verb} {Url}: attempt {Attempt} was deferred by the server (Retry-After) for {Seconds} s")]
     public static partial void Retrying(ILogger log, string verb, string url, int attempt, double seconds);
 
     [LoggerMessage(2, LogLevel.Warning, "{Resource}: list or watch failed, trying again in {Milliseconds} ms: {Reason}")]
@@ -19,7 +19,7 @@ internal static partial class Log
     [LoggerMessage(5, LogLevel.Warning, "{Controller}: {Key} failed, trying again (failure {Count}): {Reason}")]
     public static partial void ReconcileFailed(ILogger log, string controller, string key, int count, string reason);
 
-    [LoggerMessage(6, LogLevel.Debug, "{Controller}: {Key} met a newer version, trying again")]
+    [LoggerMessage(6, LogLevel.Debug, "{Controller}: {Key} had a write conflict, trying again")]
     public static partial void ReconcileConflict(ILogger log, string controller, string key);
 
     [LoggerMessage(7, LogLevel.Information, "successfully acquired lease {Lease}")]

@@ -18,10 +18,10 @@ public sealed record RequestOptions
     /// <summary>The writer's name in <c>managedFields</c>. Server-side apply requires it.</summary>
     public string FieldManager { get; init; } = "";
 
-    /// <summary>What happens to unknown fields: <c>Ignore</c>, <c>Warn</c> or <c>Strict</c>. Empty is the server's default.</summary>
+    /// <summary>The handling of unknown fields: <c>Ignore</c>, <c>Warn</c> or <c>Strict</c>. Empty is the server's default.</summary>
     public string FieldValidation { get; init; } = "";
 
-    /// <summary>For server-side apply: take fields from other managers.</summary>
+    /// <summary>For server-side apply: true takes over conflicting fields from other field managers.</summary>
     public bool Force { get; init; }
 
     /// <summary>For reads: the object may be stale, but no older than this version. Empty reads the newest.</summary>
@@ -55,13 +55,13 @@ public sealed record ListOptions
     /// <summary>The token of the previous page, from <see cref="KubeList.Continue"/>.</summary>
     public string Continue { get; init; } = "";
 
-    /// <summary>Ask for PartialObjectMetadata only (a server that cannot answers with whole objects).</summary>
+    /// <summary>True requests only PartialObjectMetadata. A server that does not support it returns whole objects.</summary>
     public bool MetadataOnly { get; init; }
 
-    /// <summary>For watches: the server ends the stream after this time; zero leaves it to the server.</summary>
+    /// <summary>The time after which the server ends a watch; zero uses the server's default.</summary>
     public TimeSpan Timeout { get; init; }
 
-    /// <summary>For watches: ask for bookmark events.</summary>
+    /// <summary>True requests bookmark events in a watch.</summary>
     public bool Bookmarks { get; init; }
 }
 
@@ -75,7 +75,7 @@ public sealed record DeleteOptions
     public long? GracePeriodSeconds { get; init; }
 
     /// <summary>
-    /// What happens to dependents: <c>Background</c>, <c>Foreground</c>, <c>Orphan</c>, or empty for the resource's default.
+    /// The deletion policy for dependents: <c>Background</c>, <c>Foreground</c>, <c>Orphan</c>, or empty for the resource's default.
     /// </summary>
     public string PropagationPolicy { get; init; } = "";
 
@@ -127,7 +127,7 @@ public sealed record DeleteOptions
     }
 }
 
-/// <summary>How a patch body is to be read.</summary>
+/// <summary>The format of a patch body.</summary>
 public enum PatchKind
 {
     /// <summary>JSON merge patch (RFC 7386): objects are merged, lists replaced, and null removes a field.</summary>
@@ -143,7 +143,7 @@ public enum PatchKind
     Apply,
 }
 
-/// <summary>A request body: a node tree or ready bytes.</summary>
+/// <summary>A request body, converted implicitly from a JSON node, UTF-8 bytes or a <see cref="KubeObject"/>.</summary>
 public readonly struct KubeBody
 {
     private KubeBody(ReadOnlyMemory<byte> utf8) => Utf8 = utf8;
@@ -167,7 +167,7 @@ public readonly struct KubeBody
 /// <summary>One page, or all pages, of a list.</summary>
 public sealed record KubeList(IReadOnlyList<KubeObject> Items, string ResourceVersion, string Continue);
 
-/// <summary>What happened to an object.</summary>
+/// <summary>The type of a watch event.</summary>
 public enum WatchEventType
 {
     /// <summary>The object was created, or began to match the watch's selectors.</summary>

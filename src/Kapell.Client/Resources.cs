@@ -2,7 +2,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Client;
 
-/// <summary>The well-known resources, as URLs name them.</summary>
+/// <summary>The group, version and plural name of the common built-in resources.</summary>
 public static class Resources
 {
     /// <summary>The resource <c>namespaces</c> of <c>v1</c>.</summary>

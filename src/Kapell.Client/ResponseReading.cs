@@ -60,7 +60,7 @@ internal static class ResponseReading
         return new KubeList(objects, resourceVersion, next);
     }
 
-    /// <summary>One line of a watch. An ERROR event is thrown as the status it carries.</summary>
+    /// <summary>Parses one line of a watch. An ERROR event throws a <see cref="StatusException"/>.</summary>
     public static WatchEvent Event(byte[] line)
     {
         Utf8JsonReader reader = new(line, ReaderOptions);
@@ -98,8 +98,9 @@ internal static class ResponseReading
     }
 
     /// <summary>
-    /// The status in a body, or, when the body is none, what client-go makes of the bare code (NewGenericServerResponse).
+    /// Parses the Status in an error response. For any other body, derives a Status from the HTTP code as client-go does.
     /// </summary>
+    /// <remarks>Kubernetes: apimachinery/pkg/api/errors/errors.go NewGenericServerResponse</remarks>
     public static Status StatusOf(ReadOnlySpan<byte> utf8, int code, string verb, GroupResource resource, string name)
     {
         try
@@ -121,7 +122,7 @@ internal static class ResponseReading
         }
         catch (JsonException)
         {
-            // Not every answer is from the API server itself: a proxy's HTML ends here and becomes the generic status below.
+            // A body that is not JSON, such as a proxy's HTML page, gets the generic status below.
         }
 
         return Generic(utf8, code, verb, resource, name);

@@ -2,13 +2,13 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Client;
 
-/// <summary>Where an API server is and how to prove who we are; what <see cref="KubeClient"/> is built from.</summary>
+/// <summary>The address, credentials and limits with which a <see cref="KubeClient"/> connects to an API server.</summary>
 public sealed record RestConfig
 {
     /// <summary>The API server's address, such as <c>https://127.0.0.1:6443</c>; a path in it is kept as a prefix.</summary>
     public required Uri Server { get; init; }
 
-    /// <summary>The only authorities trusted for the server's certificate; null trusts the system's.</summary>
+    /// <summary>The CAs trusted for the server's certificate. Null uses the system's trust store.</summary>
     public X509Certificate2Collection? Authorities { get; init; }
 
     /// <summary>The client certificate with its private key, or null.</summary>
@@ -20,7 +20,9 @@ public sealed record RestConfig
     /// <summary>A file with a bearer token, read again every minute: projected tokens rotate.</summary>
     public string BearerTokenFile { get; init; } = "";
 
-    /// <summary>Asked for a token at every request, when set; wins over the other two. Must answer at once.</summary>
+    /// <summary>
+    /// A callback that supplies the bearer token for each request, overriding the token and the token file. Must not block.
+    /// </summary>
     public Func<string>? BearerTokenSource { get; init; }
 
     /// <summary>The user for HTTP basic authentication; empty for none.</summary>
@@ -38,10 +40,10 @@ public sealed record RestConfig
     /// <summary>The <c>User-Agent</c> header, from which the API server derives the default field manager.</summary>
     public string UserAgent { get; init; } = $"kapell/{KubernetesVersion.Plain} (linux/amd64)";
 
-    /// <summary>Requests per second the client allows itself on average; 0, the default, sets no limit.</summary>
+    /// <summary>The client-side rate limit in requests per second. 0, the default, sets no limit.</summary>
     public double Qps { get; init; }
 
-    /// <summary>How many requests may go at once above <see cref="Qps"/>.</summary>
+    /// <summary>The burst size of the <see cref="Qps"/> rate limit. The default is 10.</summary>
     public int Burst { get; init; } = 10;
 
     /// <summary>How long one request other than a watch may take. The server's own limit is 60 s.</summary>
@@ -50,8 +52,6 @@ public sealed record RestConfig
     /// <summary>The namespace of the kubeconfig's context, <c>default</c> when it names none.</summary>
     public string Namespace { get; init; } = "default";
 
-    /// <summary>
-    /// The same server and credentials under another user agent, such as <c>kube-controller-manager/v1.37.0 ... job-controller</c>.
-    /// </summary>
+    /// <summary>Returns a copy with another user agent, such as <c>kube-controller-manager/v1.37.0 ... job-controller</c>.</summary>
     public RestConfig WithUserAgent(string component) => this with { UserAgent = component };
 }

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace Kapell.Client;
 
 /// <summary>
-/// Opens TCP connections that notice a cut network within seconds and come back within seconds of its end. Left alone, the kernel would
-/// send lost packets again after ever longer pauses, up to two minutes.
+/// Opens TCP connections that detect a network partition, and recover from one, within seconds. With its default settings the kernel would
+/// back off retransmissions for up to two minutes.
 /// </summary>
 internal static class ServerConnection
 {
@@ -15,10 +15,10 @@ internal static class ServerConnection
     private const int KeepAliveEverySeconds = 2;
     private const int KeepAliveProbes = 3;
 
-    /// <summary>The kernel answers for a busy peer, so only a dead or cut-off machine is silent for so long.</summary>
+    /// <summary>The TCP_USER_TIMEOUT. A busy peer's kernel still sends ACKs, so only a dead or partitioned machine exceeds it.</summary>
     private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(12);
 
-    /// <summary>A new attempt sends a new SYN at once, where the old one would wait.</summary>
+    /// <summary>The timeout of one connect attempt. A new attempt sends a SYN at once, while the old one would back off.</summary>
     private static readonly TimeSpan AttemptMax = TimeSpan.FromSeconds(3);
 
     /// <summary>
@@ -57,7 +57,7 @@ internal static class ServerConnection
         }
     }
 
-    /// <returns>Null when nothing answered in time.</returns>
+    /// <returns>Null if the attempt timed out.</returns>
     private static async Task<Stream?> TryAsync(IPEndPoint server, CancellationToken cancellation)
     {
         Socket socket = new(server.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -89,7 +89,7 @@ internal static class ServerConnection
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, KeepAliveProbes);
         if (OperatingSystem.IsLinux())
         {
-            // Keep-alive probes are for idle connections only. This limit holds for data that nobody acknowledges.
+            // Keep-alive probes cover only idle connections. TCP_USER_TIMEOUT covers unacknowledged data.
             socket.SetRawSocketOption(TcpLevel, TcpUserTimeout, BitConverter.GetBytes((int)SilenceMax.TotalMilliseconds));
         }
     }

@@ -6,14 +6,14 @@ using System.Text;
 
 namespace Kapell.Client;
 
-/// <summary>The connection to one API server: TLS, credentials, HTTP/2. Adds nothing to a request but who we are.</summary>
+/// <summary>Builds the HTTP handler for one API server: TLS, client certificate and HTTP/2.</summary>
 internal static class Transport
 {
-    // A busy server must not wait for its clients: a watch of a large cluster has a thousand events a second.
+    // The HTTP/2 stream window is large so that flow control does not stall a watch: large clusters send 1000 events a second.
     private const int WatchWindow = 1 << 20;
 
     /// <summary>
-    /// The real handler: HTTP/2 where TLS offers it, more connections when one is full of watches, pings that find dead peers.
+    /// Creates a handler that uses HTTP/2 if ALPN offers it, opens more connections at the stream limit, and pings the server.
     /// </summary>
     public static HttpMessageHandler Open(RestConfig config)
     {
@@ -112,7 +112,8 @@ internal sealed class Credentials(RestConfig config, TimeProvider time)
     }
 }
 
-/// <summary>A token bucket over request starts (client-go: flowcontrol.NewTokenBucketRateLimiter). Waiting is in arrival order.</summary>
+/// <summary>A token bucket rate limiter for requests. Callers proceed in arrival order.</summary>
+/// <remarks>Kubernetes: client-go/util/flowcontrol/throttle.go NewTokenBucketRateLimiter</remarks>
 internal sealed class RequestLimiter(double qps, int burst, TimeProvider time)
 {
     private readonly Lock _gate = new();

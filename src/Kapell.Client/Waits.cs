@@ -1,12 +1,12 @@
 namespace Kapell.Client;
 
-/// <summary>Waits of any length. The timers of .NET throw when they are asked for more than 49.7 days, or for less than nothing.</summary>
+/// <summary>Delays of any length. .NET timers throw for durations that are negative or longer than 49.7 days.</summary>
 public static class Waits
 {
     private static readonly TimeSpan TimerMin = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan TimerMax = TimeSpan.FromDays(1);
 
-    /// <summary>Waits until the time has passed. A wait that is over already ends at once.</summary>
+    /// <summary>Waits for a duration of any length. A zero or negative duration returns at once.</summary>
     public static async Task DelayAsync(this TimeProvider time, TimeSpan wait, CancellationToken cancellation)
     {
         long began = time.GetTimestamp();
@@ -20,6 +20,6 @@ public static class Waits
         cancellation.ThrowIfCancellationRequested();
     }
 
-    /// <summary>The wait for a timer whose owner looks again when it fires: at most a day, and never less than a millisecond.</summary>
+    /// <summary>Clamps a duration to between 1 ms and one day, for a timer whose owner checks the due time again when it fires.</summary>
     public static TimeSpan ForTimer(TimeSpan wait) => wait > TimerMax ? TimerMax : wait < TimerMin ? TimerMin : wait;
 }

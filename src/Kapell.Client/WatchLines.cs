@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Kapell.Client;
 
-/// <summary>Cuts a stream into lines of bounded size; one rented buffer for the whole stream.</summary>
+/// <summary>Splits a watch stream into lines of at most 16 MiB, using one pooled buffer.</summary>
 internal sealed class WatchLines(Stream stream) : IDisposable
 {
     private const int LineBytesMax = 16 * 1024 * 1024;
@@ -10,7 +10,7 @@ internal sealed class WatchLines(Stream stream) : IDisposable
     private int _start;
     private int _end;
 
-    /// <summary>The next line that is not empty, copied out, or null at the end of the stream.</summary>
+    /// <summary>Returns a copy of the next non-empty line, or null at the end of the stream.</summary>
     public async ValueTask<byte[]?> NextAsync(CancellationToken cancellation)
     {
         int scanned = 0;
@@ -35,7 +35,7 @@ internal sealed class WatchLines(Stream stream) : IDisposable
             int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellation);
             if (read == 0)
             {
-                // A cut line is no event: the watcher resumes from the last whole one.
+                // Discard a truncated last line: the watcher resumes from the last complete event.
                 return null;
             }
 

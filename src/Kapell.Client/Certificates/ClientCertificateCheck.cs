@@ -5,15 +5,15 @@ using System.Security.Cryptography.X509Certificates;
 namespace Kapell.Client.Certificates;
 
 /// <summary>
-/// Says whether a server's authorities vouch for a client's certificate. A server asks this beside the TLS handshake, which succeeds
-/// either way: what a bad certificate means is for its authenticators to decide.
+/// Verifies client certificates against a server's trusted CAs. The check is separate from the TLS handshake, which succeeds either way:
+/// the server's authenticators decide what an invalid certificate means.
 /// </summary>
 public sealed class ClientCertificateCheck(X509Certificate2Collection authorities, TimeProvider time)
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
 
-    /// <summary>Null when the certificate is good; otherwise what is wrong, with the certificate's name and date.</summary>
-    /// <param name="sent">What the client sent with it: authorities between it and ours.</param>
+    /// <summary>Returns null if the certificate is valid, otherwise the reason why not, with its subject, issuer and expiry date.</summary>
+    /// <param name="sent">The chain that the client sent, which supplies the intermediate CAs.</param>
     public string? FaultOf(X509Certificate2 certificate, X509Chain? sent)
     {
         if (DateFaultOf(certificate) is { } fault)
@@ -42,12 +42,12 @@ public sealed class ClientCertificateCheck(X509Certificate2Collection authoritie
         X509ChainStatusFlags flags = chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, static (all, s) => all | s.Status);
         string why = (flags & (X509ChainStatusFlags.UntrustedRoot | X509ChainStatusFlags.PartialChain)) != 0
             ? "none of the authorities of this server has signed it"
-            : (flags & X509ChainStatusFlags.NotValidForUsage) != 0 ? "it is not for clients"
+            : (flags & X509ChainStatusFlags.NotValidForUsage) != 0 ? "its extended key usage lacks client authentication"
             : flags.ToString();
         return $"{Describe(certificate)}: {why}";
     }
 
-    /// <summary>The part of the check that a connection can fail while it is open.</summary>
+    /// <summary>Checks only the validity period, which can end while a connection is open. Returns the reason, or null if valid.</summary>
     public string? DateFaultOf(X509Certificate2 certificate)
     {
         DateTimeOffset now = time.GetUtcNow();

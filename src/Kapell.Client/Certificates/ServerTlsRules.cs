@@ -4,16 +4,16 @@ using Kapell.Base;
 
 namespace Kapell.Client.Certificates;
 
-/// <summary>Which versions of TLS and which ciphers a server takes. Kubernetes: component-base/cli/flag/ciphersuites_flag.go</summary>
+/// <summary>The TLS versions and cipher suites that a server accepts.</summary>
+/// <remarks>Kubernetes: component-base/cli/flag/ciphersuites_flag.go</remarks>
 public sealed class ServerTlsRules
 {
     /// <summary>
-    /// The longest TLS handshake. Upstream gives a client 32 s for its first request (net/http
-    /// ReadHeaderTimeout), which one on a busy machine can need.
+    /// The timeout of a TLS handshake: 32 s, like Kubernetes' ReadHeaderTimeout. A client on a busy machine can need that long.
     /// </summary>
     public static readonly TimeSpan HandshakeMax = TimeSpan.FromSeconds(32);
 
-    /// <summary>Of TLS 1.2 only what keeps old traffic secret when a key is lost, and no CBC.</summary>
+    /// <summary>The default TLS 1.2 cipher suites: forward secrecy, and no CBC.</summary>
     private static readonly TlsCipherSuite[] Strong =
     [
         TlsCipherSuite.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TlsCipherSuite.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
@@ -21,7 +21,7 @@ public sealed class ServerTlsRules
         TlsCipherSuite.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, TlsCipherSuite.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
     ];
 
-    // TLS 1.3 has no weak ones, so there is no choice among them.
+    // TLS 1.3 has no weak cipher suites, so all are always enabled.
     private static readonly TlsCipherSuite[] Newest =
         [TlsCipherSuite.TLS_AES_128_GCM_SHA256, TlsCipherSuite.TLS_AES_256_GCM_SHA384, TlsCipherSuite.TLS_CHACHA20_POLY1305_SHA256];
 
@@ -43,8 +43,8 @@ public sealed class ServerTlsRules
     public IReadOnlyList<TlsCipherSuite> Suites { get; }
 
     /// <summary>Reads the values of <c>--tls-min-version</c> and <c>--tls-cipher-suites</c>.</summary>
-    /// <param name="minVersion">Empty, or VersionTLS10 to VersionTLS13; less than 1.2 is never spoken.</param>
-    /// <param name="suites">Upstream's names; none: the strong ones.</param>
+    /// <param name="minVersion">Empty, or VersionTLS10 to VersionTLS13. Versions below 1.2 are never accepted.</param>
+    /// <param name="suites">Cipher suite names as Kubernetes spells them. Empty selects the default suites.</param>
     /// <exception cref="FlagException">A name is unknown.</exception>
     public static ServerTlsRules Parse(string minVersion, IReadOnlyList<string> suites)
     {
@@ -69,7 +69,7 @@ public sealed class ServerTlsRules
 
     private static TlsCipherSuite SuiteOf(string name)
     {
-        // Two older names of Go.
+        // Go also accepts the two ChaCha20 suites without the suffix _SHA256.
         string full = name.EndsWith("_CHACHA20_POLY1305", StringComparison.Ordinal) ? name + "_SHA256" : name;
         return full.StartsWith("TLS_", StringComparison.Ordinal) && Enum.TryParse(full, out TlsCipherSuite suite)
             ? suite

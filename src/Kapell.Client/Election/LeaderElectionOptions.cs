@@ -9,7 +9,7 @@ public sealed record LeaderElectionOptions
     /// <summary>The name of the Lease object, the same for all candidates.</summary>
     public required string Name { get; init; }
 
-    /// <summary>This candidate's name in the lease, unique among the candidates.</summary>
+    /// <summary>The holder identity that this candidate writes into the lease; unique among the candidates.</summary>
     public required string Identity { get; init; }
 
     /// <summary>How long other candidates wait after the last renewal before they take the lease. The default is 15 seconds.</summary>
@@ -21,6 +21,6 @@ public sealed record LeaderElectionOptions
     /// <summary>The pause between two attempts to acquire or renew the lease. The default is 2 seconds.</summary>
     public TimeSpan RetryPeriod { get; init; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>On a clean stop the lease is given up, so that the next leader need not wait for it to run out.</summary>
+    /// <summary>True releases the lease on a clean stop, so that the next leader need not wait for it to expire.</summary>
     public bool ReleaseOnCancel { get; init; } = true;
 }

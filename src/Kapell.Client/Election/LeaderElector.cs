@@ -7,14 +7,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Client.Election;
 
-/// <summary>
-/// One leader among candidates through a Lease object (client-go: leaderelection.go, with which it can share a lease).
-/// </summary>
+/// <summary>Elects one leader among candidates through a Lease object. Candidates that use client-go can share the lease.</summary>
 /// <remarks>
-/// Promised: the work runs only after this candidate wrote itself into the lease, and is cancelled when renewing has not succeeded for
-/// RenewDeadline, which is before another may take the lease, as long as clocks run at about the same speed (what they show does not
-/// matter: a lease is held to be alive for LeaseDuration after this process saw it change). Not promised: fencing. A write sent just
-/// before the deadline may arrive after the next leader's first.
+/// The work runs only after this candidate has written itself into the lease. It is cancelled when no renewal has succeeded for
+/// RenewDeadline, which is before another candidate may acquire the lease if clocks run at about the same speed. Clock offsets do not
+/// matter: a lease is valid for LeaseDuration after this process saw it change. The election provides no fencing: a write sent just before
+/// the deadline may arrive after the next leader's first write. Kubernetes: client-go/tools/leaderelection/leaderelection.go
 /// </remarks>
 public sealed class LeaderElector(KubeClient client, LeaderElectionOptions options, TimeProvider time, Prng random, ILogger log)
 {
@@ -26,15 +24,14 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     private long _observedAt;
     private string _reportedLeader = "";
 
-    /// <summary>The identity in the lease as last seen.</summary>
+    /// <summary>The identity of the lease holder as last observed; empty if the lease is free.</summary>
     public string Leader => _observed?.Spec.Text("holderIdentity") ?? "";
 
     /// <summary>True if the lease named this candidate when it was last read.</summary>
     public bool IsLeader => Leader == options.Identity;
 
-    /// <summary>
-    /// Null while all is well. A leader that neither renews its lease nor gives up is stuck (client-go: leaderelection/healthzadaptor.go).
-    /// </summary>
+    /// <summary>The error for a health check if this leader is stuck, neither renewing nor giving up its lease. Null if healthy.</summary>
+    /// <remarks>Kubernetes: client-go/tools/leaderelection/healthzadaptor.go</remarks>
     public string? Trouble => IsLeader && time.GetElapsedTime(_observedAt) > options.LeaseDuration + StuckAfter
         ? $"failed election to renew leadership on lease {_key}" : null;
 
@@ -94,7 +91,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
         }
     }
 
-    /// <summary>False when RenewDeadline passed without a renewal; true when cancelled.</summary>
+    /// <summary>Renews the lease periodically. Returns false when RenewDeadline passes without a renewal, true when cancelled.</summary>
     private async Task<bool> RenewAsync(CancellationToken cancellation)
     {
         long renewedAt = time.GetTimestamp();
@@ -178,7 +175,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
         }
     }
 
-    // Clocks are not compared: the lease runs from the moment this process saw it change (client-go: observedTime).
+    // Clocks of different machines are not compared: the lease duration starts when this process saw the lease change.
     private bool Expired(KubeObject lease)
     {
         double seconds = lease.Spec.Long("leaseDurationSeconds", (long)options.LeaseDuration.TotalSeconds);
@@ -211,7 +208,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
             ["metadata"] = new JsonObject { ["name"] = options.Name, ["namespace"] = options.Namespace },
         };
         bool mine = lease is not null && lease.Spec.Text("holderIdentity") == options.Identity;
-        long transitions = Math.Min(lease?.Spec.Long("leaseTransitions") ?? 0, int.MaxValue - 1); // the field has 32 bits
+        long transitions = Math.Min(lease?.Spec.Long("leaseTransitions") ?? 0, int.MaxValue - 1); // leaseTransitions is an int32
         spec = json["spec"] as JsonObject ?? new JsonObject();
         json["spec"] ??= spec;
         spec["holderIdentity"] = options.Identity;
@@ -222,7 +219,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
         return json;
     }
 
-    // client-go: release(): an empty holder, one second, so that the next candidate takes it at once.
+    // Like client-go, writes an empty holder and a duration of one second, so that the next candidate acquires the lease at once.
     private async Task ReleaseAsync()
     {
         if (!IsLeader || _observed is null)

@@ -1,16 +1,17 @@
 namespace Kapell.Client.Events;
 
-/// <summary>One thing to tell.</summary>
+/// <summary>An event that waits to be sent.</summary>
 internal sealed record EventNote(ObjectReference About, string Type, string Reason, string Message, DateTimeOffset At);
 
-/// <summary>What to do with a note: write a new event, or raise the count of one that is there.</summary>
+/// <summary>The write for a queued event: create a new Event object, or increase the count of an existing one.</summary>
 internal sealed record EventPlan(EventNote Note, string Name, int Count, DateTimeOffset First, bool IsNew);
 
 /// <summary>
-/// Folds repeated events together (client-go: events_cache.go): the same event again raises a count; more than ten events that differ
-/// only in their message within ten minutes become one "combined" event; one object may cause 25 at once and then one in five minutes.
-/// A value over data: no clock, no task. Remembers the 4096 newest of each.
+/// Deduplicates, aggregates and rate-limits events. A repeated event increases a count. More than ten events that differ only in their
+/// message within ten minutes become one "combined" event. Each object has a burst of 25 events, then one every five minutes. Uses no clock
+/// and no task; each LRU cache holds 4096 entries.
 /// </summary>
+/// <remarks>Kubernetes: client-go/tools/record/events_cache.go</remarks>
 internal sealed class EventCorrelator
 {
     private const int RememberedMax = 4096;
@@ -23,7 +24,7 @@ internal sealed class EventCorrelator
     private readonly Recent<(ObjectReference, string, string), Similar> _similar = new(RememberedMax);
     private readonly Recent<ObjectReference, Bucket> _buckets = new(RememberedMax);
 
-    /// <summary>Null when the event is to be dropped as spam.</summary>
+    /// <summary>Returns the write for an event, or null if the spam filter drops it.</summary>
     public EventPlan? Plan(EventNote note)
     {
         ObjectReference about = note.About with { ResourceVersion = "" };
@@ -48,10 +49,10 @@ internal sealed class EventCorrelator
         return new EventPlan(note, seen.Name, seen.Count, seen.First, isNew);
     }
 
-    /// <summary>The event that was to be counted up is gone: the next plan makes a new one.</summary>
+    /// <summary>Forgets an event whose write was refused, so that the next occurrence creates a new Event object.</summary>
     public void Forget(EventNote note) => _seen.Remove(KeyOf(note));
 
-    // A combined event stands for all messages of its reason; its text is the newest one's.
+    // All combined events of one reason share a key; the Event object shows the newest message.
     private static (ObjectReference About, string Type, string Reason, string Message) KeyOf(EventNote note) => (
         note.About with { ResourceVersion = "" }, note.Type, note.Reason,
         note.Message.StartsWith(CombinedPrefix, StringComparison.Ordinal) ? CombinedPrefix : note.Message);
@@ -100,7 +101,7 @@ internal sealed class EventCorrelator
         public DateTimeOffset At { get; set; } = at;
     }
 
-    /// <summary>A map that forgets what was longest unused.</summary>
+    /// <summary>A least-recently-used (LRU) cache.</summary>
     private sealed class Recent<TKey, TValue>(int max)
         where TKey : notnull
     {
@@ -118,7 +119,7 @@ internal sealed class EventCorrelator
 
             if (_map.Count >= max)
             {
-                _map.Remove(_order.First!.Value.Key); // Count >= max > 0, so there is a first
+                _map.Remove(_order.First!.Value.Key); // Count >= max > 0, so the list is not empty
                 _order.RemoveFirst();
             }
 

@@ -7,16 +7,17 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Client.Events;
 
 /// <summary>
-/// Writes core/v1 Events about what a component did (client-go: tools/record). <see cref="Record(KubeObject, string, string, string)"/>
-/// never waits and never throws: events are a courtesy, and when 1000 are waiting new ones are dropped.
+/// Writes core/v1 Events for a component. Events are best effort: <see cref="Record(KubeObject, string, string, string)"/> never blocks or
+/// throws, and new events are dropped while 1000 are queued.
 /// </summary>
+/// <remarks>Kubernetes: client-go/tools/record/event.go</remarks>
 public sealed class EventRecorder(KubeClient client, string component, string host, TimeProvider time, ILogger log)
 {
     private const int WaitingMax = 1000;
     private const int AttemptsMax = 12;
     private const int MessageCharsMax = 1024;
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(10);
-    private readonly EventCorrelator _correlator = new(); // the loop's own
+    private readonly EventCorrelator _correlator = new(); // used only by RunAsync
     private readonly Channel<EventNote> _notes = Channel.CreateBounded<EventNote>(
         new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true });
 
@@ -35,7 +36,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
         _notes.Writer.TryWrite(new EventNote(about, type, reason, message.Length > MessageCharsMax ? message[..MessageCharsMax] : message,
             time.GetUtcNow()));
 
-    /// <summary>Sends what is recorded until cancelled.</summary>
+    /// <summary>Sends the queued events to the API server until cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
         try
@@ -66,7 +67,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
             }
             catch (StatusException e) when (e.Code < 500 && e.Code != 429)
             {
-                // Refused (namespace gone, not allowed): asking again will not help.
+                // A 4xx error (namespace deleted, forbidden) is permanent: do not retry.
                 _correlator.Forget(plan.Note);
                 Log.EventFailed(log, e.Message);
                 return;
@@ -86,7 +87,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
 
     private async Task SendOnceAsync(EventPlan plan, CancellationToken cancellation)
     {
-        // Events about cluster-scoped objects live in "default" (client-go: recorder.makeEvent).
+        // Events about cluster-scoped objects go into the namespace "default", as in client-go.
         string ns = plan.Note.About.Namespace.Length > 0 ? plan.Note.About.Namespace : "default";
         if (!plan.IsNew)
         {
@@ -98,7 +99,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                // It has run out: write it anew below.
+                // The Event object has expired: create it again below.
             }
         }
 

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Client.Events;
 
-/// <summary>What an event is about (core/v1 ObjectReference).</summary>
+/// <summary>Identifies the object that an event is about (core/v1 ObjectReference).</summary>
 public sealed record ObjectReference(string ApiVersion, string Kind, string Namespace, string Name, string Uid)
 {
     /// <summary>The resourceVersion of the object when the event happened; may be empty.</summary>

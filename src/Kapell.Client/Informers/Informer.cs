@@ -6,21 +6,18 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Client.Informers;
 
-/// <summary>
-/// Keeps a local copy of one resource and tells handlers of its changes (client-go: reflector.go, shared_informer.go).
-/// </summary>
+/// <summary>Keeps a local cache of one resource by list and watch, and notifies handlers of changes.</summary>
 /// <remarks>
-/// Promised: the cache is eventually what the server holds; for each object, handlers see its states in order and never the same
-/// resourceVersion twice; a handler sees the cache at least as new as the event it is told of; <see cref="HasSynced"/> turns true once
-/// the first list is in the cache and every handler present then has seen all of it, and never turns back.
-/// Not promised: that every intermediate state is seen, or that caches of two informers agree with each other at any time.
-/// An exception of a handler is logged and the next handler is called: one broken consumer does not stop the others.
+/// The cache is eventually consistent with the server. Handlers see each object's states in order, never the same resourceVersion twice,
+/// and a cache at least as new as the event. <see cref="HasSynced"/> turns true, for good, once the first list is cached and the handlers
+/// present then have seen it. Intermediate states may be skipped, and the caches of two informers may disagree. A handler's exception is
+/// logged, and the next handler is called. Kubernetes: client-go/tools/cache/reflector.go, shared_informer.go
 /// </remarks>
 public sealed class Informer
 {
     private const int PendingMax = 1024;
     private const int WatchSecondsMin = 300;
-    private static readonly TimeSpan SayAgainAfter = TimeSpan.FromMinutes(1); // a server that is away for hours would fill the log
+    private static readonly TimeSpan SayAgainAfter = TimeSpan.FromMinutes(1); // limits repeated log lines during a long outage
     private readonly KubeClient _client;
     private readonly GroupVersionResource _resource;
     private readonly InformerOptions _options;
@@ -30,7 +27,7 @@ public sealed class Informer
     private readonly Channel<Change> _changes = Channel.CreateBounded<Change>(
         new BoundedChannelOptions(PendingMax) { SingleReader = true });
     private readonly Channel<InformerHandler> _newHandlers = Channel.CreateUnbounded<InformerHandler>();
-    private readonly List<InformerHandler> _handlers = []; // the loop's own
+    private readonly List<InformerHandler> _handlers = []; // used only by the dispatch loop
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>
@@ -46,7 +43,7 @@ public sealed class Informer
         _log = log;
     }
 
-    /// <summary>The lister: reads of the cache.</summary>
+    /// <summary>The cache, for reads by key, namespace or index (a lister in client-go's terms).</summary>
     public ObjectStore Store { get; } = new();
 
     /// <summary>The resource whose objects are cached.</summary>
@@ -71,20 +68,20 @@ public sealed class Informer
     public void AddHandler(InformerHandler handler)
     {
         _newHandlers.Writer.TryWrite(handler);
-        // Wakes the loop when it waits; when the channel is full it is awake anyway and looks for new handlers after each change.
+        // Wakes the dispatch loop. If the channel is full the loop is running anyway, and checks for new handlers at each change.
         _changes.Writer.TryWrite(Change.Wake);
     }
 
     /// <summary>Adds an index for <see cref="ObjectStore.ByIndex"/>; the function returns an object's index values.</summary>
     public void AddIndex(string name, Func<KubeObject, IEnumerable<string>> values) => Store.AddIndex(name, values);
 
-    /// <summary>Runs until cancelled; lists, watches, and calls handlers. Once per informer.</summary>
+    /// <summary>Lists, watches and calls the handlers until cancelled. Call it once per informer.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Task reflect = ReflectAsync(either.Token);
         Task dispatch = DispatchAsync(either.Token);
-        // Whichever ends first ends the other: an informer that only reads or only tells is of no use.
+        // When either loop ends, stop the other too: neither is useful alone.
         await Task.WhenAny(reflect, dispatch);
         await either.CancelAsync();
         try
@@ -98,10 +95,10 @@ public sealed class Informer
 
     private async Task ReflectAsync(CancellationToken cancellation)
     {
-        // client-go: 800 ms to 30 s; we start lower so that a control plane that starts together is up at once.
+        // client-go backs off from 800 ms to 30 s. A lower start lets components that start together become ready sooner.
         Backoff backoff = new(TimeSpan.FromMilliseconds(100), 2, TimeSpan.FromSeconds(30), 1.0, _random);
-        // A server that answers with an error may be overloaded. One that cannot be reached is
-        // not, and a node must be back soon after a cut.
+        // An error response may mean overload, so it backs off to 30 s. An unreachable server is retried at least every few seconds, so
+        // that a node recovers quickly from a network partition.
         Backoff unreachable = new(TimeSpan.FromMilliseconds(100), 2, TimeSpan.FromSeconds(2), 1.0, _random);
         bool expired = false;
         bool listed = false;
@@ -127,7 +124,7 @@ public sealed class Informer
                     continue;
                 }
 
-                // A stream that ends at once is a server that is going away: do not spin.
+                // A watch that ends within a second suggests a server shutdown: back off instead of spinning.
                 await _time.DelayAsync(backoff.Next(), cancellation);
             }
             catch (StatusException e) when (e.IsGone || e.Status.Reason is "Expired" or "Gone")
@@ -139,9 +136,9 @@ public sealed class Informer
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
-                // Whatever the server sent or the network did: the cache must not stand still for good.
-                // A server that answers "too large resource version" has restarted behind us: list what it has (client-go:
-                // isTooLargeResourceVersionError).
+                // Retry after any error, so that the cache never stays stale. A server that answers "too large resource version" (reason
+                // Timeout) has restarted at an older revision: the next list asks for its newest state.
+                // Kubernetes: client-go/tools/cache/reflector.go isTooLargeResourceVersionError
                 listed &= e is not StatusException { Code: >= 400 and < 500 and not 429 };
                 expired |= e is StatusException { Status.Reason: "Timeout" };
                 TimeSpan wait = (e is StatusException ? backoff : unreachable).Next();
@@ -160,8 +157,8 @@ public sealed class Informer
 
     private async Task ListAsync(bool expired, CancellationToken cancellation)
     {
-        // rv=0: any version the server has in memory will do at first; after "expired" only the
-        // newest is certain to be newer than what we hold.
+        // The first list uses resourceVersion=0, which the watch cache may serve. After an expired version, only a consistent read is
+        // certain to be newer than this cache.
         ListOptions options = Selection() with { ResourceVersion = expired ? "" : LastResourceVersion.Length > 0 ? LastResourceVersion
             : "0", Limit = expired ? 500 : 0 };
         KubeList list = await _client.ListAsync(_resource, _options.Namespace, options, cancellation);
@@ -171,7 +168,7 @@ public sealed class Informer
 
     private async Task WatchAsync(CancellationToken cancellation)
     {
-        // Between 5 and 10 minutes, so that watches of many clients do not end together (client-go: minWatchTimeout).
+        // A random timeout of 5 to 10 minutes, as in client-go, so that the watches of many clients do not end together.
         ListOptions options = Selection() with
         {
             ResourceVersion = LastResourceVersion, Bookmarks = true,
@@ -237,7 +234,7 @@ public sealed class Informer
         KubeObject? old = Store.Put(now);
         if (old is not null && old.Uid != now.Uid)
         {
-            // Deleted and created again inside a gap: two objects, so two events.
+            // The object was deleted and recreated while the watch was down: report a deletion and an addition.
             TellAll(old, h => h.OnDeleted?.Invoke(old));
             old = null;
         }

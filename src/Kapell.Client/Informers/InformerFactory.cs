@@ -5,12 +5,12 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Client.Informers;
 
 /// <summary>
-/// One informer for each resource and selection, shared by all who ask. Ask, add handlers and indexes, then <see cref="RunAsync"/>;
-/// informers asked for later are started at once.
+/// Creates shared informers, one for each resource and selection. Get the informers, add handlers and indexes, then call
+/// <see cref="RunAsync"/>. Informers requested later start at once.
 /// </summary>
 public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng random, ILoggerFactory logs)
 {
-    private readonly Lock _gate = new(); // around the fields below
+    private readonly Lock _gate = new(); // guards the fields below
     private readonly Dictionary<(GroupVersionResource, InformerOptions), Entry> _informers = [];
     private readonly ILogger _log = logs.CreateLogger("Kapell.Client.Informers");
     private CancellationTokenSource? _running;
@@ -39,7 +39,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
         }
     }
 
-    /// <summary>Stops and forgets an informer, as when its resource is no longer served.</summary>
+    /// <summary>Stops and forgets an informer, for example after its CustomResourceDefinition was deleted.</summary>
     public void Forget(GroupVersionResource resource, InformerOptions options)
     {
         lock (_gate)
@@ -95,7 +95,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
         }
     }
 
-    // A failed informer fails the whole factory: its owner must not work on a cache that stands still.
+    // A failed informer fails the whole factory, so that its owner does not work from a stale cache.
     private async Task WatchTasksAsync(CancellationToken cancellation)
     {
         while (!cancellation.IsCancellationRequested)
@@ -140,7 +140,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
         entry.Task = RunLaterAsync(entry.Informer, token);
     }
 
-    // The caller holds the lock: the informer begins after it, and in the caller's SynchronizationContext if there is one.
+    // Task.Yield starts the informer outside the caller's lock, and keeps the caller's SynchronizationContext if there is one.
     private static async Task RunLaterAsync(Informer informer, CancellationToken cancellation)
     {
         await Task.Yield();

@@ -3,8 +3,8 @@ using Kapell.Machinery;
 namespace Kapell.Client.Informers;
 
 /// <summary>
-/// What to do when a cache changes. All handlers of one informer are called from its one loop, one after another, in the order of the
-/// server's events for each object; a handler must be quick and must not wait (put a key in a queue and return).
+/// Callbacks for changes in an informer's cache. One loop calls all handlers of an informer in sequence, in the server's order for each
+/// object. A handler must not block: add a key to a work queue and return.
 /// </summary>
 public sealed class InformerHandler
 {

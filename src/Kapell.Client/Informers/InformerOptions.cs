@@ -1,6 +1,6 @@
 namespace Kapell.Client.Informers;
 
-/// <summary>What an informer caches.</summary>
+/// <summary>Selects the objects that an informer caches.</summary>
 public sealed record InformerOptions
 {
     /// <summary>Selects whole objects in all namespaces.</summary>
@@ -15,6 +15,6 @@ public sealed record InformerOptions
     /// <summary>A field selector such as <c>spec.nodeName=node-1</c>; empty selects all.</summary>
     public string FieldSelector { get; init; } = "";
 
-    /// <summary>Only metadata is asked for and kept.</summary>
+    /// <summary>True requests and caches only the objects' metadata (PartialObjectMetadata).</summary>
     public bool MetadataOnly { get; init; }
 }

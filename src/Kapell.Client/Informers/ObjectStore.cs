@@ -3,12 +3,12 @@ using Kapell.Machinery;
 namespace Kapell.Client.Informers;
 
 /// <summary>
-/// Objects by key, with indexes. Readers on any thread see whole objects, and each call sees one moment; two calls may see two.
-/// Written by one informer loop only.
+/// An informer's cache: objects by key, with indexes. Any thread may read; each call sees a consistent state, which may change between
+/// calls. Only the informer's loop writes.
 /// </summary>
 public sealed class ObjectStore
 {
-    private readonly Lock _gate = new(); // around every field below
+    private readonly Lock _gate = new(); // guards all fields below
     private readonly Dictionary<ObjectKey, KubeObject> _objects = [];
     private readonly Dictionary<string, Index> _indexes = new(StringComparer.Ordinal);
 
@@ -42,7 +42,7 @@ public sealed class ObjectStore
         }
     }
 
-    /// <summary>All objects of a namespace.</summary>
+    /// <summary>Returns the cached objects of a namespace.</summary>
     public IReadOnlyList<KubeObject> List(string ns)
     {
         lock (_gate)
@@ -60,7 +60,7 @@ public sealed class ObjectStore
         }
     }
 
-    /// <summary>Adds an index; a second one of the same name is ignored, so that sharers may each ask for it.</summary>
+    /// <summary>Adds an index. A second index of the same name is ignored, so each user of a shared informer may add it.</summary>
     public void AddIndex(string name, Func<KubeObject, IEnumerable<string>> values)
     {
         lock (_gate)

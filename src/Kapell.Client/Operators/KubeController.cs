@@ -13,7 +13,7 @@ namespace Kapell.Client.Operators;
 /// </summary>
 /// <param name="client">The client of the cluster.</param>
 /// <param name="time">The clock for retries and requeues: <c>TimeProvider.System</c>, or a test cluster's.</param>
-/// <param name="logs">Gets failed reconciliations and broken watches.</param>
+/// <param name="logs">The loggers for failed reconciliations and broken watches.</param>
 public sealed class KubeController(KubeClient client, TimeProvider time, ILoggerFactory logs)
 {
     /// <summary>The controller's name in logs and metrics.</summary>
@@ -46,7 +46,7 @@ public sealed class KubeController(KubeClient client, TimeProvider time, ILogger
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Workers);
         using WorkQueue<ObjectKey> queue = new(time);
 
-        // The seed only spreads the retries of different processes.
+        // The seed is only for back-off jitter, so that different processes do not retry together.
         InformerFactory informers = new(client, time, new Prng((ulong)time.GetTimestamp()), logs);
         Informer objects = informers.For(Resource, new InformerOptions { Namespace = Namespace });
         objects.AddHandler(InformerHandler.ForAll(o => queue.Add(o.Key)));
@@ -58,7 +58,7 @@ public sealed class KubeController(KubeClient client, TimeProvider time, ILogger
                 OnAdded = Changed, OnDeleted = Changed,
                 OnUpdated = (old, now) =>
                 {
-                    Changed(old); // The owner reference may be what was removed.
+                    Changed(old); // The update may have removed the owner reference.
                     Changed(now);
                 },
             });
@@ -117,7 +117,7 @@ public sealed class KubeController(KubeClient client, TimeProvider time, ILogger
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                // The cache was late: an earlier step has removed the finalizer.
+                // The cache was stale: an earlier reconciliation already removed the finalizer.
             }
         }
 

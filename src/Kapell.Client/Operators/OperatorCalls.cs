@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Client.Operators;
 
-/// <summary>The writes that operators need: server-side apply, status, finalizers and deletion. Each may be repeated.</summary>
+/// <summary>The writes that operators need: server-side apply, status, finalizers and deletion. All are idempotent.</summary>
 public static class OperatorCalls
 {
     /// <summary>
@@ -74,7 +74,7 @@ public static class OperatorCalls
 
     private static IEnumerable<string> FinalizersOf(KubeObject of) => of.Metadata.Items("finalizers").Select(static f => f.ToString());
 
-    // A merge patch replaces the whole list; the resourceVersion keeps it from dropping a finalizer that somebody added meanwhile.
+    // A merge patch replaces the whole list. The resourceVersion precondition protects finalizers that were added concurrently.
     private static Task<KubeObject> SetFinalizersAsync(KubeClient client, GroupVersionResource resource, KubeObject of,
         IEnumerable<string> finalizers, CancellationToken cancellation)
     {

@@ -3,7 +3,8 @@ using Kapell.Base;
 namespace Kapell.Client.Queues;
 
 /// <summary>
-/// Growing waits: each <see cref="Next"/> is <c>factor</c> times the last up to a cap, plus a random part up to <c>jitter</c> of it.
+/// Exponential back-off: each delay is <c>factor</c> times the previous one, up to <c>cap</c>, plus a random fraction of at most
+/// <c>jitter</c>.
 /// </summary>
 public sealed class Backoff(TimeSpan initial, double factor, TimeSpan cap, double jitter, Prng random)
 {

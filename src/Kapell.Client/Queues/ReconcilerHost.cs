@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Client.Queues;
 
-/// <summary>What a reconciler asks for after a success.</summary>
+/// <summary>The result of a successful reconciliation: done, or requeue after a delay.</summary>
 public readonly record struct ReconcileResult(TimeSpan? RequeueAfter)
 {
     /// <summary>The object needs no further call until it changes.</summary>
@@ -15,8 +15,8 @@ public readonly record struct ReconcileResult(TimeSpan? RequeueAfter)
 }
 
 /// <summary>
-/// Makes the world match what one key asks for. Gets only the key: what happened must not matter, only what is (level-triggered).
-/// Called for one key by one worker at a time. Throwing means: try again later, with growing waits. No exception stops the worker.
+/// A level-triggered reconciler: it gets only an object's key, and acts on the current state, not on events. A key is never reconciled by
+/// two workers at once. An exception retries the key with exponential back-off, and never stops the worker.
 /// </summary>
 public interface IReconciler<TKey>
     where TKey : notnull
@@ -28,11 +28,11 @@ public interface IReconciler<TKey>
     Task<ReconcileResult> ReconcileAsync(TKey key, CancellationToken cancellation);
 }
 
-/// <summary>Feeds one reconciler from one queue with N workers.</summary>
+/// <summary>Runs workers that take keys from a work queue and pass them to a reconciler.</summary>
 public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue<TKey> queue, ILogger log)
     where TKey : notnull
 {
-    /// <summary>Runs until cancelled; work in hand is cancelled too.</summary>
+    /// <summary>Runs the workers until cancelled. Cancellation also cancels the reconciliations in progress.</summary>
     public async Task RunAsync(int workers, CancellationToken cancellation)
     {
         queue.Publish(reconciler.Name);
@@ -86,7 +86,7 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            // Stopping: the next leader starts from what is there.
+            // Shutdown needs no requeue: the next leader reconciles all objects at its start.
         }
         catch (StatusException e) when (e.IsConflict)
         {
@@ -101,7 +101,7 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
         }
         catch (Exception e)
         {
-            // Whatever it is, it is about this one object. The others go on.
+            // An unexpected exception affects only this key: retry it, and keep reconciling the other keys.
             Failures.Count(reconciler.Name);
             Log.ReconcileBroke(log, e, reconciler.Name, key.ToString() ?? "", queue.Failures(key) + 1);
             queue.AddRateLimited(key);

@@ -3,12 +3,12 @@ using Kapell.Machinery;
 namespace Kapell.Client.Queues;
 
 /// <summary>
-/// A queue of keys for workers (client-go: workqueue). A key is in it at most once however often it is added; a key that is being
-/// worked on is never given to a second worker, and when it was added meanwhile it comes again after <see cref="Done"/>.
+/// A deduplicating work queue of keys, like client-go's workqueue. A key is queued at most once and is never given to two workers at a
+/// time. A key that is added while it is being processed is queued again after <see cref="Done"/>.
 /// </summary>
 /// <remarks>
-/// Every <see cref="GetAsync"/> that gave a key must be followed by <see cref="Done"/>. Order is first in, first out among ready keys.
-/// Safe for concurrent use. Not bounded by a number, but by the number of distinct keys.
+/// Call <see cref="Done"/> for every key that <see cref="GetAsync"/> returns. Ready keys are served first in, first out. Safe for
+/// concurrent use. The size is bounded only by the number of distinct keys.
 /// </remarks>
 public sealed class WorkQueue<TKey> : IDisposable
     where TKey : notnull
@@ -16,9 +16,10 @@ public sealed class WorkQueue<TKey> : IDisposable
     private static readonly TimeSpan RetryMin = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(1000);
 
-    // Delays end by the clock on the wall, timers count on their own: after a machine slept or its clock was set, the two differ.
+    // Due times use the wall clock, but timers are monotonic. The two drift apart after a suspend or a clock change, so due times are
+    // checked at least this often.
     private static readonly TimeSpan LookAgainMax = TimeSpan.FromMinutes(1);
-    private readonly Lock _gate = new(); // around every field below
+    private readonly Lock _gate = new(); // guards all fields below
     private readonly Queue<(TKey Key, long Since)> _ready = new();
     private readonly HashSet<TKey> _dirty = [];
     private readonly HashSet<TKey> _processing = [];
@@ -42,7 +43,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     /// <summary>The clock of the queue's delays.</summary>
     public TimeProvider Time => _time;
 
-    /// <summary>Keys ready to be taken.</summary>
+    /// <summary>The number of keys that are ready for a worker.</summary>
     public int Count
     {
         get
@@ -54,7 +55,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    /// <summary>From now on the queue is in the <c>workqueue_*</c> metrics, under this name.</summary>
+    /// <summary>Publishes the queue in the <c>workqueue_*</c> metrics under this name.</summary>
     internal void Publish(string name)
     {
         _name = name;
@@ -70,7 +71,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    /// <summary>Adds later, after any time; of several pending delays for one key the earliest counts.</summary>
+    /// <summary>Adds a key after a delay of any length. If the key has several pending delays, the earliest applies.</summary>
     public void AddAfter(TKey key, TimeSpan delay)
     {
         lock (_gate)
@@ -98,7 +99,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    /// <summary>Adds after a wait that doubles with each call for this key: 5 ms to 1000 s, until <see cref="Forget"/>.</summary>
+    /// <summary>Adds a key after a per-key exponential back-off, from 5 ms to 1000 s. <see cref="Forget"/> resets the back-off.</summary>
     public void AddRateLimited(TKey key)
     {
         TimeSpan wait;
@@ -112,7 +113,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         AddAfter(key, wait < RetryMax ? wait : RetryMax);
     }
 
-    /// <summary>The key succeeded, or will not be tried again: its next failure waits 5 ms.</summary>
+    /// <summary>Resets a key's back-off to 5 ms. Call it when the key has succeeded or will not be retried.</summary>
     public void Forget(TKey key)
     {
         lock (_gate)
@@ -130,7 +131,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    /// <summary>The next key; <c>Ok</c> is false when the queue is shut down and empty.</summary>
+    /// <summary>Waits for the next key. <c>Ok</c> is false when the queue is shut down and empty.</summary>
     public async ValueTask<(bool Ok, TKey Key)> GetAsync(CancellationToken cancellation)
     {
         while (true)
@@ -185,7 +186,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    /// <summary>Nothing more is added; waiting workers get what is left and then end.</summary>
+    /// <summary>Stops accepting keys. Workers drain the ready keys, and then <see cref="GetAsync"/> returns false.</summary>
     public void ShutDown()
     {
         lock (_gate)
@@ -220,7 +221,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         }
     }
 
-    // A waiter that was woken and cancelled at once must not swallow the wake-up.
+    // If a waiter is woken and cancelled at the same time, pass its wake-up to the next waiter.
     private void PassOn(TaskCompletionSource<bool> waiter)
     {
         lock (_gate)
@@ -267,7 +268,7 @@ public sealed class WorkQueue<TKey> : IDisposable
         if (!_shutDown && _delayedOrder.TryPeek(out _, out DateTimeOffset due))
         {
             TimeSpan wait = due - _time.GetUtcNow();
-            // A millisecond up: a timer may fire a little early, and must then not spin.
+            // Add a millisecond: a timer that fires slightly early would otherwise spin.
             _timer.Change(wait > LookAgainMax ? LookAgainMax : wait > TimeSpan.Zero ? wait + TimeSpan.FromMilliseconds(1) : TimeSpan.Zero,
                 Timeout.InfiniteTimeSpan);
         }
