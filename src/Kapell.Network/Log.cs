@@ -9,31 +9,31 @@ internal static partial class Log
     public static partial void RulesInPlace(ILogger log, int services, double milliseconds);
 
     [LoggerMessage(2, LogLevel.Error,
-        "the rules of the node's services could not be written and are written anew in {Seconds:0.0} s: {Why}")]
+        "the rules of the node's services could not be written; a full sync follows in {Seconds:0.0} s: {Why}")]
     public static partial void RulesFailed(ILogger log, double seconds, string why);
 
-    [LoggerMessage(3, LogLevel.Error, "the rules of service {Service} could not be worked out; it keeps those it has")]
+    [LoggerMessage(3, LogLevel.Error, "the rules of service {Service} could not be computed; it keeps its previous rules")]
     public static partial void ServiceFailed(ILogger log, Exception e, string service);
 
-    [LoggerMessage(4, LogLevel.Warning, "UDP flows to {Address} port {Port} could not be ended: {Why}")]
+    [LoggerMessage(4, LogLevel.Warning, "conntrack entries of UDP flows to {Address} port {Port} could not be deleted: {Why}")]
     public static partial void UdpFailed(ILogger log, string address, int port, string why);
 
     [LoggerMessage(5, LogLevel.Information, "names in {Domain} are answered on {Address}")]
     public static partial void DnsServes(ILogger log, string domain, string address);
 
-    [LoggerMessage(6, LogLevel.Error, "the question for {Name} could not be answered")]
+    [LoggerMessage(6, LogLevel.Error, "the DNS query for {Name} failed")]
     public static partial void QuestionFailed(ILogger log, Exception e, string name);
 
     [LoggerMessage(7, LogLevel.Information, "ingresses are served on {Ports}")]
     public static partial void IngressServes(ILogger log, string ports);
 
-    [LoggerMessage(8, LogLevel.Warning, "ingresses are not served: {Why}. Tried again in 30 s")]
+    [LoggerMessage(8, LogLevel.Warning, "ingresses are not served: {Why}. Retrying in 30 s")]
     public static partial void IngressWaits(ILogger log, string why);
 
     [LoggerMessage(9, LogLevel.Warning, "service {Service}: health checks on port {Port} are not answered: {Why}")]
     public static partial void HealthPortFailed(ILogger log, string service, int port, string why);
 
-    [LoggerMessage(10, LogLevel.Warning, "health and metrics are not served on {Address}: {Why}. Everything else goes on")]
+    [LoggerMessage(10, LogLevel.Warning, "health and metrics are not served on {Address}: {Why}. The proxy keeps running")]
     public static partial void StatusPortFailed(ILogger log, string address, string why);
 
     [LoggerMessage(11, LogLevel.Information, "{State}")]
@@ -48,7 +48,7 @@ internal static partial class Log
     [LoggerMessage(14, LogLevel.Warning, "another program removed or changed the packet rules in {Table}: they are written again")]
     public static partial void RulesDamaged(ILogger log, string table);
 
-    [LoggerMessage(15, LogLevel.Warning, "the kernel does not tell of changed packet rules ({Why}): they are compared once a minute only")]
+    [LoggerMessage(15, LogLevel.Warning, "nftables notifications are unavailable ({Why}): the rules are only checked periodically")]
     public static partial void WatchFailed(ILogger log, string why);
 
     [LoggerMessage(16, LogLevel.Warning, "the packet rules in {Table} could not be compared with the kernel's: {Why}")]
@@ -67,7 +67,7 @@ internal static partial class Log
     [LoggerMessage(20, LogLevel.Information, "API server {Former} is not ready: connections go to {Now}")]
     public static partial void ApiServerChanged(ILogger log, System.Net.IPEndPoint former, System.Net.IPEndPoint now);
 
-    [LoggerMessage(21, LogLevel.Error, "the virtual address {Address} lies in no network of this machine, so this one cannot hold it")]
+    [LoggerMessage(21, LogLevel.Error, "the virtual address {Address} is in no subnet of this machine, so this machine cannot hold it")]
     public static partial void VirtualIpHasNoNetwork(ILogger log, string address);
 
     [LoggerMessage(22, LogLevel.Error, "the virtual address {Address}: {Why}")]

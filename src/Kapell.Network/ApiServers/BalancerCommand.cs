@@ -6,15 +6,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.ApiServers;
 
-/// <summary><c>kapell apiserver-balancer</c>: one address on each node that always leads to an API server that is ready.</summary>
+/// <summary><c>kapell apiserver-balancer</c>: a TCP proxy on each node that forwards to a ready API server.</summary>
 public static class BalancerCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the balancer until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell apiserver-balancer",
-            "Leads connections on this node to an API server that is ready, and changes over within two seconds when it is not.");
+            "Forwards connections on this node to a ready API server, and fails over to another within two seconds.");
         FlagValue<IReadOnlyList<string>> listen = flags.List("listen", ["127.0.0.1:6443"],
             "Where to listen, ADDRESS:PORT, separated by commas.", WrongWith);
         FlagValue<string> servers = flags.String("servers-file", "",
@@ -28,7 +28,7 @@ public static class BalancerCommand
             if (servers.Value.Length == 0 || authority.Value.Length == 0)
             {
                 throw new FlagException(
-                    "--servers-file and --certificate-authority are needed: which API servers there are, and how they prove it");
+                    "--servers-file and --certificate-authority are needed: the list of API servers, and their CA");
             }
 
             ILogger log = logs.CreateLogger("Kapell.Network.ApiServers");

@@ -6,8 +6,8 @@ using System.Net.Sockets;
 namespace Kapell.Network.ApiServers;
 
 /// <summary>
-/// Carries connections to the API server that <see cref="ServerChoice"/> names. TLS goes through unopened,
-/// so clients prove to the server itself who they are.
+/// Relays TCP connections to the API server that <see cref="ServerChoice"/> selects. TLS is passed through, so clients authenticate to the
+/// server directly.
 /// </summary>
 internal sealed class ConnectionRelay
 {
@@ -23,14 +23,14 @@ internal sealed class ConnectionRelay
         choice.Left += (former, _) => End(former);
     }
 
-    /// <exception cref="SocketException">The port is taken.</exception>
+    /// <exception cref="SocketException">The port is in use.</exception>
     public static Socket Listen(IPEndPoint address)
     {
-        const int Ip = 0, FreeBind = 15; // linux/in.h
+        const int Ip = 0, FreeBind = 15; // IPPROTO_IP and IP_FREEBIND in linux/in.h
         Socket listener = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         if (OperatingSystem.IsLinux() && address.AddressFamily == AddressFamily.InterNetwork)
         {
-            listener.SetRawSocketOption(Ip, FreeBind, BitConverter.GetBytes(1)); // the pods' bridge may get its address later
+            listener.SetRawSocketOption(Ip, FreeBind, BitConverter.GetBytes(1)); // the pod bridge may not have its address yet
         }
 
         listener.Bind(address);
@@ -43,7 +43,7 @@ internal sealed class ConnectionRelay
         while (true)
         {
             Socket client = await listener.AcceptAsync(stopping);
-            _ = ServeAsync(client, stopping); // it catches what connections throw
+            _ = ServeAsync(client, stopping); // ServeAsync handles its own connection errors
         }
     }
 
@@ -66,7 +66,7 @@ internal sealed class ConnectionRelay
                 using Socket? server = await ConnectAsync(ending);
                 if (server is null)
                 {
-                    client.LingerState = new LingerOption(true, 0); // a reset, as a server that is not there answers
+                    client.LingerState = new LingerOption(true, 0); // close with RST, like a server that is down
                     return;
                 }
 
@@ -76,7 +76,7 @@ internal sealed class ConnectionRelay
             }
             catch (Exception e) when (e is SocketException or OperationCanceledException or ObjectDisposedException)
             {
-                // One side is gone, or the server is no longer used. The client connects again, and finds another.
+                // One side disconnected, or the balancer failed over. Send RST: the client reconnects and reaches another server.
                 client.LingerState = new LingerOption(true, 0);
             }
             finally
@@ -109,7 +109,7 @@ internal sealed class ConnectionRelay
         return null;
     }
 
-    /// <summary>Until the sender ends its half. The other half goes on.</summary>
+    /// <summary>Copies one direction until the sender closes it, then half-closes the receiver. The other direction stays open.</summary>
     private static async Task CarryAsync(Socket from, Socket to, CancellationToken ending)
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(BufferBytes);

@@ -5,15 +5,14 @@ using Kapell.Client;
 namespace Kapell.Network.ApiServers;
 
 /// <summary>
-/// Which API server this node uses: one that is ready, for as long as it is. Nodes begin with different servers, so that the load is
-/// spread. When the one in use falls silent or is not ready, another that is takes its place, and
-/// <see cref="Left"/> ends the connections to it.
+/// Selects the API server that this node uses, and keeps it while it is ready. Nodes start at random servers to spread the load. When the
+/// current server is unreachable or not ready, a ready one replaces it, and <see cref="Left"/> closes the old connections.
 /// </summary>
-/// <param name="preferred">Used whenever it is ready; null: all servers are alike.</param>
+/// <param name="preferred">The server to use whenever it is ready, or null for no preference.</param>
 internal sealed class ServerChoice(Func<IReadOnlyList<IPEndPoint>> known, IServerProbe probe, IPEndPoint? preferred, TimeProvider time,
     Prng random)
 {
-    /// <summary>Together with the patience of the probe this keeps a change-over below two seconds.</summary>
+    /// <summary>The probe interval. With the probe timeout, it keeps a failover below two seconds.</summary>
     public static readonly TimeSpan ProbeEvery = TimeSpan.FromMilliseconds(700);
 
     public static readonly TimeSpan ProbePatience = TimeSpan.FromSeconds(1);
@@ -21,12 +20,12 @@ internal sealed class ServerChoice(Func<IReadOnlyList<IPEndPoint>> known, IServe
     private readonly int _first = random.NextInt(0, 1 << 16);
     private volatile IPEndPoint? _current;
 
-    /// <summary>Called with the server that is no longer used, and the one that is.</summary>
+    /// <summary>Raised on failover, with the old server and the new one.</summary>
     public event Action<IPEndPoint, IPEndPoint>? Left;
 
     public IPEndPoint? Current => _current ?? (InOrder() is [{ } first, ..] ? first : null);
 
-    /// <summary>The one in use, then the others: for a connection that the first refuses.</summary>
+    /// <summary>The servers in the order in which a connection tries them: the current one first.</summary>
     public IReadOnlyList<IPEndPoint> InOrder()
     {
         IReadOnlyList<IPEndPoint> all = preferred is null ? known() : [preferred, .. known()];
@@ -44,12 +43,12 @@ internal sealed class ServerChoice(Func<IReadOnlyList<IPEndPoint>> known, IServe
         }
     }
 
-    /// <summary>Stays with the server in use if it is ready or none is.</summary>
+    /// <summary>Probes the current server and fails over if it is not ready. If no server is ready, the current one is kept.</summary>
     public async Task LookAsync(CancellationToken stopping)
     {
         if (preferred is not null && _current is { } other && !other.Equals(preferred) && await probe.IsReadyAsync(preferred, stopping))
         {
-            _current = preferred; // open connections stay where they are
+            _current = preferred; // open connections keep their old server
             return;
         }
 

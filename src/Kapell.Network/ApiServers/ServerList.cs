@@ -2,13 +2,15 @@ using System.Net;
 
 namespace Kapell.Network.ApiServers;
 
-/// <summary>The API servers that a node knows, one <c>ADDRESS:PORT</c> in each line of a file. Another component keeps it fresh.</summary>
+/// <summary>
+/// The API servers that a node knows, from a file with one <c>ADDRESS:PORT</c> per line. Another component updates the file.
+/// </summary>
 internal sealed class ServerList(string file)
 {
     private DateTime _readAt;
     private IReadOnlyList<IPEndPoint> _servers = [];
 
-    /// <summary>Reads the file again when it has changed. Lines that are no addresses do not count.</summary>
+    /// <summary>Returns the servers, and rereads the file if it has changed. Invalid lines are ignored.</summary>
     public IReadOnlyList<IPEndPoint> Read()
     {
         DateTime changed = File.GetLastWriteTimeUtc(file);

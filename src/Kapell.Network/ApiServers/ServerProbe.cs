@@ -10,9 +10,10 @@ internal interface IServerProbe
     Task<bool> IsReadyAsync(IPEndPoint server, CancellationToken cancellation);
 }
 
-/// <summary>By <c>/readyz</c>, which needs no credentials. A server that asks for some is there, and counts as ready.</summary>
-/// <param name="authorityFile">Those that vouch for the servers' certificates. Read for each new
-/// connection, because they are exchanged now and then.</param>
+/// <summary>Probes <c>/readyz</c> without credentials. A server that answers 401 or 403 is treated as ready.</summary>
+/// <param name="authorityFile">
+/// The CA bundle for the servers' certificates. It is reread for each new connection, because CAs are rotated.
+/// </param>
 internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeProvider time) : IServerProbe, IDisposable
 {
     private readonly Dictionary<IPEndPoint, HttpClient> _clients = [];
@@ -39,7 +40,7 @@ internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeP
         {
             lock (_clients)
             {
-                _clients.Remove(server); // its connection may lead to a machine that is off
+                _clients.Remove(server); // the pooled connection may point to a dead machine
             }
 
             client.Dispose();

@@ -5,18 +5,19 @@ using Kapell.Machinery;
 namespace Kapell.Network.ApiServers;
 
 /// <summary>
-/// The addresses in the status of services and ingresses when each server of a cluster answers for them. Each server adds and removes its
-/// own address, and drops those of servers that are gone, so no two overwrite each other.
+/// Computes the load balancer status of Services and Ingresses that every server of the cluster serves. Each server adds or removes its own
+/// address and drops those of dead servers, so servers do not overwrite each other.
 /// </summary>
-/// <param name="own">This server's.</param>
-/// <param name="servers">Where the endpoints of the service <c>kubernetes</c> are, which are the servers
-/// that live; null: this server is the only one.</param>
+/// <param name="own">This server's address.</param>
+/// <param name="servers">
+/// The EndpointSlice informer; the slice of the service <c>kubernetes</c> lists the live servers. Null for a single server.
+/// </param>
 internal sealed class SharedAddresses(string own, Informer? servers)
 {
     private static readonly ObjectKey Slice = new("default", "kubernetes");
 
-    /// <param name="isServed">This server answers there.</param>
-    /// <param name="shown">What the status shows now.</param>
+    /// <param name="isServed">True if this server serves the object.</param>
+    /// <param name="shown">The addresses that are now in the status.</param>
     public IReadOnlyList<string> Wanted(bool isServed, IEnumerable<string> shown)
     {
         HashSet<string> alive = servers?.Get(Slice) is { } slice
@@ -25,8 +26,8 @@ internal sealed class SharedAddresses(string own, Informer? servers)
         return [.. (isServed ? others.Append(own) : others).Order(StringComparer.Ordinal)];
     }
 
-    /// <summary>A loadBalancer status.</summary>
-    /// <param name="mode">Of each address; empty: none is named.</param>
+    /// <summary>Builds the value of <c>status.loadBalancer</c>.</summary>
+    /// <param name="mode">The <c>ipMode</c> of each address; empty omits the field.</param>
     public static JsonObject StatusOf(IReadOnlyList<string> addresses, string mode) =>
         addresses.Count == 0 ? new JsonObject() : new JsonObject
     {

@@ -1,12 +1,12 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>Remembers what other servers said, for as long as they allow, and at most for an hour.</summary>
+/// <summary>Caches the responses of upstream DNS servers for their TTL, at most for an hour.</summary>
 internal sealed class CachedForwarder(IForwarder next, TimeProvider time) : IForwarder
 {
     private const int EntriesMax = 10_000;
     private const int SecondsMax = 3600;
     private const int FailureSeconds = 5;
-    private readonly Lock _gate = new(); // around the dictionary
+    private readonly Lock _gate = new(); // guards the cache and its counters
     private readonly Dictionary<(string, DnsType), (DnsAnswer Answer, DateTimeOffset Since, DateTimeOffset Until)> _known = [];
 
     public long Hits { get; private set; }

@@ -7,10 +7,11 @@ using Kapell.Machinery;
 namespace Kapell.Network.Dns;
 
 /// <summary>
-/// The names of a cluster's services and pods, as the Kubernetes DNS specification 1.1 says. Answers from objects in memory; has no
-/// state of its own.
+/// The DNS zone of a cluster's services and pods (Kubernetes DNS specification 1.1). Stateless: it answers from cached objects.
 /// </summary>
-/// <param name="source">Asked for each question: the objects may come from elsewhere by then.</param>
+/// <param name="source">
+/// Called for each query, because the source changes from the state file to the informers once they have synced.
+/// </param>
 internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
 {
     private const int Seconds = 5;
@@ -18,7 +19,7 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
 
     private IZoneObjects Objects => source();
 
-    /// <summary>Null when the name is not the cluster's: another server may know it.</summary>
+    /// <summary>Answers a query, or returns null for a name outside the cluster, which the caller forwards.</summary>
     public DnsAnswer? Answer(string name, DnsType type)
     {
         if (name.EndsWith(".in-addr.arpa", StringComparison.Ordinal) || name.EndsWith(".ip6.arpa", StringComparison.Ordinal))
@@ -84,7 +85,7 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
         }
     }
 
-    // The name exists for every type; only SRV has records.
+    // A port's name exists for every query type (no NXDOMAIN), but has only SRV records.
     private DnsAnswer Typed(DnsAnswer ports, DnsType type) => type is DnsType.Srv or DnsType.Any ? ports : Found(type, []);
 
     private DnsAnswer Ports(string name, KubeObject service, ZoneEndpoint[] endpoints, string port, string protocol)
@@ -121,7 +122,7 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
     private static DnsRecord Srv(string name, int port, string target, int of) =>
         new(name, DnsType.Srv, Seconds, new ServiceData(0, (ushort)Math.Max(1, 100 / of), (ushort)port, target));
 
-    /// <summary>Pods have names made of their address, whether there is such a pod or not.</summary>
+    /// <summary>Answers a pod name, which encodes an address, without checking that the pod exists (CoreDNS's "pods insecure").</summary>
     private DnsAnswer Pod(string name, DnsType type, string dashed, string ns)
     {
         string text = dashed.Count(c => c == '-') == 3 && !dashed.Contains("--", StringComparison.Ordinal) ? dashed.Replace('-', '.')
@@ -200,7 +201,7 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
     private static IEnumerable<string> Texts(IEnumerable<JsonElement> items) =>
         items.Where(i => i.ValueKind == JsonValueKind.String).Select(i => i.GetString()!).Where(t => t.Length > 0 && t != "None");
 
-    // The name exists. Without a record of this type the zone's record says how long to remember that.
+    // The name exists. If it has no record of this type (NODATA), the SOA record gives the TTL for negative caching.
     private DnsAnswer Found(DnsType type, IReadOnlyList<DnsRecord> records)
     {
         DnsRecord[] wanted = [.. records.Where(r => type == DnsType.Any || r.Type == type)];

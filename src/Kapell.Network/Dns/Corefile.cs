@@ -4,8 +4,8 @@ using Kapell.Base;
 namespace Kapell.Network.Dns;
 
 /// <summary>
-/// Reads CoreDNS's configuration as far as clusters commonly use it: the block that kubeadm writes, and blocks that forward a domain. A
-/// plugin or option that would change answers in another way is refused.
+/// Parses the commonly used subset of a CoreDNS Corefile: the block that kubeadm writes, and blocks that forward a domain. Any other plugin
+/// or option that would change answers is refused.
 /// </summary>
 /// <param name="path">The file's name, for errors.</param>
 /// <param name="serversIn">Reads the name servers of a resolv.conf.</param>
@@ -21,7 +21,7 @@ internal sealed class Corefile(string path, Func<string, IEnumerable<IPEndPoint>
     /// <summary>One sentence for the log about each plugin that is accepted without effect.</summary>
     public IReadOnlyList<string> Notices => _notices;
 
-    /// <exception cref="FlagException">With the line and the reason.</exception>
+    /// <exception cref="FlagException">The Corefile is invalid or unsupported. The message has the line and the reason.</exception>
     public DnsOptions Parse(string text)
     {
         DnsOptions? root = null;
@@ -61,7 +61,7 @@ internal sealed class Corefile(string path, Func<string, IEnumerable<IPEndPoint>
             case [string name, ..] when BuiltIn.Contains(name):
                 return options;
             case ["log", ..]:
-                _notices.Add("the plugin log has no effect: questions are counted in the metrics, not logged");
+                _notices.Add("the plugin log has no effect: queries are counted in the metrics, not logged");
                 return options;
             case ["reload", ..]:
                 _notices.Add("the plugin reload has no effect: restart the server after a change of its Corefile");
@@ -131,7 +131,9 @@ internal sealed class Corefile(string path, Func<string, IEnumerable<IPEndPoint>
     private static string WithoutScheme(string text) =>
         text.StartsWith("dns://", StringComparison.Ordinal) ? text["dns://".Length..] : text;
 
-    /// <summary>A line is a directive; one that ends in a brace holds the lines up to the closing one.</summary>
+    /// <summary>
+    /// Parses one directive per line. A line that ends in an opening brace contains the directives up to the closing brace.
+    /// </summary>
     private List<Directive> Directives(string text)
     {
         Stack<Directive> open = new([new Directive(0, [])]);

@@ -10,10 +10,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Dns;
 
-/// <summary><c>kapell dns</c>.</summary>
+/// <summary><c>kapell dns</c>: the DNS server for a cluster's services and pods.</summary>
 public static class DnsCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the DNS server until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
@@ -50,7 +50,7 @@ public static class DnsCommand
         }
     }
 
-    /// <param name="client">Null: names are answered from the state file only.</param>
+    /// <param name="client">The API client, or null to answer only from the state file.</param>
     private static async Task RunAsync(DnsOptions options, KubeClient? client, TimeProvider time, Prng random, ILoggerFactory logs,
         CancellationToken stopping)
     {
@@ -64,7 +64,7 @@ public static class DnsCommand
             throw new IOException($"{options.StateFile} holds no names, and without --kubeconfig there is no API server to ask");
         }
 
-        IZoneObjects Zone() => live is { HasSynced: true } || known is null ? live! : known; // one of them is there
+        IZoneObjects Zone() => live is { HasSynced: true } || known is null ? live! : known; // checked above: not both null
         IForwarder To(IReadOnlyList<IPEndPoint> servers) =>
             servers.Count == 0 ? new NoForwarder() : new Forwarder(servers, time, random.Split());
         CachedForwarder outside = new(new StubDomains(options.StubDomains.ToDictionary(d => d.Key, d => To(d.Value)), To(options.Upstream)),
@@ -73,7 +73,7 @@ public static class DnsCommand
         using DnsServer server = new(options.Address, options.SharesPort, new Resolver(new ClusterZone(options.Domain, Zone), outside),
             metrics, time, log);
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        // Without an API server there is a file.
+        // If informers is null, file is not (checked above).
         List<Task> reading = [informers?.RunAsync(ending.Token) ?? file!.UntilDeletedAsync(ending.Token)];
         if (live is not null && file is not null)
         {
@@ -85,8 +85,8 @@ public static class DnsCommand
         {
             if (known is null)
             {
-                // A server that knows no services yet would say that they do not exist, and clients would remember that.
-                await Task.WhenAny([informers!.WaitForSyncAsync(stopping), .. reading]); // without it there is a known zone
+                // Wait for the first list. Until then the server would answer NXDOMAIN, and clients would cache that.
+                await Task.WhenAny([informers!.WaitForSyncAsync(stopping), .. reading]); // known is null, so informers exist
             }
 
             server.Open(options.IsDualStack);

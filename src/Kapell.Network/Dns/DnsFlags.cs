@@ -10,7 +10,7 @@ internal sealed class DnsFlags
 {
     private const int DnsPort = 53;
     private readonly FlagSet _flags = new("kapell dns",
-        "Answers the names of a cluster's services and pods, and asks other servers for the rest.");
+        "Serves DNS for a cluster's services and pods, and forwards other queries to upstream servers.");
     private readonly FlagValue<string> _kubeconfig;
     private readonly FlagValue<string> _address;
     private readonly FlagValue<int> _port;
@@ -30,12 +30,12 @@ internal sealed class DnsFlags
         _address = _flags.String("bind-address", "0.0.0.0", "The address that is listened on.");
         _port = _flags.Int("port", DnsPort, "The port, for UDP and TCP.");
         _domain = _flags.String("cluster-domain", "cluster.local", "The domain of the cluster's names.");
-        _upstream = _flags.String("upstream", "", "Servers for all other names, separated by commas; none refuses such questions.");
-        _resolvConf = _flags.String("resolv-conf", "", "Take the servers for all other names from this file too.");
+        _upstream = _flags.String("upstream", "", "Upstream DNS servers, separated by commas; empty refuses outside names.");
+        _resolvConf = _flags.String("resolv-conf", "", "A resolv.conf with further upstream DNS servers.");
         _stubs = _flags.String("stub-domains", "", "Domains with servers of their own: example.org=192.0.2.1,corp=192.0.2.2:5353");
         _status = _flags.String("status-address", "",
-            "Where /health, /ready and /metrics are served, such as 127.0.0.1:9153; empty for nowhere.");
-        _state = _flags.String("state-file", "", "Keeps the last known names here, and answers from it as long as the API server is away.");
+            "Where /health, /ready and /metrics are served, such as 127.0.0.1:9153; empty disables them.");
+        _state = _flags.String("state-file", "", "File for the last known records, served while the API server is unreachable.");
         _shares = _flags.Bool("permit-port-sharing", false,
             "Let another server listen on the same address (SO_REUSEPORT), such as the one that takes over.");
         _corefile = _flags.String("conf", "",
@@ -46,7 +46,7 @@ internal sealed class DnsFlags
 
     public string Kubeconfig => _kubeconfig.Value;
 
-    /// <summary>True when the server stands in for CoreDNS in its pod, and has no kubeconfig.</summary>
+    /// <summary>True if the server replaces CoreDNS in its pod and has no kubeconfig.</summary>
     public bool UsesServiceAccount => Kubeconfig.Length == 0 && _corefile.Value.Length > 0 && InCluster.IsAvailable;
 
     public LoggingFlags Logging { get; }
@@ -56,7 +56,7 @@ internal sealed class DnsFlags
 
     public string Help() => _flags.Help();
 
-    /// <summary>False when only the help was wanted.</summary>
+    /// <summary>Parses the arguments. Returns false if only the help was requested.</summary>
     public bool Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
@@ -81,7 +81,7 @@ internal sealed class DnsFlags
             upstream.AddRange(ServersIn(_resolvConf.Value));
         }
 
-        // To ask ourselves would go round in a circle.
+        // Forwarding to this server's own address would loop.
         upstream.RemoveAll(u => u.Address.Equals(address) && u.Port == _port.Value);
         return new DnsOptions
         {
@@ -97,7 +97,7 @@ internal sealed class DnsFlags
         string[] replaced = ["bind-address", "port", "cluster-domain", "upstream", "resolv-conf", "stub-domains", "status-address"];
         if (Array.Find(replaced, _flags.WasSet) is { } flag)
         {
-            throw new FlagException($"--{flag} cannot stand beside --conf; write the setting into the Corefile");
+            throw new FlagException($"--{flag} cannot be combined with --conf; write the setting into the Corefile");
         }
 
         Corefile file = new(_corefile.Value, ServersIn);

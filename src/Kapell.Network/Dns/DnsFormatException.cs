@@ -1,4 +1,4 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>The bytes are no DNS message, or one that this server does not take.</summary>
+/// <summary>Thrown for a malformed or unsupported DNS message.</summary>
 internal sealed class DnsFormatException(string message) : Exception(message);

@@ -2,11 +2,11 @@ using Kapell.Base;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>What the server did, under CoreDNS's names, so that its dashboards work.</summary>
+/// <summary>The DNS server's metrics. They have CoreDNS's names, so that its dashboards work.</summary>
 internal sealed class DnsMetrics
 {
     private const string Server = "server=\"dns://:53\"";
-    private readonly Lock _gate = new(); // around the two fields below
+    private readonly Lock _gate = new(); // guards the two dictionaries below
     private readonly Dictionary<(string Protocol, DnsType Type), long> _questions = [];
     private readonly Dictionary<DnsCode, long> _answers = [];
     private readonly Histogram _times = Histogram.Exponential(0.00025, 2, 16);

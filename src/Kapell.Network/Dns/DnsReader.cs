@@ -5,7 +5,7 @@ using System.Text;
 namespace Kapell.Network.Dns;
 
 /// <summary>
-/// Reads DNS messages (RFC 1035). Every length is checked, and a pointer may only lead backwards, so no input can make it run on.
+/// Parses DNS messages (RFC 1035). Lengths are checked and compression pointers must point backwards, so no input causes a loop.
 /// </summary>
 internal ref struct DnsReader
 {
@@ -22,7 +22,7 @@ internal ref struct DnsReader
         _at = 0;
     }
 
-    /// <exception cref="DnsFormatException">No question that can be answered.</exception>
+    /// <exception cref="DnsFormatException">The message is not a well-formed query with one question.</exception>
     public static DnsQuestion Question(ReadOnlySpan<byte> message)
     {
         DnsReader reader = new(message);
@@ -50,7 +50,7 @@ internal ref struct DnsReader
             reader.Skip(reader.Number());
             if (other == DnsType.Opt)
             {
-                // RFC 6891: the class of this record is the size that the client takes.
+                // EDNS (RFC 6891): the class field of the OPT record holds the client's UDP payload size.
                 extended = true;
                 answerBytes = Math.Clamp(size, ClassicAnswerBytes, 4096);
             }
@@ -59,8 +59,8 @@ internal ref struct DnsReader
         return new DnsQuestion(id, name, type, (flags & 0x0100) != 0, extended, answerBytes);
     }
 
-    /// <summary>The answer that another server sent. Records of types that we do not know are left out.</summary>
-    /// <exception cref="DnsFormatException">It is no answer to this id.</exception>
+    /// <summary>Parses an upstream server's response. Records of unknown types are dropped.</summary>
+    /// <exception cref="DnsFormatException">The message is malformed, or is not a response with this id.</exception>
     public static (DnsAnswer Answer, bool Truncated) Answer(ReadOnlySpan<byte> message, ushort id)
     {
         DnsReader reader = new(message);
@@ -68,7 +68,7 @@ internal ref struct DnsReader
         ushort flags = reader.Number();
         if (own != id || (flags & 0x8000) == 0)
         {
-            throw new DnsFormatException("this is no answer to the question");
+            throw new DnsFormatException("the message is not a response to the query");
         }
 
         int questions = reader.Number();
@@ -159,7 +159,7 @@ internal ref struct DnsReader
                     : throw new DnsFormatException("a name ends too early");
                 _at = jumped ? _at : at + 2;
                 jumped = true;
-                at = to >= HeaderBytes && to < lowest ? to : throw new DnsFormatException("a name leads nowhere");
+                at = to >= HeaderBytes && to < lowest ? to : throw new DnsFormatException("a name has an invalid compression pointer");
                 lowest = at;
                 continue;
             }

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>Takes questions over UDP and TCP. A broken question, or one that takes long, holds up no other.</summary>
-/// <param name="sharesPort">Another server may listen on the same address.</param>
+/// <summary>Serves DNS queries over UDP and TCP. A malformed or slow query does not block other clients.</summary>
+/// <param name="sharesPort">True sets SO_REUSEPORT, so that another server may listen on the same address.</param>
 internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver resolver, DnsMetrics metrics, TimeProvider time, ILogger log)
     : IDisposable
 {
@@ -19,8 +19,8 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
     private readonly Socket _tcp = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
     private readonly IdleSockets _connections = new(ConnectionsMax);
 
-    /// <exception cref="SocketException">The address is taken or not there.</exception>
-    /// <param name="isDualStack">IPv6 sockets take IPv4 too.</param>
+    /// <exception cref="SocketException">The address is in use, or is not an address of this machine.</exception>
+    /// <param name="isDualStack">True makes the IPv6 sockets accept IPv4 too.</param>
     public void Open(bool isDualStack = false)
     {
         if (isDualStack)
@@ -63,7 +63,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
             }
             catch (SocketException)
             {
-                // A client that went away: the kernel tells it on the next read.
+                // The kernel reports an ICMP error for an earlier response on the next read. Ignore it.
             }
         }
     }
@@ -79,7 +79,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException or OperationCanceledException)
         {
-            // The client asks again when it still wants to know.
+            // The response is lost; a DNS client retries after its timeout.
         }
     }
 
@@ -118,7 +118,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
         }
         catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException or OperationCanceledException)
         {
-            // The client is done, silent or gone.
+            // The client closed the connection, or the idle timeout expired.
         }
         finally
         {
@@ -135,7 +135,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
         }
         catch (DnsFormatException)
         {
-            // Without a whole question there is nothing to repeat in an answer; what has an id learns that it was wrong.
+            // Answer a malformed query with a bare FORMERR header. Ignore responses and messages shorter than a header.
             metrics.Count(protocol, DnsType.Any, DnsCode.FormatError, TimeSpan.Zero);
             return message.Length < 12 || (message[2] & 0x80) != 0 ? null
                 : [message[0], message[1], 0x80, (byte)DnsCode.FormatError, 0, 0, 0, 0, 0, 0, 0, 0];

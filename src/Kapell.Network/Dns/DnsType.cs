@@ -1,6 +1,6 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>The types of records that the server knows. Others are passed on as bytes.</summary>
+/// <summary>The DNS record types that the server can parse and write.</summary>
 internal enum DnsType : ushort
 {
     A = 1,
@@ -15,7 +15,7 @@ internal enum DnsType : ushort
     Any = 255,
 }
 
-/// <summary>How a question ended (RFC 1035, 4.1.1).</summary>
+/// <summary>The response code, RCODE (RFC 1035, 4.1.1).</summary>
 internal enum DnsCode
 {
     NoError = 0,

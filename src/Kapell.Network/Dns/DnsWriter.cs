@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>Writes DNS messages. A name that was written before is written as a pointer to it.</summary>
+/// <summary>Writes DNS messages, with name compression.</summary>
 internal sealed class DnsWriter
 {
     private const int PointerMax = 0x3fff;
@@ -14,7 +14,9 @@ internal sealed class DnsWriter
     {
     }
 
-    /// <param name="bytesMax">What does not fit is left out, and the answer says so: the client then asks over TCP.</param>
+    /// <param name="bytesMax">
+    /// The size limit. A larger response is truncated and gets the TC flag, so that the client retries over TCP.
+    /// </param>
     public static byte[] Answer(DnsQuestion question, DnsAnswer answer, int bytesMax)
     {
         byte[] whole = Write(question, answer, truncated: false);
@@ -23,7 +25,7 @@ internal sealed class DnsWriter
             return whole;
         }
 
-        // Additional records are only a help; without them the answer may fit.
+        // Additional records are optional; without them the response may fit.
         byte[] smaller = Write(question, answer with { Additional = [] }, truncated: false);
         return smaller.Length <= bytesMax ? smaller
             : Write(question, new DnsAnswer(answer.Code, []) { Authoritative = answer.Authoritative }, truncated: true);
@@ -101,7 +103,7 @@ internal sealed class DnsWriter
                 Number(service.Priority);
                 Number(service.Weight);
                 Number(service.Port);
-                Name(service.Target, compress: false); // RFC 2782 forbids pointers here.
+                Name(service.Target, compress: false); // RFC 2782 forbids name compression in SRV targets.
                 break;
             case TextData text:
                 foreach (byte[] part in Encoding.Latin1.GetBytes(text.Text).Chunk(255))

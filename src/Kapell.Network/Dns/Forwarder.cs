@@ -5,13 +5,13 @@ using Kapell.Base;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>Asks the given servers one after another, over UDP and, for long answers, TCP.</summary>
+/// <summary>Forwards a query to the upstream servers in order, over UDP, and over TCP if the response is truncated.</summary>
 internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider time, Prng random) : IForwarder
 {
     private const int AnswerBytesMax = 65535;
     private const int UnderWayMax = 1000;
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
-    private readonly Lock _gate = new(); // around the random numbers
+    private readonly Lock _gate = new(); // guards random
     private int _underWay;
 
     public async Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation)
@@ -40,7 +40,7 @@ internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider 
                 catch (Exception e) when (e is SocketException or DnsFormatException or IOException
                     || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
                 {
-                    // The next server may know.
+                    // Try the next upstream server.
                 }
             }
 

@@ -1,12 +1,12 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>Asks other servers for names that are not the cluster's.</summary>
+/// <summary>Forwards queries for names outside the cluster to upstream DNS servers.</summary>
 internal interface IForwarder
 {
     Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation);
 }
 
-/// <summary>For a cluster without an outside: every such question is refused at once.</summary>
+/// <summary>The forwarder for a server without upstream servers: it answers every query with REFUSED.</summary>
 internal sealed class NoForwarder : IForwarder
 {
     public Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation) =>

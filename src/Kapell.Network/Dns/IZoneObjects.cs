@@ -2,7 +2,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>The objects of which the cluster's zone is made.</summary>
+/// <summary>Read access to the namespaces, services and EndpointSlices from which the cluster's DNS zone is built.</summary>
 internal interface IZoneObjects
 {
     bool HasNamespace(string name);
@@ -11,9 +11,9 @@ internal interface IZoneObjects
 
     IReadOnlyList<KubeObject> Slices(ObjectKey service);
 
-    /// <summary>The services that have this address.</summary>
+    /// <summary>The services that have this cluster IP.</summary>
     IReadOnlyList<KubeObject> ServicesAt(string address);
 
-    /// <summary>The slices with an endpoint of this address.</summary>
+    /// <summary>The EndpointSlices that have an endpoint with this address.</summary>
     IReadOnlyList<KubeObject> SlicesAt(string address);
 }

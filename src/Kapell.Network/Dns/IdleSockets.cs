@@ -2,13 +2,11 @@ using System.Net.Sockets;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>
-/// The open connections of a server. When there are too many, the one that has been silent longest makes room. Safe for concurrent use.
-/// </summary>
+/// <summary>Limits a server's open connections by closing the one that has been idle longest. Safe for concurrent use.</summary>
 internal sealed class IdleSockets(int max)
 {
     private readonly Lock _gate = new();
-    private readonly LinkedList<Socket> _byUse = []; // the one used last stands last
+    private readonly LinkedList<Socket> _byUse = []; // least recently used first
     private readonly Dictionary<Socket, LinkedListNode<Socket>> _nodes = [];
 
     public void Add(Socket socket)
@@ -18,7 +16,7 @@ internal sealed class IdleSockets(int max)
             _nodes.Add(socket, _byUse.AddLast(socket));
             if (_byUse.Count > max)
             {
-                Socket idle = _byUse.First!.Value; // more than max are there
+                Socket idle = _byUse.First!.Value; // Count > max, so the list is not empty
                 Forget(idle);
                 idle.Dispose();
             }

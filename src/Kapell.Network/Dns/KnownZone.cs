@@ -2,7 +2,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>The zone's objects as an earlier process has left them.</summary>
+/// <summary>The zone's objects as loaded from the state file that an earlier process wrote.</summary>
 internal sealed class KnownZone(ZoneSnapshot known) : IZoneObjects
 {
     private readonly HashSet<string> _namespaces = [.. known.Namespaces.Select(static n => n.Name)];

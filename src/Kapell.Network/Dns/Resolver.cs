@@ -1,6 +1,6 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>Answers every question: from the cluster's zone, or through other servers. Follows names that lead to other names.</summary>
+/// <summary>Resolves a query from the cluster's zone or through the upstream servers, and follows CNAME chains.</summary>
 internal sealed class Resolver(ClusterZone zone, IForwarder forwarder)
 {
     private const int NamesMax = 8;
@@ -15,7 +15,7 @@ internal sealed class Resolver(ClusterZone zone, IForwarder forwarder)
             DnsAnswer next = zone.Answer(alias.Target, type) ?? await forwarder.AskAsync(alias.Target, type, cancellation);
             if (next.Answers.Count == 0)
             {
-                // The alias itself is still true.
+                // The target did not resolve: return the CNAME record alone.
                 break;
             }
 

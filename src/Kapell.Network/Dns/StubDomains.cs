@@ -1,6 +1,6 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>Sends questions about some domains to those domains' own servers. The longest domain that fits counts.</summary>
+/// <summary>Forwards queries for stub domains to those domains' own servers. The longest matching domain wins.</summary>
 internal sealed class StubDomains(IReadOnlyDictionary<string, IForwarder> domains, IForwarder others) : IForwarder
 {
     private readonly (string Domain,

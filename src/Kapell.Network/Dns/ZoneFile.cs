@@ -6,16 +6,16 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Network.Dns;
 
 /// <summary>
-/// Keeps the zone in a file, so that a DNS server that starts while the API server is away answers from what the node last knew.
+/// Stores the zone in a file, so that a DNS server that starts during an API server outage can serve the last known records.
 /// </summary>
 internal sealed class ZoneFile(string path, TimeProvider time, ILogger log)
 {
-    private const int PauseFactor = 50; // writing takes at most one fiftieth of the time
+    private const int PauseFactor = 50; // writing uses at most about 2% of the time
     private static readonly TimeSpan Gather = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(10);
     private readonly SemaphoreSlim _changed = new(0, 1);
 
-    /// <returns>Null when there is no file, or a damaged one.</returns>
+    /// <returns>Null if the file is missing or corrupt.</returns>
     public KnownZone? Load()
     {
         try
@@ -37,7 +37,7 @@ internal sealed class ZoneFile(string path, TimeProvider time, ILogger log)
         }
     }
 
-    /// <summary>Ends when the file is deleted, as with the cluster's data folder.</summary>
+    /// <summary>Completes when the file is deleted, for example together with the cluster's data folder.</summary>
     public async Task UntilDeletedAsync(CancellationToken stopping)
     {
         while (File.Exists(path))
@@ -68,7 +68,7 @@ internal sealed class ZoneFile(string path, TimeProvider time, ILogger log)
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                Log.ZoneFileFailed(log, path, e.Message); // The next change writes it again.
+                Log.ZoneFileFailed(log, path, e.Message); // The next change retries the write.
             }
 
             await time.DelayAsync(time.GetElapsedTime(began) * PauseFactor, stopping);
@@ -77,7 +77,7 @@ internal sealed class ZoneFile(string path, TimeProvider time, ILogger log)
 
     private void Write(ZoneSnapshot snapshot)
     {
-        Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!); // a file lies in a folder
+        Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!); // a file's full path has a directory
         string partial = path + ".partial";
         File.Delete(partial);
         using (FileStream file = new(partial,
@@ -97,7 +97,7 @@ internal sealed class ZoneFile(string path, TimeProvider time, ILogger log)
         }
         catch (SemaphoreFullException)
         {
-            // A write is due already.
+            // A write is already pending.
         }
     }
 }

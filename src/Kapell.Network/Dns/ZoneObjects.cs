@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>The zone's objects from the API server's watches.</summary>
+/// <summary>The zone's objects, served from informer caches.</summary>
 internal sealed class ZoneObjects : IZoneObjects
 {
     private const string AddressIndex = "address";
@@ -24,7 +24,7 @@ internal sealed class ZoneObjects : IZoneObjects
         _slices.AddIndex(ServiceIndex, ServiceOfSlice);
     }
 
-    /// <summary>Called after each change, by the informers' own loops.</summary>
+    /// <summary>Registers a callback that the informers' loops call after each change.</summary>
     public void OnChange(Action changed)
     {
         foreach (Informer informer in (Informer[])[_namespaces, _services, _slices])

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>All objects of a cluster's zone at one moment, and their form in a file.</summary>
+/// <summary>A snapshot of all objects of the cluster's zone, and its JSON file format.</summary>
 internal sealed record ZoneSnapshot(IReadOnlyList<KubeObject> Namespaces, IReadOnlyList<KubeObject> Services,
     IReadOnlyList<KubeObject> Slices)
 {

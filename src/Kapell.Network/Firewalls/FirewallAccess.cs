@@ -3,16 +3,16 @@ using Kapell.Network.Proxy;
 namespace Kapell.Network.Firewalls;
 
 /// <summary>
-/// Lets the packets of pods pass the machine's other firewalls. A packet must be accepted in every table that looks at it, so an accept in
-/// a table of ours does not help: the rules go into the chains and zones that Docker, ufw and firewalld keep for others. What belongs to
-/// nobody known is left alone and named.
+/// Lets pod traffic through the host's other firewalls. A packet must be accepted by every table on its hook, so an accept rule in Kapell's
+/// own table is not enough: the rules go into the chains and zones that Docker, ufw and firewalld provide for other programs. Chains of
+/// unknown programs are reported, not changed.
 /// </summary>
 internal static class FirewallAccess
 {
-    /// <param name="pods">Whose packets to let pass.</param>
-    /// <param name="mend">False: only look.</param>
-    /// <param name="cancellation">Ends the work.</param>
-    /// <returns>Whether anything was written, and what keeps pods apart still, each with the next step.</returns>
+    /// <param name="pods">The devices that carry pod traffic.</param>
+    /// <param name="mend">True adds the missing rules; false only reports them.</param>
+    /// <param name="cancellation">Cancels the operation.</param>
+    /// <returns>Whether rules were added, and a message with a remedy for each chain or zone that still blocks pod traffic.</returns>
     public static async Task<(bool Written, IReadOnlyList<string> Faults)> OpenAsync(PodDevices pods, bool mend,
         CancellationToken cancellation)
     {
@@ -50,10 +50,10 @@ internal static class FirewallAccess
         else
         {
             faults.AddRange(missing.Select(
-                m => $"a firewall of this machine keeps packets of pods back: {m.Chain} lacks a rule of ours; next: iptables -I {m.Chain} "
+                m => $"a firewall of this machine blocks pod traffic: {m.Chain} lacks Kapell's rule; next: iptables -I {m.Chain} "
                     + $"{m.Rule}"));
             faults.AddRange(untrusted.Select(
-                static m => $"firewalld keeps packets of pods back; next: firewall-cmd {string.Join(' ', Firewalld.Command(m))}"));
+                static m => $"firewalld blocks pod traffic; next: firewall-cmd {string.Join(' ', Firewalld.Command(m))}"));
         }
 
         foreach (ForeignChain chain in chains.Where(c => !c.IsOfFirewalld))
@@ -87,7 +87,7 @@ internal static class FirewallAccess
         }
     }
 
-    /// <summary>Tables of iptables-legacy, which nft does not see.</summary>
+    /// <summary>True if iptables-legacy has a filter table, which nft does not list.</summary>
     private static bool HasOldTables()
     {
         const string Names = "/proc/net/ip_tables_names";

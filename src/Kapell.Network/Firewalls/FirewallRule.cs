@@ -2,23 +2,25 @@ using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Firewalls;
 
-/// <summary>A rule of ours in a chain of another firewall, as <c>iptables -S</c> writes it behind the chain's name.</summary>
+/// <summary>One of Kapell's rules in another firewall's chain, in the form that <c>iptables -S</c> prints after the chain name.</summary>
 internal sealed record FirewallRule(string Chain, string Rule)
 {
     private const string Forward = "forward", Input = "input";
 
-    /// <summary>The chains that Docker and ufw keep for rules of others. Docker never empties its own; <c>ufw reload</c> does.</summary>
+    /// <summary>
+    /// The chains that Docker and ufw provide for user rules. Docker never flushes its chain; <c>ufw reload</c> flushes ufw's.
+    /// </summary>
     private static readonly (string Chain,
         string Hook)[] Chains = [("DOCKER-USER", Forward), ("ufw-before-forward", Forward), ("ufw-before-input", Input)];
 
-    /// <summary>The rules that belong into the chains that a filter table has.</summary>
-    /// <param name="listed">What <c>iptables -S</c> says.</param>
-    /// <param name="pods">Whose packets to let pass.</param>
+    /// <summary>Returns the rules that Kapell needs in those Docker and ufw chains that exist in the filter table.</summary>
+    /// <param name="listed">The output of <c>iptables -S</c>.</param>
+    /// <param name="pods">The devices that carry pod traffic.</param>
     public static IReadOnlyList<FirewallRule> Wanted(string listed, PodDevices pods)
     {
         string[] lines = listed.Split('\n');
-        // Other machines reach pods through services and ports of the node only (DNAT), as if the firewall were closed. VXLAN packets of
-        // strangers are dropped by RouteRules.
+        // Remote hosts can reach pods only through services and node ports (DNAT), so the firewall still protects the pods. RouteRules
+        // drops VXLAN packets from hosts that are not nodes.
         string[] forward = [.. Ends(pods).SelectMany(d => new[] { $"-i {d}", $"-o {d} -m conntrack --ctstate RELATED,ESTABLISHED,DNAT" })];
         string[] input = [.. Ends(pods).Select(static d => $"-i {d}"), $"-p udp -m udp --dport {pods.VxlanPort}"];
         return
@@ -28,7 +30,7 @@ internal sealed record FirewallRule(string Chain, string Rule)
         ];
     }
 
-    /// <summary>Rules of ours that are there.</summary>
+    /// <summary>Returns this cluster's rules in the output of <c>iptables -S</c>.</summary>
     public static IReadOnlyList<FirewallRule> Ours(string listed, PodDevices pods) =>
     [
         .. listed.Split('\n').Where(
@@ -36,7 +38,7 @@ internal sealed record FirewallRule(string Chain, string Rule)
             .Select(static l => l.Split(' ', 3)).Select(static w => new FirewallRule(w[1], w[2])),
     ];
 
-    /// <summary>Versions of iptables print the parts of a rule in different orders.</summary>
+    /// <summary>Compares two rules ignoring word order, which differs between iptables versions.</summary>
     public bool IsSame(FirewallRule other) =>
         Chain == other.Chain && Rule.Split(' ').Order(StringComparer.Ordinal)
             .SequenceEqual(other.Rule.Split(' ').Order(StringComparer.Ordinal));
@@ -47,7 +49,7 @@ internal sealed record FirewallRule(string Chain, string Rule)
 
     private static string[] Ends(PodDevices pods) => [pods.Bridge, pods.Tunnel];
 
-    /// <summary>By this comment the rules of one cluster are known.</summary>
+    /// <summary>The iptables comment that identifies one cluster's rules.</summary>
     private static string Mark(PodDevices pods) => "kapell-" + pods.Bridge;
 
     private async Task RunAsync(string action, CancellationToken cancellation)

@@ -3,16 +3,16 @@ using Kapell.Network.Proxy;
 namespace Kapell.Network.Firewalls;
 
 /// <summary>
-/// firewalld knows devices by their zones; those of pods belong to <c>trusted</c>. This is set for as long as firewalld runs, never in its
-/// files, and again after it was loaded anew.
+/// Puts the pod devices into firewalld's zone <c>trusted</c>. Only the runtime configuration is changed, never the permanent one, so the
+/// change is repeated after a reload.
 /// </summary>
 internal static class Firewalld
 {
     private const string Zone = "--zone=trusted";
 
     /// <returns>The devices that are not in the zone, and the tunnel's port (<c>8472/udp</c>) when it is closed.</returns>
-    /// <param name="table">firewalld's table, as nft lists it; empty without one.</param>
-    /// <param name="pods">Whose devices to look for.</param>
+    /// <param name="table">firewalld's table as nft lists it; empty if the table does not exist.</param>
+    /// <param name="pods">The devices that carry pod traffic.</param>
     internal static IReadOnlyList<string> Missing(string table, PodDevices pods) =>
         table.Length == 0 ? [] :
         [
@@ -23,12 +23,12 @@ internal static class Firewalld
                 && l.Contains("accept", StringComparison.Ordinal)) ? (string[])[] : [$"{pods.VxlanPort}/udp"],
         ];
 
-    /// <summary>What firewall-cmd needs to be told about one of <see cref="Missing"/>.</summary>
+    /// <summary>The firewall-cmd arguments that fix one entry of <see cref="Missing"/>.</summary>
     public static string[] Command(string missing) =>
-        missing.Contains('/', StringComparison.Ordinal) ? ["--add-port=" + missing] // in the zone of the machine's other devices
+        missing.Contains('/', StringComparison.Ordinal) ? ["--add-port=" + missing] // in the default zone
         : [Zone, "--change-interface=" + missing];
 
-    /// <exception cref="RulesetException">firewall-cmd refused.</exception>
+    /// <exception cref="RulesetException">firewall-cmd failed.</exception>
     public static async Task TrustAsync(IReadOnlyList<string> missing, CancellationToken cancellation)
     {
         foreach (string one in missing)

@@ -4,19 +4,19 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Firewalls;
 
-/// <summary>A chain of another program through which all forwarded or incoming packets go.</summary>
-/// <param name="Hook">forward or input.</param>
-/// <param name="Drops">The chain's policy drops what no rule accepts.</param>
+/// <summary>A base chain on the forward or input hook that belongs to another program.</summary>
+/// <param name="Hook">The netfilter hook: forward or input.</param>
+/// <param name="Drops">True if the chain's policy is drop.</param>
 internal sealed partial record ForeignChain(string Family, string Table, string Name, string Hook, bool Drops)
 {
     private const string OwnTables = "kapell";
 
     public bool IsOfFirewalld => Table == "firewalld";
 
-    /// <summary>Docker and ufw write their rules with iptables, and so may the user.</summary>
+    /// <summary>True for the FORWARD and INPUT chains of iptables, which Docker, ufw and users write to.</summary>
     public bool IsOfIptables => Family == "ip" && Table == "filter" && Name is "FORWARD" or "INPUT";
 
-    /// <summary>From <c>nft --json list chains</c>.</summary>
+    /// <summary>Parses the output of <c>nft --json list chains</c>.</summary>
     public static IReadOnlyList<ForeignChain> Read(string json)
     {
         using JsonDocument document = JsonDocument.Parse(json);
@@ -30,16 +30,18 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
         ];
     }
 
-    /// <summary>From <c>iptables -S</c>, which also shows the tables of iptables-legacy.</summary>
+    /// <summary>Parses the output of <c>iptables -S</c>, which also covers iptables-legacy.</summary>
     public static IEnumerable<ForeignChain> ReadFilter(string filter) => ((string[])["FORWARD", "INPUT"])
         .Where(name => filter.Contains($"-P {name} ", StringComparison.Ordinal))
         .Select(name => new ForeignChain("ip", "filter", name, name.ToLowerInvariant(),
             filter.Contains($"-P {name} DROP", StringComparison.Ordinal)));
 
     /// <param name="rules">Each rule without the chain's name.</param>
-    /// <param name="pods">Whose packets are meant.</param>
-    /// <returns>What the chain keeps back, and the next step. Null when pods pass, or when a rule names them,
-    /// so that the chain's owner knows of them.</returns>
+    /// <param name="pods">The devices that carry pod traffic.</param>
+    /// <returns>
+    /// A message that says what the chain blocks and how to fix it. Null if pod traffic passes, or if a rule mentions the pods, which shows
+    /// that the chain's owner has considered them.
+    /// </returns>
     public string? FaultFor(IReadOnlyList<string> rules, PodDevices pods)
     {
         if (!(Drops || (rules.Count > 0 && Refusal().IsMatch(rules[^1])))
@@ -62,7 +64,7 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
         return $"{what}: chain {Name} of table {Family} {Table} refuses what no rule accepts; next: {from}{back}";
     }
 
-    /// <summary>A rule without a condition, of nft or iptables.</summary>
+    /// <summary>Matches an unconditional drop or reject rule in nft or iptables syntax.</summary>
     [GeneratedRegex("^(-j )?(drop|reject)", RegexOptions.IgnoreCase)]
     private static partial Regex Refusal();
 }

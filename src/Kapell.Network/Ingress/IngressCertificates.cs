@@ -9,15 +9,16 @@ using Kapell.Machinery;
 namespace Kapell.Network.Ingress;
 
 /// <summary>
-/// The certificate for each host, from the secrets that ingresses name; others get one that nobody trusts, as they would from nginx.
+/// Selects the TLS certificate for a host from the Secrets that Ingresses name. Other hosts get a self-signed default certificate, as with
+/// ingress-nginx.
 /// </summary>
 internal sealed class IngressCertificates(TimeProvider time) : IDisposable
 {
-    private readonly ConcurrentDictionary<string, X509Certificate2?> _read = new(StringComparer.Ordinal); // by the secret's uid and version
+    private readonly ConcurrentDictionary<string, X509Certificate2?> _read = new(StringComparer.Ordinal); // key: Secret uid and version
     private readonly Lazy<X509Certificate2> _other = new(() => Make(time.GetUtcNow()));
     private volatile Dictionary<string, X509Certificate2> _hosts = new(StringComparer.OrdinalIgnoreCase);
 
-    /// <param name="ingresses">The oldest first: it keeps a host's certificate.</param>
+    /// <param name="ingresses">The Ingresses, oldest first. If several name a host, the oldest one's certificate is served.</param>
     /// <returns>Ingresses whose certificate for a host is not served, with the reason.</returns>
     public IReadOnlyList<(KubeObject Ingress, string Message)> Take(IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets)
     {
@@ -78,7 +79,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException or FormatException)
         {
-            return null; // The hosts get the other one: one broken secret does not stop the rest.
+            return null; // Hosts of an invalid Secret get the default certificate; other hosts are unaffected.
         }
     });
 

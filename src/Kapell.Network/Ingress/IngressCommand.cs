@@ -14,23 +14,23 @@ using Yarp.ReverseProxy.Forwarder;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary><c>kapell ingress</c>: HTTP and HTTPS from outside to services, by the rules of ingresses of class <c>kapell</c>.</summary>
+/// <summary><c>kapell ingress</c>: an HTTP and HTTPS reverse proxy for Ingresses of class <c>kapell</c>.</summary>
 public static class IngressCommand
 {
     private static readonly TimeSpan PortPause = TimeSpan.FromSeconds(30);
 
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the proxy until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell ingress", "Forwards HTTP and HTTPS to services by the rules of ingresses.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
         FlagValue<string> bind = flags.String("bind-address", "0.0.0.0", "The address to listen on.");
-        FlagValue<string> node = flags.String("node-ip", "", "The address that ingresses show.");
+        FlagValue<string> node = flags.String("node-ip", "", "The address to publish in the status of ingresses.");
         FlagValue<int> http = flags.Int("http-port", 80, "Port for HTTP; 0 for none.");
         FlagValue<int> https = flags.Int("https-port", 443, "Port for HTTPS; 0 for none.");
         FlagValue<bool> shared = flags.Bool("beside-other-servers", false,
-            "Each API server's machine runs such a component, and ingresses show the addresses of all that live.");
+            "This command runs on every API server's machine, and ingresses show the addresses of all live servers.");
         flags.Examples.Add("kapell ingress --kubeconfig=/etc/kubernetes/ingress.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -54,7 +54,9 @@ public static class IngressCommand
         });
     }
 
-    /// <summary>Takes the ports as soon as they are free and the rules are known: before that, each request would find no rule.</summary>
+    /// <summary>
+    /// Listens once the routing table is loaded (before that every request would get 404), and retries while a port is in use.
+    /// </summary>
     private static async Task ServeAsync(
         IngressController controller, IngressCertificates certificates, IPEndPoint[] ports, int securePort, TimeProvider time, ILogger log,
         CancellationToken stopping)
@@ -87,7 +89,7 @@ public static class IngressCommand
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
             k.AddServerHeader = false;
-            k.Limits.MaxRequestBodySize = null; // what a pod takes is the pod's to say
+            k.Limits.MaxRequestBodySize = null; // the backend enforces its own body size limit
             k.Limits.MinRequestBodyDataRate = null;
             k.Limits.MinResponseDataRate = null;
             foreach (IPEndPoint port in ports)

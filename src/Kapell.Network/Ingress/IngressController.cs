@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>Keeps the table of rules and the certificates as the API server says, and tells each ingress its address.</summary>
+/// <summary>Keeps the routing table and the certificates in sync with the Ingresses, and writes the address into their status.</summary>
 internal sealed class IngressController : IReconciler<string>
 {
     public const string Class = "kapell";
@@ -26,12 +26,12 @@ internal sealed class IngressController : IReconciler<string>
     private readonly WorkQueue<string> _queue;
     private readonly EventRecorder _events;
     private readonly ILogger _log;
-    private HashSet<(string Ingress, string Message)> _told = []; // the one worker's own
+    private HashSet<(string Ingress, string Message)> _told = []; // used only by the single worker
     private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []));
 
-    /// <param name="address">What ingresses show as their own.</param>
-    /// <param name="isShared">The other servers of the cluster answer too.</param>
+    /// <param name="address">The address to publish in the Ingresses' status.</param>
+    /// <param name="isShared">True if the cluster's other servers also serve the Ingresses.</param>
     public IngressController(
         KubeClient client, InformerFactory informers, EventRecorder events, IngressCertificates certificates, string address, bool isShared,
         TimeProvider time, ILogger log)
@@ -96,12 +96,12 @@ internal sealed class IngressController : IReconciler<string>
         return ReconcileResult.Done;
     }
 
-    /// <summary>The order in which ingresses decide, so that no newer one takes over a host.</summary>
+    /// <summary>Sorts Ingresses by age, so that a newer one cannot take over a host.</summary>
     internal static KubeObject[] OldestFirst(IEnumerable<KubeObject> ingresses) =>
         [.. ingresses.OrderBy(static i => i.Metadata.Text("creationTimestamp"), StringComparer.Ordinal).ThenBy(static i => i.Key.ToString(),
             StringComparer.Ordinal)];
 
-    /// <summary>Once for each message, though every change of an endpoint comes by here.</summary>
+    /// <summary>Records a warning event only for new faults, because every endpoint change triggers a reconciliation.</summary>
     private void Tell(IReadOnlyList<(KubeObject Ingress, string Reason, string Message)> faults)
     {
         foreach ((KubeObject ingress, string reason, string message) in faults.Where(f => !_told.Contains((f.Ingress.Uid, f.Message))))

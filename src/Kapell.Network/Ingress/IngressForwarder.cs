@@ -4,7 +4,9 @@ using Yarp.ReverseProxy.Forwarder;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>Sends each request to one endpoint of its backend, in turn; to the next one when the first cannot be reached.</summary>
+/// <summary>
+/// Forwards requests to their backend's endpoints round-robin. A request without a body is retried if an endpoint is unreachable.
+/// </summary>
 internal sealed class IngressForwarder(IHttpForwarder forwarder, Func<IngressTable> table) : IDisposable
 {
     private const int TriesMax = 3;
@@ -59,7 +61,7 @@ internal sealed class IngressForwarder(IHttpForwarder forwarder, Func<IngressTab
         return context.Response.WriteAsync(text + "\n", context.RequestAborted);
     }
 
-    /// <summary>The pod hears the name that was asked for, and from whom. What a client says of that itself does not count.</summary>
+    /// <summary>Keeps the Host header and sets X-Forwarded-* and X-Real-IP, overwriting any values that the client sent.</summary>
     private sealed class ForwardedHeaders : HttpTransformer
     {
         public static readonly ForwardedHeaders Instance = new();

@@ -5,13 +5,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>Where a request goes: the endpoints of a service's port that are ready now.</summary>
-/// <param name="WhyNone">What a client reads when there are no endpoints.</param>
+/// <summary>The target of an Ingress rule: the ready endpoints of a service port.</summary>
+/// <param name="WhyNone">The body of the 503 response that is sent if the endpoint list is empty.</param>
 internal sealed record IngressBackend(string WhyNone, IReadOnlyList<IPEndPoint> Endpoints);
 
 /// <summary>
-/// The rules of all ingresses of one class, as one table: the host decides first, then the longest path (Ingress v1: rules, pathType).
-/// Immutable, made anew when something changed.
+/// The routing table of all Ingresses of one class: it matches the host first, then the longest path. Immutable, and rebuilt after each
+/// change.
 /// </summary>
 internal sealed class IngressTable
 {
@@ -19,8 +19,8 @@ internal sealed class IngressTable
     private readonly List<(KubeObject Ingress, string Message)> _unserved = [];
     private readonly IngressBackend? _default;
 
-    /// <param name="ingresses">The oldest first: it decides where two say different things.</param>
-    /// <param name="backend">The endpoints of a service's port, which an ingress names by number or name.</param>
+    /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
+    /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
     public IngressTable(IEnumerable<KubeObject> ingresses, Func<string, JsonElement, IngressBackend> backend)
     {
         foreach (KubeObject ingress in ingresses)
@@ -53,10 +53,10 @@ internal sealed class IngressTable
         }
     }
 
-    /// <summary>The paths that lead to something other than a service, which nothing here can serve.</summary>
+    /// <summary>The Ingresses with a resource backend, each with an error message. Only service backends are supported.</summary>
     public IReadOnlyList<(KubeObject Ingress, string Message)> Unserved => _unserved;
 
-    /// <summary>Null when no rule matches and there is no default.</summary>
+    /// <summary>Returns the backend of the matching rule, else the default backend, else null.</summary>
     public IngressBackend? Find(string host, string path)
     {
         int dot = host.IndexOf('.', StringComparison.Ordinal);
@@ -116,7 +116,7 @@ internal sealed class IngressTable
 
     private sealed record Rule(string Path, bool IsExact, IngressBackend Backend)
     {
-        /// <summary>A prefix ends where a part of the path ends: <c>/foo</c> is no prefix of <c>/foobar</c>.</summary>
+        /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
         public bool Matches(string path)
         {
             if (IsExact || path.Length < Path.Length)

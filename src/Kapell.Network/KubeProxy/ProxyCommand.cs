@@ -11,10 +11,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary><c>kapell proxy</c>, with kube-proxy's flags.</summary>
+/// <summary><c>kapell proxy</c>: the service proxy, with kube-proxy's flags.</summary>
 public static class ProxyCommand
 {
-    // A port that is taken stops the proxy only with --bind-address-hard-fail.
+    // A port that is in use stops the proxy only with --bind-address-hard-fail.
     private static async Task<StatusServer?> ServeAsync(IPEndPoint? address, Func<string, (int Code, string Type, string Body)?> answer,
         ComponentPages? pages, bool isDemanded, ILogger log, CancellationToken stopping)
     {
@@ -56,7 +56,10 @@ public static class ProxyCommand
             $"{{\"lastUpdated\": \"{KubeTime.Format(proxy.WrittenAt)}\",\"currentTime\": \"{KubeTime.Format(proxy.Now)}\", "
                 + $"\"nodeEligible\": true}}");
 
-    /// <summary>Runs until <paramref name="stopping"/>; the rules stay, so that connections go on while it is started again.</summary>
+    /// <summary>
+    /// Runs the proxy until <paramref name="stopping"/> is cancelled, and returns the exit code. The nftables rules stay, so that
+    /// connections survive a restart.
+    /// </summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {

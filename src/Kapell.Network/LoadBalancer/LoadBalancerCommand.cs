@@ -9,10 +9,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.LoadBalancer;
 
-/// <summary><c>kapell loadbalancer</c>.</summary>
+/// <summary><c>kapell loadbalancer</c>: gives services of type LoadBalancer this node's address.</summary>
 public static class LoadBalancerCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the controller until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
@@ -20,7 +20,7 @@ public static class LoadBalancerCommand
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
         FlagValue<string> address = flags.String("node-ip", "", "The address that services get.");
         FlagValue<bool> shared = flags.Bool("beside-other-servers", false,
-            "Each API server's machine runs such a component, and services get the addresses of all that live.");
+            "This command runs on every API server's machine, and services get the addresses of all live servers.");
         flags.Examples.Add("kapell loadbalancer --kubeconfig=/etc/kubernetes/loadbalancer.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -38,7 +38,9 @@ public static class LoadBalancerCommand
         });
     }
 
-    /// <summary>What programs of this machine answer on the node's address: a service there would hide them.</summary>
+    /// <summary>
+    /// The ports on which host processes listen at the node's address. A service on such a port would shadow the process.
+    /// </summary>
     private static HashSet<(string Protocol, int Port)> Listening(IPAddress node)
     {
         IPGlobalProperties machine = IPGlobalProperties.GetIPGlobalProperties();

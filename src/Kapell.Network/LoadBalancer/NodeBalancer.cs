@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Network.LoadBalancer;
 
 /// <summary>
-/// Gives services of type LoadBalancer the node's own address; the service proxy answers there. All are looked at together, for each
-/// port of the node can be only one's. Services with a class belong to somebody else's load balancer.
+/// Gives services of type LoadBalancer the node's address, which the service proxy serves. All services are reconciled together, because
+/// each port can belong to only one. Services with a <c>loadBalancerClass</c> are left to other controllers.
 /// </summary>
 internal sealed class NodeBalancer : IReconciler<string>
 {
@@ -25,8 +25,8 @@ internal sealed class NodeBalancer : IReconciler<string>
     private readonly WorkQueue<string> _queue;
     private readonly ILogger _log;
 
-    /// <param name="isShared">The other servers of the cluster answer too.</param>
-    /// <param name="listening">The ports on which programs of this machine answer.</param>
+    /// <param name="isShared">True if the cluster's other servers also serve the services.</param>
+    /// <param name="listening">Returns the ports on which host processes listen.</param>
     public NodeBalancer(
         KubeClient client, InformerFactory informers, EventRecorder events, string address, bool isShared,
         Func<IReadOnlySet<(string Protocol, int Port)>> listening, TimeProvider time, ILogger log)
@@ -70,10 +70,12 @@ internal sealed class NodeBalancer : IReconciler<string>
             }
         }
 
-        return anyWaits ? ReconcileResult.After(TimeSpan.FromSeconds(30)) : ReconcileResult.Done; // a program that ends tells nobody
+        return anyWaits ? ReconcileResult.After(TimeSpan.FromSeconds(30)) : ReconcileResult.Done; // poll: host ports have no watch
     }
 
-    /// <summary>Each service with the port that it cannot have, or nothing. The oldest comes first. Pure.</summary>
+    /// <summary>
+    /// Assigns ports to services, oldest first. Returns each service with its conflicting port, or an empty string. Pure.
+    /// </summary>
     internal static List<(KubeObject Service, string Taken)> Decide(IEnumerable<KubeObject> services,
         IReadOnlySet<(string Protocol, int Port)> listening)
     {

@@ -8,11 +8,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Policies;
 
-/// <summary>Keeps the node's packet rules as the network policies say.</summary>
+/// <summary>Keeps the node's nftables rules in sync with the NetworkPolicies.</summary>
 internal sealed class PolicyController : IReconciler<string>
 {
     private static readonly GroupVersionResource Policies = new("networking.k8s.io", "v1", "networkpolicies");
-    private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(50); // many pods come at once
+    private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(50); // batches bursts of pod changes
     private readonly IRuleset _ruleset;
     private readonly string _table;
     private readonly Informer _policies, _pods, _namespaces;
@@ -20,7 +20,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly ILogger _log;
     private readonly TableCheck _check;
     private string _written = "";
-    private IReadOnlyList<IpFamily>? _families; // null until the kernel was asked
+    private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
     public PolicyController(InformerFactory informers, IRuleset ruleset, string table, TimeProvider time, ILogger log)
     {
@@ -45,7 +45,7 @@ internal sealed class PolicyController : IReconciler<string>
         await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
     }
 
-    /// <summary>Another program changed the kernel's rules.</summary>
+    /// <summary>Handles an nftables notification: schedules a check if the policy table may have been deleted.</summary>
     public void Heard(RulesetChange change)
     {
         if (change.MayHaveRemoved(_table))
@@ -57,7 +57,7 @@ internal sealed class PolicyController : IReconciler<string>
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
     {
         IReadOnlyList<KubeObject> policies = _policies.List();
-        // Pods in the node's own network have the node's address, which rules for pods must not touch.
+        // hostNetwork pods have the node's address, which policy rules must not match.
         KubeObject[] pods = policies.Count == 0 ? []
             : [.. _pods.List().Where(static p => !p.Spec.Bool("hostNetwork") && p.Status.Text("phase") is not ("Succeeded" or "Failed"))
             .OrderBy(static p => p.Key.ToString(), StringComparer.Ordinal)];

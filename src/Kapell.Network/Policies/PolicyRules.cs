@@ -8,20 +8,20 @@ using Kapell.Machinery;
 namespace Kapell.Network.Policies;
 
 /// <summary>
-/// Turns network policies into packet rules of one address family. A pod that a policy selects gets only what its policies allow; its rules
-/// are a chain, which pods with the same rules share. Pure.
+/// Translates NetworkPolicies into nftables rules for one address family. A pod that a policy selects gets only the traffic that its
+/// policies allow. Pods with identical rules share one chain. Pure.
 /// </summary>
-/// <param name="namespaceLabels">The labels of a namespace; null when it is not known.</param>
+/// <param name="namespaceLabels">Returns the labels of a namespace, or null if it is unknown.</param>
 internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels)
 {
     private static readonly IReadOnlyDictionary<string, string> NoLabels = new Dictionary<string, string>();
-    private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // name to elements
-    private readonly Dictionary<string, string> _chains = new(StringComparer.Ordinal); // name to rules
+    private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // set name to its elements
+    private readonly Dictionary<string, string> _chains = new(StringComparer.Ordinal); // chain name to its rules
 
     private string Ip => isV6 ? "ip6" : "ip";
 
-    /// <summary>The whole table, in place of the one before.</summary>
+    /// <summary>Returns the nft script that replaces the whole table.</summary>
     public string Write(string table, IReadOnlyList<KubeObject> policies)
     {
         List<string> incoming = [], outgoing = [], own = [];
@@ -58,8 +58,8 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         text.Append($"set own {{ type {type} . {type}; elements = {{ {string.Join(", ", own)} }} }}\n");
         Map(text, "incoming", type, incoming);
         Map(text, "outgoing", type, outgoing);
-        // Answers pass, and so does a pod's way to itself through a service. What the node itself
-        // sends is not looked at: probes must arrive.
+        // Accept replies and hairpin traffic (a pod reaching itself through a service). Only the forward hook is filtered, so the kubelet's
+        // probes always arrive.
         return text.Append($"chain forward {{ type filter hook forward priority filter; policy accept;\nct state established,related "
             + $"accept\n{Ip} saddr . {Ip} daddr @own accept\n")
             .Append($"{Ip} saddr vmap @outgoing\n{Ip} daddr vmap @incoming\n}}\n}}\n").ToString();
@@ -128,7 +128,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         }
     }
 
-    /// <param name="named">The pods whose containers say what a port's name means.</param>
+    /// <param name="named">The pods whose container ports resolve a named port.</param>
     private static IEnumerable<string> Port(JsonElement port, IReadOnlyList<KubeObject> named)
     {
         string protocol = port.Text("protocol") is { Length: > 0 } given ? given.ToLowerInvariant() : "tcp";
@@ -158,7 +158,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     private static LabelSelector Selector(JsonElement selector) =>
         LabelSelector.TryFromJson(selector, out LabelSelector parsed, out _) ? parsed : LabelSelector.Nothing;
 
-    /// <summary>The same content gets the same name.</summary>
+    /// <summary>Registers a set or chain under a name derived from its content's hash, so that identical ones are shared.</summary>
     private static string Named(Dictionary<string, string> all, string prefix, string content)
     {
         string name = $"{prefix}_{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(content)))[..12]}";

@@ -3,8 +3,8 @@ using Kapell.Base;
 namespace Kapell.Network.Proxy;
 
 /// <summary>
-/// The flags <c>--conntrack-*</c>. Unlike upstream's they have no defaults: the proxy shares its machine, and changes only the sysctls that
-/// somebody asks for.
+/// The <c>--conntrack-*</c> flags. Unlike kube-proxy's they have no defaults: the proxy shares its machine, so it changes only the sysctls
+/// whose flags are given.
 /// </summary>
 internal sealed class ConntrackFlags
 {
@@ -31,7 +31,7 @@ internal sealed class ConntrackFlags
         flags.Group("Connection tracking; the kernel's settings stay as they are unless a flag is given");
         _perCore = flags.Long("conntrack-max-per-core", 0,
             $"Tracked connections for each CPU; 0 leaves the limit alone. With only --conntrack-min it is {UsualPerCore}.");
-        _min = flags.Long("conntrack-min", UsualMin, "The least limit, however few CPUs there are.");
+        _min = flags.Long("conntrack-min", UsualMin, "The minimum limit of tracked connections, regardless of the number of CPUs.");
         _liberal = flags.Bool("conntrack-tcp-be-liberal", false, "Do not mark TCP packets outside the window as invalid.");
         _timeouts = [.. Timeouts.Select(t => flags.Duration(t.Flag, TimeSpan.Zero, $"How long {t.What} is tracked; 0 leaves it alone."))];
     }

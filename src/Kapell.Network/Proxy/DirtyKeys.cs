@@ -2,10 +2,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>The keys that changed since they were last taken. Whoever takes gets all of them at once.</summary>
+/// <summary>The set of keys that changed since the last <c>TakeAsync</c>, which returns all of them as one batch.</summary>
 internal sealed class DirtyKeys
 {
-    private readonly Lock _gate = new(); // around both fields below
+    private readonly Lock _gate = new(); // guards both fields below
     private readonly HashSet<ObjectKey> _keys = [];
     private TaskCompletionSource _any = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

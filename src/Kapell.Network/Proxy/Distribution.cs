@@ -1,8 +1,8 @@
 namespace Kapell.Network.Proxy;
 
-/// <summary>How the machine's Linux distribution installs programs.</summary>
-/// <param name="Install">The command before the packages' names.</param>
-/// <param name="Names">What packages are called that have another name in Debian.</param>
+/// <summary>The package manager of the machine's Linux distribution, for installation hints.</summary>
+/// <param name="Install">The install command, without package names.</param>
+/// <param name="Names">Maps Debian package names to this distribution's, where they differ.</param>
 internal sealed record Distribution(string Install, IReadOnlyDictionary<string, string> Names)
 {
     private const string AptGet = "apt-get install -y --no-install-recommends";
@@ -40,7 +40,7 @@ internal sealed record Distribution(string Install, IReadOnlyDictionary<string, 
             : ids.Contains("arch") ? Arch : Debian;
     }
 
-    /// <summary>The whole command for packages with Debian's names.</summary>
+    /// <summary>Returns the command that installs these packages, which are given by their Debian names.</summary>
     public string CommandFor(IEnumerable<string> packages) =>
         $"{Install} {string.Join(' ', packages.Select(p => Names.GetValueOrDefault(p, p)))}";
 }

@@ -3,7 +3,7 @@ namespace Kapell.Network.Proxy;
 /// <summary>One entry of a map or set in the ruleset. <paramref name="Value"/> is empty in a set.</summary>
 internal readonly record struct Element(ElementKey Key, string Value);
 
-/// <summary>Where an entry stands: the family's table, the map or set, and the key as nft writes it.</summary>
+/// <summary>Identifies an nftables element: the address family, the map or set, and the key in nft syntax.</summary>
 internal readonly record struct ElementKey(IpFamily Family, string Map, string Key);
 
 /// <summary>A chain that belongs to one service only, with the sets that its rules use.</summary>

@@ -3,13 +3,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>An address and port to which connections go.</summary>
+/// <summary>The address and port of a service endpoint.</summary>
 internal readonly record struct Backend(string Address, int Port);
 
-/// <summary>Which endpoints a node uses for one port of a service (upstream: pkg/proxy/topology.go).</summary>
+/// <summary>Selects the endpoints that a node uses for one service port.</summary>
+/// <remarks>Kubernetes: pkg/proxy/topology.go</remarks>
 internal static class EndpointChoice
 {
-    /// <summary>For connections from within the cluster, without regard for a Local policy.</summary>
+    /// <summary>Selects the endpoints for the traffic policy Cluster, preferring those with topology hints for this node or zone.</summary>
     public static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> ForCluster(
         IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> all, NodeFacts node)
     {
@@ -23,7 +24,7 @@ internal static class EndpointChoice
             }
         }
 
-        // One endpoint without a hint, or none for our zone: the hints are not complete, and all endpoints count.
+        // Ignore zone hints if any endpoint lacks one, or if no endpoint is hinted for this zone.
         if (usable.Count > 0 && node.Zone.Length > 0 && usable.All(e => e.Endpoint.ForZones.Count > 0))
         {
             (Backend, ServiceEndpoint)[] near = [.. usable.Where(e => e.Endpoint.ForZones.Contains(node.Zone))];
@@ -36,12 +37,12 @@ internal static class EndpointChoice
         return usable;
     }
 
-    /// <summary>For a Local policy: only endpoints on this node.</summary>
+    /// <summary>Selects the endpoints for the traffic policy Local: those on this node.</summary>
     public static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> ForNode(
         IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> all, NodeFacts node) =>
         Usable([.. all.Where(e => e.Endpoint.NodeName == node.Name)]);
 
-    /// <summary>The endpoints of one port by its name, in an order that does not change with the slices' order.</summary>
+    /// <summary>Returns the endpoints of a named port, sorted so that the order of the EndpointSlices does not matter.</summary>
     public static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> OfPort(IEnumerable<KubeObject> slices, IpFamily family,
         string portName, string protocol)
     {
@@ -60,7 +61,7 @@ internal static class EndpointChoice
                 foreach (ServiceEndpoint endpoint in ServiceEndpoint.Of(slice)
                     .Where(e => e.Addresses.Count > 0 && IpFamily.Of(e.Addresses[0]) == family))
                 {
-                    // Of an endpoint with several addresses the first counts: they are the same thing.
+                    // An endpoint's addresses are interchangeable, so only the first is used.
                     found[$"{endpoint.Addresses[0]} {number}"] = (new Backend(endpoint.Addresses[0], number), endpoint);
                 }
             }
@@ -69,7 +70,7 @@ internal static class EndpointChoice
         return [.. found.Values];
     }
 
-    // Endpoints that are going away take connections only when there is no other.
+    // Terminating endpoints that still serve are used only if no endpoint is ready.
     private static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> Usable(
         IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> all)
     {

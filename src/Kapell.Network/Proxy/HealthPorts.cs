@@ -7,14 +7,15 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Network.Proxy;
 
 /// <summary>
-/// Tells load balancers outside of the cluster whether this node has endpoints of a service that keeps connections on the node
-/// (proxy/healthcheck/service_health.go): 200 when it has, 503 when it has none. Not safe for concurrent use.
+/// Serves the <c>healthCheckNodePort</c> of services with <c>externalTrafficPolicy: Local</c> for external load balancers: 200 if this node
+/// has endpoints, otherwise 503. Not safe for concurrent use.
 /// </summary>
+/// <remarks>Kubernetes: pkg/proxy/healthcheck/service_health.go</remarks>
 internal sealed class HealthPorts(IPAddress address, ILogger log) : IAsyncDisposable
 {
     private readonly Dictionary<ObjectKey, Port> _open = [];
 
-    /// <param name="port">0 when the service has none.</param>
+    /// <param name="port">The service's healthCheckNodePort, or 0 for none.</param>
     public async Task SetAsync(ObjectKey service, int port, int endpoints, CancellationToken cancellation)
     {
         if (_open.TryGetValue(service, out Port? open))
@@ -42,7 +43,7 @@ internal sealed class HealthPorts(IPAddress address, ILogger log) : IAsyncDispos
         }
         catch (IOException e)
         {
-            Log.HealthPortFailed(log, service.ToString(), port, e.Message); // the next change of the service tries again
+            Log.HealthPortFailed(log, service.ToString(), port, e.Message); // retried at the service's next change
         }
     }
 

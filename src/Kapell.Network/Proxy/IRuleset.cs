@@ -2,33 +2,31 @@ using Kapell.Base;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>Where a node's packet rules are written.</summary>
+/// <summary>Access to the node's nftables ruleset and conntrack table.</summary>
 internal interface IRuleset
 {
-    /// <summary>Carries out all commands as one transaction, or none of them.</summary>
+    /// <summary>Applies nft commands as one atomic transaction.</summary>
     /// <exception cref="RulesetException">The commands were refused.</exception>
     Task ApplyAsync(string commands, CancellationToken cancellation);
 
-    /// <summary>Whether the kernel would take the commands. Changes nothing.</summary>
+    /// <summary>Checks whether the kernel would accept the commands, without applying them.</summary>
     Task<bool> IsAcceptedAsync(string commands, CancellationToken cancellation);
 
-    /// <summary>
-    /// The chains and rules of a table, without counters and without the entries of sets. Empty when there is no such table.
-    /// </summary>
+    /// <summary>Lists a table's chains and rules, without counters and set elements. Empty if the table does not exist.</summary>
     /// <exception cref="RulesetException">The rules cannot be read.</exception>
     Task<string> ReadAsync(string family, string table, CancellationToken cancellation);
 
     /// <summary>
-    /// Lets connections from the node's own loopback address reach pods behind this interface, as users of localhost:NODEPORT expect. The
-    /// rules must be in place before: they keep pods from the node's loopback.
+    /// Enables <c>route_localnet</c> on the interface, so that localhost:NODEPORT reaches pods. Apply the rules first: they block pods from
+    /// the node's loopback addresses.
     /// </summary>
     Task OpenLoopbackAsync(string podInterface, CancellationToken cancellation);
 
     /// <summary>
-    /// Ends what the kernel remembers of UDP flows to an address that leads elsewhere now: they would go on to an endpoint that is gone.
+    /// Deletes the conntrack entries of UDP flows to a service address, which would otherwise keep going to a removed endpoint.
     /// </summary>
     Task ForgetUdpAsync(string address, int port, CancellationToken cancellation);
 }
 
-/// <summary>The kernel or nft refused the rules, or nft is not there.</summary>
+/// <summary>Thrown when the kernel or a network tool such as nft refuses a change, or the tool is not installed.</summary>
 internal sealed class RulesetException(string message) : Exception(message), IExpectedFailure;

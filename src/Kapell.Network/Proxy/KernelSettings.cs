@@ -2,17 +2,19 @@ using System.Globalization;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>Values that the proxy writes to files of the kernel at its start: conntrack's sysctls and its own OOM score.</summary>
+/// <summary>Writes the kernel settings that the proxy changes at startup: the conntrack sysctls and its own OOM score.</summary>
 /// <param name="root">The folder that holds <c>proc</c> and <c>sys</c>.</param>
 internal sealed class KernelSettings(string root)
 {
     private const string HashSize = "sys/module/nf_conntrack/parameters/hashsize";
 
-    /// <summary>Entries for each bucket of conntrack's hash table, as upstream sizes it.</summary>
+    /// <summary>Entries per bucket of the conntrack hash table, as in kube-proxy.</summary>
     private const int EntriesPerBucket = 4;
 
-    /// <param name="values">By name below <c>net.netfilter</c>. A sysctl that has its value already is not written: in a network
-    /// namespace some are read-only.</param>
+    /// <param name="values">
+    /// Sysctl values by name under <c>net.netfilter</c>. Unchanged values are not written, because some are read-only in a network
+    /// namespace.
+    /// </param>
     /// <exception cref="RulesetException">A value cannot be set.</exception>
     public void SetConntrack(IReadOnlyDictionary<string, long> values)
     {
@@ -40,7 +42,7 @@ internal sealed class KernelSettings(string root)
     }
 
     /// <exception cref="IOException">The process may not lower its score.</exception>
-    /// <exception cref="UnauthorizedAccessException">The same.</exception>
+    /// <exception cref="UnauthorizedAccessException">The process may not write <c>oom_score_adj</c>.</exception>
     public void SetOomScore(int adjustment) => Write("proc/self/oom_score_adj", adjustment);
 
     private long Read(string file) => long.Parse(File.ReadAllText(Path.Combine(root, file)), CultureInfo.InvariantCulture);

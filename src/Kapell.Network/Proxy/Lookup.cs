@@ -1,17 +1,18 @@
 namespace Kapell.Network.Proxy;
 
 /// <summary>
-/// One way by which a connection finds its service. Its map leads from the key to the number of endpoints; for each endpoint there is a
-/// numbered map from the same key to the endpoint's address. So a change of one endpoint changes a few entries, and never a rule.
+/// A group of nftables maps that match connections to services. A verdict map leads from the key to the chain for the service's endpoint
+/// count, and one numbered map per endpoint slot leads from the same key to that endpoint. So an endpoint change updates a few map
+/// elements, not the service's rules.
 /// </summary>
-/// <param name="Name">The map's name, and the beginning of the names of what belongs to it.</param>
+/// <param name="Name">The verdict map's name, and the prefix of the related maps and chains.</param>
 /// <param name="ByPort">True when the key is protocol and port alone, on any address of the node.</param>
 internal sealed record Lookup(string Name, bool ByPort)
 {
-    /// <summary>The addresses of services that everybody may use.</summary>
+    /// <summary>The lookup by service IP, for traffic from any source.</summary>
     public static readonly Lookup Ips = new("ips", ByPort: false);
 
-    /// <summary>The same addresses for connections from the cluster itself, where others get other endpoints.</summary>
+    /// <summary>The lookup by service IP for in-cluster traffic, which <c>externalTrafficPolicy: Local</c> does not restrict.</summary>
     public static readonly Lookup NearIps = new("near_ips", ByPort: false);
 
     public static readonly Lookup Ports = new("ports", ByPort: true);
@@ -22,7 +23,7 @@ internal sealed record Lookup(string Name, bool ByPort)
 
     public string KeyType(IpFamily family) => ByPort ? "inet_proto . inet_service" : $"{family.AddressType} . inet_proto . inet_service";
 
-    /// <summary>The key of a packet, as an expression of nft.</summary>
+    /// <summary>The nft expression that builds the map key from a packet.</summary>
     public string KeyOf(IpFamily family) => ByPort ? "meta l4proto . th dport" : $"{family.Table} daddr . meta l4proto . th dport";
 
     public static string Key(string address, string protocol, int port) => $"{address} . {protocol.ToLowerInvariant()} . {port}";
@@ -31,6 +32,6 @@ internal sealed record Lookup(string Name, bool ByPort)
 
     public string Slot(int index) => $"{Name}_{index}";
 
-    /// <summary>The chain that takes one of so many endpoints.</summary>
+    /// <summary>The name of the chain that picks one of <c>count</c> endpoints at random.</summary>
     public string Pick(int count, bool masquerade) => masquerade ? $"{Name}_pick_{count}_masq" : $"{Name}_pick_{count}";
 }

@@ -3,10 +3,10 @@ using System.Diagnostics;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>Runs a program of the machine to its end, and collects what it says.</summary>
+/// <summary>Runs a host program to completion and captures its output.</summary>
 internal static class MachineProgram
 {
-    /// <exception cref="RulesetException">It cannot be started.</exception>
+    /// <exception cref="RulesetException">The program cannot be started.</exception>
     public static async Task<(int Code, string Output, string Errors)> RunAsync(string program, IReadOnlyList<string> arguments,
         string input, CancellationToken cancellation)
     {
@@ -24,7 +24,7 @@ internal static class MachineProgram
             }
             catch (IOException)
             {
-                // It ended before it read everything: its exit code and words say why.
+                // The program exited before reading all input; its exit code and stderr give the reason.
             }
 
             await process.WaitForExitAsync(cancellation);

@@ -3,7 +3,7 @@ using System.Runtime.Versioning;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>The node's rules through the programs nft and conntrack.</summary>
+/// <summary>Implements <see cref="IRuleset"/> by running the programs nft and conntrack.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NftProgram : IRuleset
 {
@@ -50,7 +50,7 @@ internal sealed class NftProgram : IRuleset
             arguments.AddRange(["--orig-dst", address, "-f", IpFamily.Of(address) == IpFamily.V6 ? "ipv6" : "ipv4"]);
         }
 
-        // 1 with "0 flow entries have been deleted" when there was none.
+        // If no flow matched, conntrack exits with 1 and prints "0 flow entries have been deleted".
         (int code, string said) = await RunAsync("conntrack", arguments, "", cancellation);
         if (code != 0 && !said.Contains("0 flow entries", StringComparison.Ordinal))
         {

@@ -5,12 +5,12 @@ using System.Text;
 namespace Kapell.Network.Proxy;
 
 /// <summary>
-/// Writes the commands that nft carries out as one transaction. Chains for a number of endpoints are made when a service first has so
-/// many, and stay.
+/// Generates the nft script for one transaction. The chains for an endpoint count are created when a service first needs them, and are
+/// kept.
 /// </summary>
 internal sealed class NftScript(ProxyOptions options)
 {
-    /// <summary>The families that get rules. The entries of others are left out.</summary>
+    /// <summary>The address families that get rules. Elements of other families are skipped.</summary>
     public IReadOnlyList<IpFamily> Families { get; set; } = AllFamilies;
 
     private const string NoTable = "add table {0} {1}\ndelete table {0} {1}\n";
@@ -19,7 +19,7 @@ internal sealed class NftScript(ProxyOptions options)
     private readonly uint _mark = 1u << options.MarkBit;
     private readonly string _markRule = $"meta mark set meta mark or 0x{1u << options.MarkBit:x}";
 
-    /// <summary>The whole ruleset, in place of whatever a proxy of this cluster left behind.</summary>
+    /// <summary>Returns the script for a full sync, which replaces the tables that an earlier proxy of this cluster left.</summary>
     public string Everything(RuleTable table)
     {
         _slots.Clear();
@@ -45,7 +45,7 @@ internal sealed class NftScript(ProxyOptions options)
         return text.Append(Changes(all)).ToString();
     }
 
-    /// <summary>Removes all that the proxy made.</summary>
+    /// <summary>Returns the script that deletes all of the proxy's tables.</summary>
     public static string Nothing(ProxyOptions options) =>
         string.Concat(AllFamilies.SelectMany(
             f => new[] { options.Table, options.Table + ProxyFlags.PolicySuffix }.Select(t => string.Format(null, NoTable, f.Table, t))));
@@ -71,7 +71,7 @@ internal sealed class NftScript(ProxyOptions options)
             text.Append($"add chain {table} {chain.Name}\nflush chain {table} {chain.Name}\n");
         }
 
-        // The rules come last: they may lead to a chain that stands further down in the list.
+        // Add the rules after all chains exist: a rule may jump to a chain that is later in the list.
         foreach (OwnChain chain in changes.PutChains.Where(Has))
         {
             foreach (string rule in chain.Rules)
@@ -117,7 +117,7 @@ internal sealed class NftScript(ProxyOptions options)
         }
     }
 
-    // An entry of a lookup leads to the chain for its number of endpoints, and that one to as many slots.
+    // Creates the pick chain that a lookup element jumps to, and one slot map and chain per endpoint, unless they exist.
     private void EnsureChains(StringBuilder text, Element element)
     {
         foreach (Lookup lookup in Lookup.All)

@@ -8,7 +8,7 @@ namespace Kapell.Network.Proxy;
 internal sealed class ProxyFlags
 {
     private readonly FlagSet _flags = new("kapell proxy",
-        "Makes the addresses of services lead to their endpoints on this node, with nftables. Needs root.");
+        "Forwards service addresses to their endpoints, with nftables rules on this node. Needs root.");
     private readonly FlagValue<string> _hostname;
     private readonly FlagValue<string> _mode;
     private readonly FlagValue<string> _cluster;
@@ -30,19 +30,19 @@ internal sealed class ProxyFlags
 
     public ProxyFlags()
     {
-        _config = _flags.String("config", "", "A file with a KubeProxyConfiguration. Flags come first.");
+        _config = _flags.String("config", "", "A file with a KubeProxyConfiguration. Flags take precedence.");
         Written = new WrittenSettings(_flags);
         Connection = new ConnectionFlags(_flags, burst: 10);
         _hostname = _flags.String("hostname-override", "", "The node's name; empty for the machine's.");
         _mode = _flags.String("proxy-mode", "nftables", "Only nftables is served by this version.");
-        _cluster = _flags.String("cluster-cidr", "", "Where the cluster's pods are; several ranges are separated by commas.");
+        _cluster = _flags.String("cluster-cidr", "", "The cluster's pod CIDRs, separated by commas.");
         _nodePorts = _flags.List("nodeport-addresses", [], "Ranges of the node's addresses on which node ports answer; empty for all.");
-        _masqueradeAll = _flags.Bool("masquerade-all", false, "Replace the sender of every connection to a service by the node.");
+        _masqueradeAll = _flags.Bool("masquerade-all", false, "Masquerade (SNAT) every connection to a service.");
         _health = _flags.String("healthz-bind-address", "0.0.0.0:10256",
             "Where /healthz and /livez say whether the rules are in place; empty for none.");
         _metrics = _flags.String("metrics-bind-address", "127.0.0.1:10249", "Where /metrics and /proxyMode are; empty for none.");
         _cleanup = _flags.Bool("cleanup", false, "Remove all rules of the proxy and end.");
-        _hardFail = _flags.Bool("bind-address-hard-fail", false, "End when one of these two addresses is taken, instead of going on.");
+        _hardFail = _flags.Bool("bind-address-hard-fail", false, "Exit if the health or metrics address is in use.");
         _loopback = _flags.Bool("iptables-localhost-nodeports", true, "Node ports may answer on 127.0.0.0/8.");
         _markBit = _flags.Int("iptables-masquerade-bit", NftNames.UsualMarkBit, "The bit of the packet mark, 0 to 31, that asks for SNAT.");
         _oomScore = _flags.Int("oom-score-adj", 0, "The process's oom_score_adj, -1000 to 1000. Unless given, it stays as inherited.");
@@ -50,12 +50,12 @@ internal sealed class ProxyFlags
         Conntrack = new ConntrackFlags(_flags);
         _flags.Group("This program's own");
         _service = _flags.String("service-cluster-ip-range", "",
-            "Where services get their addresses. What is sent there to no service is refused, and never leaves the node.");
+            "The service CIDRs. Packets to addresses in them that match no service are rejected on the node.");
         _table = _flags.String("nft-table", "kapell-proxy", "Name of the tables that hold the rules.");
         _interface = _flags.String("pod-bridge-interface", "", "The bridge of this cluster's pods, where a machine has several clusters.");
-        _prefix = _flags.String("pod-interface-name-prefix", "", "The beginning of the names of all clusters' bridges.");
+        _prefix = _flags.String("pod-interface-name-prefix", "", "The name prefix of all clusters' pod bridges.");
         _policies = _flags.Bool("network-policies", false,
-            "Also keep network policies. The user then needs to read them, pods and namespaces.");
+            "Also enforce network policies. Needs permission to read them, pods and namespaces.");
         _dns = _flags.String("node-dns-address", "",
             "The address of this node's own DNS server. The service kube-dns leads there, unless its endpoints are pods.");
         _apiServer = _flags.String("node-apiserver-address", "",
@@ -66,7 +66,7 @@ internal sealed class ProxyFlags
             + "--service-cluster-ip-range=10.96.0.0/12");
     }
 
-    /// <summary>After the name of the proxy's tables: those of network policies.</summary>
+    /// <summary>The suffix that turns the proxy's table name into that of the NetworkPolicy tables.</summary>
     public const string PolicySuffix = "-policies";
 
     public FlagSet Set => _flags;
@@ -83,13 +83,15 @@ internal sealed class ProxyFlags
 
     public bool DemandsPorts => _hardFail.Value;
 
-    /// <summary>Null when the flag was not given.</summary>
+    /// <summary>The value of <c>--oom-score-adj</c>, or null if the flag was not given.</summary>
     public int? OomScore => !_flags.WasSet("oom-score-adj") ? null
         : _oomScore.Value is >= -1000 and <= 1000 ? _oomScore.Value : throw new FlagException("--oom-score-adj must be from -1000 to 1000");
 
     public bool Cleanup => _cleanup.Value;
 
-    /// <summary>False when only <see cref="CommonFlags.Answer"/> was wanted.</summary>
+    /// <summary>
+    /// Parses the arguments and the config file. Returns false if only <see cref="CommonFlags.Answer"/> is to be printed.
+    /// </summary>
     public bool Parse(IReadOnlyList<string> args)
     {
         _flags.Parse(args);
@@ -129,7 +131,7 @@ internal sealed class ProxyFlags
             : throw new FlagException("--iptables-masquerade-bit must be from 0 to 31"),
     };
 
-    /// <summary>Null when nothing is to be served there.</summary>
+    /// <summary>The address of the health endpoint, or null if it is disabled.</summary>
     public IPEndPoint? HealthAddress => Address("healthz-bind-address", _health.Value, 10256);
 
     public IPEndPoint? MetricsAddress => Address("metrics-bind-address", _metrics.Value, 10249);

@@ -5,18 +5,18 @@ using Kapell.Machinery;
 namespace Kapell.Network.Proxy;
 
 /// <summary>The proxy's metrics, with the names and buckets of kube-proxy.</summary>
-/// <param name="started">Changes from before the proxy's start say nothing about its speed.</param>
+/// <param name="started">The proxy's start time. Earlier changes are excluded from the network programming latency.</param>
 internal sealed class ProxyMeters(DateTimeOffset started)
 {
     private const string TriggerTime = "endpoints.kubernetes.io/last-change-trigger-time";
 
-    /// <summary>While the kernel refuses rules, trigger times pile up. Further ones are not measured.</summary>
+    /// <summary>Limits the trigger times that accumulate while the kernel refuses rules. Changes beyond it are not measured.</summary>
     private const int TriggersMax = 10_000;
     private static readonly Meter Meter = new("Kapell.Network");
     private static readonly Histogram<double> Writes = Meter.CreateHistogram<double>("kubeproxy_sync_proxy_rules_duration_seconds", null,
         "Time to write one transaction of rules into the kernel.");
     private static readonly Gauge<double> Last = Meter.CreateGauge<double>("kubeproxy_sync_proxy_rules_last_timestamp_seconds", null,
-        "When the kernel last took rules.");
+        "Time of the last successful write of rules.");
     private static readonly Histogram<double> Programming = Meter.CreateHistogram("kubeproxy_network_programming_duration_seconds", null,
         "Time from a change of a pod's readiness until this node's rules follow it.", null, new InstrumentAdvice<double>
         {
@@ -25,7 +25,7 @@ internal sealed class ProxyMeters(DateTimeOffset started)
 
     private readonly ConcurrentQueue<DateTimeOffset> _triggers = new();
 
-    /// <summary>How many changes of slices have been seen and not yet measured.</summary>
+    /// <summary>The number of EndpointSlice changes whose programming latency is not yet recorded.</summary>
     public int Triggers => _triggers.Count;
 
     public static void Written(TimeSpan took, DateTimeOffset now)
@@ -34,7 +34,7 @@ internal sealed class ProxyMeters(DateTimeOffset started)
         Last.Record(now.ToUnixTimeMilliseconds() / 1000.0);
     }
 
-    /// <param name="old">Null for a new slice.</param>
+    /// <param name="old">The previous state of the EndpointSlice, or null if it is new.</param>
     public void SliceChanged(KubeObject? old, KubeObject slice)
     {
         string text = TriggerOf(slice);
@@ -45,7 +45,7 @@ internal sealed class ProxyMeters(DateTimeOffset started)
         }
     }
 
-    /// <summary>The kernel's rules now follow the oldest <paramref name="count"/> changes.</summary>
+    /// <summary>Records the programming latency of the oldest <paramref name="count"/> changes, which are now in the kernel.</summary>
     public void Programmed(int count, DateTimeOffset now)
     {
         for (int i = 0; i < count && _triggers.TryDequeue(out DateTimeOffset time); i++)

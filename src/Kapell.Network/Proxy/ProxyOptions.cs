@@ -2,18 +2,18 @@ using System.Net;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>How a node's proxy is set up.</summary>
+/// <summary>The settings of a node's service proxy.</summary>
 internal sealed record ProxyOptions
 {
-    /// <summary>The name of our tables, so that several clusters can share a machine.</summary>
+    /// <summary>The name of the proxy's nftables tables. It is configurable so that several clusters can share a machine.</summary>
     public string Table { get; init; } = "kapell-proxy";
 
     public required string NodeName { get; init; }
 
-    /// <summary>Where services get their addresses. Whatever is sent there and belongs to no service is refused.</summary>
+    /// <summary>The service CIDRs. Packets to an address in them that matches no service are rejected.</summary>
     public IReadOnlyList<IPNetwork> ServiceRanges { get; init; } = [];
 
-    /// <summary>Where the cluster's pods are. Connections from there are the cluster's own.</summary>
+    /// <summary>The pod CIDRs. Connections from them are treated as in-cluster traffic.</summary>
     public IReadOnlyList<IPNetwork> ClusterRanges { get; init; } = [];
 
     /// <summary>The addresses of the node on which node ports answer; empty for all.</summary>
@@ -22,16 +22,16 @@ internal sealed record ProxyOptions
     /// <summary>The bridge of this cluster's pods; empty when the machine has one cluster only.</summary>
     public string PodInterface { get; init; } = "";
 
-    /// <summary>The beginning of the names of all clusters' bridges; connections from those of other clusters are left alone.</summary>
+    /// <summary>The name prefix of all clusters' pod bridges. Traffic from other clusters' bridges is ignored.</summary>
     public string PodInterfacePrefix { get; init; } = "";
 
-    /// <summary>The name of the tables that keep network policies; empty when somebody else keeps them.</summary>
+    /// <summary>The name of the nftables tables for NetworkPolicies; empty if the proxy does not enforce them.</summary>
     public string PolicyTable { get; init; } = "";
 
-    /// <summary>Where the node's own DNS server listens; empty: names are asked of the endpoints of the service kube-dns.</summary>
+    /// <summary>The address of the node-local DNS server. Empty: the service kube-dns uses its own endpoints.</summary>
     public string NodeDnsAddress { get; init; } = "";
 
-    /// <summary>Where the node's balancer of API servers listens; null: the service kubernetes leads to its endpoints.</summary>
+    /// <summary>The address of the node's API server balancer. Null: the service kubernetes uses its own endpoints.</summary>
     public IPEndPoint? NodeApiServer { get; init; }
 
     public bool MasqueradeAll { get; init; }

@@ -8,7 +8,7 @@ internal static class ProxySettingsFile
 {
     public const string Group = "kubeproxy.config.k8s.io";
 
-    /// <summary>The settings of the mode iptables count too: a file that names no mode means that one upstream.</summary>
+    /// <summary>Maps fields to flags. The <c>iptables</c> fields apply too, because iptables is kube-proxy's default mode.</summary>
     private static readonly Dictionary<string, string> Fields = new(LoggingFlags.Fields)
     {
         ["clientConnection.kubeconfig"] = "kubeconfig",
@@ -57,7 +57,7 @@ internal static class ProxySettingsFile
         ["ipvs.udpTimeout"] = "ipvs-udp-timeout",
     };
 
-    /// <summary>Fields without effect and without a flag: those for Windows, those that upstream ignores too, and newer ones.</summary>
+    /// <summary>Fields without effect and without a flag: Windows settings, fields that kube-proxy ignores too, and newer fields.</summary>
     private static readonly string[] Idle =
     [
         "winkernel.networkName", "winkernel.sourceVip", "winkernel.enableDSR", "winkernel.rootHnsEndpointName",

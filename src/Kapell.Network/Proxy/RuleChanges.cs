@@ -1,6 +1,6 @@
 namespace Kapell.Network.Proxy;
 
-/// <summary>What one transaction changes. Several changes of one entry become one.</summary>
+/// <summary>The element and chain changes of one nftables transaction. Several changes of one element are coalesced.</summary>
 internal sealed class RuleChanges
 {
     private readonly Dictionary<ElementKey, (string? Before, string? After)> _elements = [];

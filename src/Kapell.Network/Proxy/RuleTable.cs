@@ -3,8 +3,8 @@ using Kapell.Machinery;
 namespace Kapell.Network.Proxy;
 
 /// <summary>
-/// The wanted ruleset as the sum of the services' parts, and the changes from one state to the next. Two services may claim one entry,
-/// such as a node's port or an external address: the first has it, and the next gets it when the first lets go. Pure state, no clock.
+/// The desired ruleset, merged from the services' parts, and the changes between its states. If two services claim one element, such as a
+/// node port or an external IP, the first claim wins until it is released. Uses no clock or I/O.
 /// </summary>
 internal sealed class RuleTable
 {
@@ -13,7 +13,7 @@ internal sealed class RuleTable
 
     public int Services => _parts.Count;
 
-    /// <summary>All entries that hold now.</summary>
+    /// <summary>All map and set elements, each with the value of its winning claim.</summary>
     public IEnumerable<Element> Elements => _claims.Select(c => new Element(c.Key, c.Value[0].Value));
 
     public IEnumerable<OwnChain> Chains => _parts.Values.SelectMany(p => p.Chains);

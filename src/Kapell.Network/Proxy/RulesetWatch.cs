@@ -6,15 +6,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>A change of the kernel's packet rules, made by any program.</summary>
-/// <param name="Table">Empty when the kernel lost messages: any table may have changed.</param>
-/// <param name="IsGone">The whole table was deleted.</param>
+/// <summary>A notification that some program changed the nftables ruleset.</summary>
+/// <param name="Table">The changed table. Empty if notifications were lost, so that any table may have changed.</param>
+/// <param name="IsGone">True if the whole table was deleted.</param>
 internal readonly record struct RulesetChange(string Table, bool IsGone)
 {
     public bool MayHaveRemoved(string table) => Table.Length == 0 || (IsGone && Table == table);
 }
 
-/// <summary>Hears of changes from the kernel (netlink, group NFNLGRP_NFTABLES), which costs nothing while there are none.</summary>
+/// <summary>Subscribes to nftables change notifications (netlink group NFNLGRP_NFTABLES), which avoids frequent polling.</summary>
 internal sealed partial class RulesetWatch(ILogger log)
 {
     private const int Netlink = 16, RawAndCloseOnExec = 3 | 0x80000, Netfilter = 12;
@@ -24,7 +24,8 @@ internal sealed partial class RulesetWatch(ILogger log)
     private const ushort NameOfTable = 1; // NFTA_TABLE_NAME, and NFTA_*_TABLE of all other messages
 
     /// <summary>
-    /// Runs until <paramref name="stopping"/>. Without the socket nothing is heard, and the callers' regular comparisons remain.
+    /// Reports changes until <paramref name="stopping"/> is cancelled. If the netlink socket fails, the error is logged, and callers rely
+    /// on their periodic checks.
     /// </summary>
     public async Task RunAsync(Action<RulesetChange> heard, CancellationToken stopping)
     {
@@ -58,7 +59,7 @@ internal sealed partial class RulesetWatch(ILogger log)
         }
     }
 
-    /// <summary>The changes that netlink messages tell of, each once.</summary>
+    /// <summary>Parses netlink messages into distinct changes.</summary>
     internal static IReadOnlyCollection<RulesetChange> Read(ReadOnlySpan<byte> messages)
     {
         HashSet<RulesetChange> changes = [];

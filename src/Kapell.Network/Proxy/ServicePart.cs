@@ -1,11 +1,11 @@
 namespace Kapell.Network.Proxy;
 
-/// <summary>Everything that one service has in the ruleset of a node.</summary>
+/// <summary>The nftables elements and chains of one service on a node.</summary>
 internal sealed record ServicePart(IReadOnlyList<Element> Elements, IReadOnlyList<OwnChain> Chains)
 {
     public static readonly ServicePart None = new([], []);
 
-    /// <summary>The port on which the node tells load balancers whether it has endpoints of the service; 0 without one.</summary>
+    /// <summary>The service's <c>healthCheckNodePort</c>, or 0 for none.</summary>
     public int HealthCheckPort { get; init; }
 
     public int LocalEndpoints { get; init; }

@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Network.Proxy;
 
 /// <summary>
-/// Keeps the node's rules what services and endpoints ask for. All services that changed since the last write go into one transaction.
-/// When a write fails, everything is written anew after a pause.
+/// Keeps the node's nftables rules in sync with Services and EndpointSlices. All changes since the last write go into one transaction. A
+/// failed write is followed by a back-off and a full sync.
 /// </summary>
 internal sealed class ServiceProxy
 {
@@ -32,7 +32,7 @@ internal sealed class ServiceProxy
     private readonly NodeServices _own;
     private readonly Backoff _backoff;
     private readonly ProxyMeters _meters;
-    private readonly Dictionary<ObjectKey, ServicePart> _checked = []; // changed since their health ports were set
+    private readonly Dictionary<ObjectKey, ServicePart> _checked = []; // services whose health check port needs an update
     private NodeFacts _node;
 
     public ServiceProxy(InformerFactory informers, IRuleset ruleset, ProxyOptions options, TimeProvider time, Prng random, ILogger log)
@@ -62,7 +62,7 @@ internal sealed class ServiceProxy
     /// <summary>True once the kernel has the rules of all services that were there at the start.</summary>
     public bool IsReady { get; private set; }
 
-    /// <summary>When the kernel last took rules.</summary>
+    /// <summary>The time of the last successful write of rules.</summary>
     public DateTimeOffset WrittenAt { get; private set; }
 
     public DateTimeOffset Now => _time.GetUtcNow();
@@ -82,7 +82,7 @@ internal sealed class ServiceProxy
         }
 
         using ITimer comparing = _time.CreateTimer(_ => _dirty.Add(Compare), null, TableCheck.Every, TableCheck.Every);
-        // What is there now goes into the first transaction, which also replaces the rules of the proxy before this one.
+        // The first transaction is a full sync, which also replaces the rules of the previous proxy process.
         bool anew = true;
         _dirty.Add(NodeChanged);
         foreach (KubeObject service in _services.List())
@@ -113,7 +113,7 @@ internal sealed class ServiceProxy
         }
     }
 
-    /// <summary>Another program changed the kernel's rules.</summary>
+    /// <summary>Handles an nftables notification: schedules a check if the proxy's table may have been deleted.</summary>
     public void Heard(RulesetChange change)
     {
         if (change.MayHaveRemoved(_options.Table))
@@ -122,7 +122,9 @@ internal sealed class ServiceProxy
         }
     }
 
-    /// <summary>Removes the rules: for the proxy's last end, not for its restart, in which connections go on.</summary>
+    /// <summary>
+    /// Deletes the proxy's tables. Call it only for the final shutdown: over a restart the rules must keep connections working.
+    /// </summary>
     public Task RemoveAsync(CancellationToken cancellation) => _ruleset.ApplyAsync(NftScript.Nothing(_options), cancellation);
 
     private RuleChanges Work(IReadOnlyCollection<ObjectKey> keys)
@@ -131,7 +133,7 @@ internal sealed class ServiceProxy
         IEnumerable<ObjectKey> services = keys.Where(k => k != NodeChanged);
         if (keys.Contains(NodeChanged) && ReadNode())
         {
-            // The node's zone decides which endpoints are near, for every service.
+            // A change of the node's zone affects the topology hints of every service.
             services = services.Union(_services.List().Select(s => s.Key));
         }
 
@@ -217,7 +219,7 @@ internal sealed class ServiceProxy
         return true;
     }
 
-    // UDP has no end of a connection: a client that goes on sending would reach the old endpoint for minutes.
+    // UDP has no connection close: without deleting its conntrack entry, a client that keeps sending would stay on the old endpoint.
     private async Task ForgetUdpAsync(RuleChanges changes, CancellationToken stopping)
     {
         HashSet<(string Address, int Port)> flows = [];

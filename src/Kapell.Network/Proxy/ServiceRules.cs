@@ -29,7 +29,7 @@ internal sealed class ServiceRules
     public static ServicePart Of(KubeObject service, IReadOnlyList<KubeObject> slices, NodeFacts node, bool masqueradeAll = false) =>
         IsProxied(service) ? new ServiceRules(service, slices, node, masqueradeAll).Build() : ServicePart.None;
 
-    /// <summary>Headless services and those of other proxies have no rules here.</summary>
+    /// <summary>False for headless and ExternalName services and those labelled for another proxy, which get no rules.</summary>
     public static bool IsProxied(KubeObject service) =>
         service.Spec.Text("clusterIP") is { Length: > 0 } ip && ip != "None" && service.Spec.Text("type") != "ExternalName"
         && !service.Labels.ContainsKey("service.kubernetes.io/service-proxy-name");
@@ -59,7 +59,7 @@ internal sealed class ServiceRules
     private string[] Texts(string field) =>
         [.. _service.Spec.Items(field).Where(v => v.ValueKind == JsonValueKind.String).Select(v => v.GetString()!)];
 
-    // An address with ipMode Proxy is one whose load balancer wants to see the packets itself.
+    // Skip addresses with ipMode Proxy: their traffic must go through the external load balancer.
     private string[] BalancerIps() =>
     [
         .. _service.Status.Get("loadBalancer").Items("ingress").Where(i => i.Text("ip").Length > 0 && i.Text("ipMode") != "Proxy")
@@ -99,7 +99,7 @@ internal sealed class ServiceRules
             }
 
             Guard(balancers);
-            // A pod that reaches itself through its service must see another sender, or it would answer itself directly.
+            // Hairpin traffic must be masqueraded: otherwise the pod would reply to itself directly, bypassing the reverse NAT.
             foreach (string address in cluster.Concat(local).Select(b => b.Address).Distinct())
             {
                 of._elements.Add(new Element(new ElementKey(family, NftNames.Hairpin, $"{address} . {address}"), ""));
@@ -111,7 +111,8 @@ internal sealed class ServiceRules
         private static Backend[] Backends(IEnumerable<(Backend Backend, ServiceEndpoint Endpoint)> endpoints) =>
             [.. endpoints.Select(e => e.Backend)];
 
-        // With a Local policy connections from outside keep their sender and stay on the node; those of the cluster itself may go anywhere.
+        // With externalTrafficPolicy Local, external traffic keeps its source address and stays on the node. In-cluster traffic may use any
+        // endpoint.
         private void LeadExternal(Lookup lookup, Lookup near, string key, Backend[] cluster, Backend[] local)
         {
             if (!of.IsExternalLocal)
@@ -149,7 +150,9 @@ internal sealed class ServiceRules
             }
         }
 
-        /// <summary>A chain that sends a client to the endpoint it had before, for as long as the service asks.</summary>
+        /// <summary>
+        /// Builds the chain for ClientIP session affinity, which returns a client to its previous endpoint until the timeout.
+        /// </summary>
         private string StickyChain(Backend[] backends, bool masquerade)
         {
             long seconds = Math.Clamp(
@@ -183,7 +186,7 @@ internal sealed class ServiceRules
             return name;
         }
 
-        /// <summary>Only the senders that loadBalancerSourceRanges names may use the load balancer's addresses.</summary>
+        /// <summary>Restricts the load balancer's addresses to sources in <c>loadBalancerSourceRanges</c>.</summary>
         private void Guard(string[] balancers)
         {
             string[] ranges = [.. of.Texts("loadBalancerSourceRanges").Select(r => r.Trim())
@@ -203,7 +206,7 @@ internal sealed class ServiceRules
             }
         }
 
-        // Names of what belongs to this port alone: the same in every run, so that a restart finds nothing to change.
+        // Derives the names of this port's chains and sets. The hash is deterministic, so a restart produces the same names.
         private string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(
             string.Create(CultureInfo.InvariantCulture, $"{of._service.Key} {_protocol} {_number} {text}"))))[..16];
     }

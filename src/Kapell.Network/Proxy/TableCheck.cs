@@ -1,24 +1,24 @@
 namespace Kapell.Network.Proxy;
 
-/// <summary>Compares tables in the kernel with what they were, to find damage by other programs. Not safe for concurrent use.</summary>
+/// <summary>Detects changes by other programs by comparing nftables tables with their last listing. Not safe for concurrent use.</summary>
 internal sealed class TableCheck(IRuleset ruleset)
 {
-    /// <summary>How often to compare without a message from the kernel.</summary>
+    /// <summary>The interval of the periodic check, which runs in addition to those that netlink notifications trigger.</summary>
     public static readonly TimeSpan Every = TimeSpan.FromMinutes(1);
 
-    private string? _known; // as the kernel listed them after the last write; null until somebody looked
+    private string? _known; // the tables' listing; null until the first check after a write
 
-    /// <summary>The tables that must be there, with their families.</summary>
+    /// <summary>The tables that must exist, with their address families.</summary>
     public IReadOnlyList<(string Family, string Table)> Tables { get; private set; } = [];
 
-    /// <summary>The tables were written: what is there now is right.</summary>
+    /// <summary>Records that the tables were just written, so that the next listing becomes the baseline.</summary>
     public void Written(IReadOnlyList<(string Family, string Table)> tables)
     {
         Tables = tables;
         _known = null;
     }
 
-    /// <returns>True when a table is gone, or its chains and rules are not those of the last comparison.</returns>
+    /// <returns>True if a table is missing, or its chains and rules differ from the last check.</returns>
     /// <exception cref="RulesetException">The rules cannot be read.</exception>
     public async Task<bool> IsDamagedAsync(CancellationToken cancellation)
     {

@@ -4,13 +4,13 @@ using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>The machine's devices and routes through the programs <c>ip</c> and <c>bridge</c>.</summary>
+/// <summary>Reads and changes the machine's network devices and routes by running <c>ip</c> and <c>bridge</c>.</summary>
 internal static class IpProgram
 {
     private const string Failed = "Command failed -:";
 
-    /// <summary>What a <c>show</c> command says.</summary>
-    /// <exception cref="RulesetException">It failed.</exception>
+    /// <summary>Runs a <c>show</c> command and returns its JSON output.</summary>
+    /// <exception cref="RulesetException">The command failed or printed invalid JSON.</exception>
     public static async Task<JsonElement> ShowAsync(string program, string arguments, CancellationToken cancellation)
     {
         (int code, string output,
@@ -28,12 +28,12 @@ internal static class IpProgram
         catch (JsonException e)
         {
             throw new RulesetException(
-                $"{program} {arguments} says what this program does not understand ({e.Message}); next: install iproute2 5.0 or later");
+                $"{program} {arguments} printed invalid JSON ({e.Message}); next: install iproute2 5.0 or later");
         }
     }
 
-    /// <summary>Carries out all lines, also after one that fails.</summary>
-    /// <returns>The lines that failed, by their place, and why.</returns>
+    /// <summary>Runs commands in batch mode, and continues after a failed one.</summary>
+    /// <returns>The zero-based index and the error of each failed command.</returns>
     public static async Task<IReadOnlyList<(int Line, string Why)>> RunAsync(string program, IReadOnlyList<string> lines,
         CancellationToken cancellation)
     {
@@ -47,7 +47,7 @@ internal static class IpProgram
         return code == 0 ? [] : Failures(errors);
     }
 
-    /// <summary>The programs say the reason first, then the line.</summary>
+    /// <summary>Parses the stderr of a batch, where each error precedes a "Command failed" line with the line number.</summary>
     internal static IReadOnlyList<(int Line, string Why)> Failures(string said)
     {
         List<(int, string)> failures = [];

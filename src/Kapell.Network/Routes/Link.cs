@@ -26,5 +26,5 @@ internal sealed record Link(string Name, string Kind, string Mac, int Mtu, bool 
     }
 }
 
-/// <summary>What a VXLAN device gets when it is made, and keeps.</summary>
+/// <summary>The settings of a VXLAN device that are fixed when it is created.</summary>
 internal sealed record VxlanSettings(int Id, int Port, string Local, bool Learns);

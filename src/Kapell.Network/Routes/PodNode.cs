@@ -2,18 +2,18 @@ using System.Net;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>A node as its neighbours need to know it.</summary>
-/// <param name="Name">Of the Node object.</param>
-/// <param name="Address">Its address in the nodes' network.</param>
-/// <param name="Range">Where its pods are.</param>
+/// <summary>The data that other nodes need to route to a node's pods.</summary>
+/// <param name="Name">The name of the Node object.</param>
+/// <param name="Address">The node's InternalIP.</param>
+/// <param name="Range">The node's pod CIDR.</param>
 internal sealed record PodNode(string Name, IPAddress Address, IPNetwork Range)
 {
-    /// <summary>The beginning of the hardware addresses of all our devices: given by hand, of one receiver.</summary>
+    /// <summary>The MAC address prefix of Kapell's VXLAN devices: locally administered, unicast.</summary>
     public const string MacPrefix = "0a:6b:";
 
-    /// <summary>The hardware address of its VXLAN device. All nodes work it out alike, so that nobody has to ask.</summary>
+    /// <summary>The MAC address of the node's VXLAN device. It is derived from the node's IP, so nodes need not exchange it.</summary>
     public string Mac => MacPrefix + string.Join(':', Address.GetAddressBytes().Select(static b => b.ToString("x2", null)));
 
-    /// <summary>The address of its VXLAN device: the first number of the range, which no pod gets.</summary>
+    /// <summary>The IP address of the node's VXLAN device: the base address of the pod CIDR, which no pod gets.</summary>
     public IPAddress Gateway => Range.BaseAddress;
 }

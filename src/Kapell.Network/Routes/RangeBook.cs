@@ -3,13 +3,13 @@ using System.Net;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>Which node has which range; finds the one whose range overlaps a new one, however large either is.</summary>
+/// <summary>Tracks the nodes' pod CIDRs, and detects overlaps between CIDRs of any size.</summary>
 internal sealed class RangeBook
 {
     private readonly Dictionary<(uint First, int Length), string> _ranges = [];
-    private readonly Dictionary<(uint First, int Length), string> _inside = []; // each wider range, with a node that has a part of it
+    private readonly Dictionary<(uint First, int Length), string> _inside = []; // each enclosing CIDR, and a node within it
 
-    /// <returns>The node that has a part of this range already; null when it is free, and now this node's.</returns>
+    /// <returns>The node whose CIDR overlaps this one, or null if the CIDR was free and is now recorded for this node.</returns>
     public string? Take(IPNetwork range, string node)
     {
         (uint First, int Length)[] wider = [.. Wider(range)];
@@ -27,7 +27,7 @@ internal sealed class RangeBook
         return null;
     }
 
-    /// <summary>The range itself, and all that hold it.</summary>
+    /// <summary>Returns the CIDR itself and all CIDRs that contain it.</summary>
     private static IEnumerable<(uint First, int Length)> Wider(IPNetwork range)
     {
         uint first = BinaryPrimitives.ReadUInt32BigEndian(range.BaseAddress.GetAddressBytes());

@@ -7,11 +7,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>Keeps the machine's routes and packet rules as the nodes say, and puts right what other programs changed.</summary>
+/// <summary>Keeps the machine's pod routes and nftables rules in sync with the Nodes, and repairs changes made by other programs.</summary>
 internal sealed class RouteController : IReconciler<string>
 {
-    private const string NoFleet = "!kapell.io/simulated"; // thousands of nodes without a machine, of which each sends a heartbeat
-    private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(100); // many nodes come at once
+    private const string NoFleet = "!kapell.io/simulated"; // skips the heartbeats of thousands of simulated nodes
+    private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(100); // batches bursts of node changes
     private static readonly TimeSpan LookAgain = TimeSpan.FromSeconds(30);
     private const int OpeningsMax = 3;
     private static readonly TimeSpan LookAgainSoon = TimeSpan.FromSeconds(5);
@@ -26,7 +26,7 @@ internal sealed class RouteController : IReconciler<string>
     private HashSet<string> _faults = [];
     private string _state = "";
     private string _written = "";
-    private int _openings; // times in a row that another firewall lacked our rules
+    private int _openings; // consecutive reconciliations that had to add rules to another firewall
 
     public RouteController(InformerFactory informers, IRuleset ruleset, Tunnel tunnel, RouteOptions options, TimeProvider time, ILogger log)
     {
@@ -58,7 +58,9 @@ internal sealed class RouteController : IReconciler<string>
         await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
     }
 
-    /// <summary>A program changed the kernel's packet rules. Changes of other tables may mean that a firewall was loaded anew.</summary>
+    /// <summary>
+    /// Handles an nftables notification. A change in another program's table may be a firewall reload that removed Kapell's rules.
+    /// </summary>
     public void Heard(RulesetChange change)
     {
         if (change.MayHaveRemoved(_options.Table)
@@ -105,7 +107,7 @@ internal sealed class RouteController : IReconciler<string>
     {
         (bool written, IReadOnlyList<string> found) = await FirewallAccess.OpenAsync(_pods, mend: true, cancellation);
         faults.AddRange(found);
-        // A program that removes our rules whenever they appear must not keep the machine busy: then they come back every 30 s only.
+        // If another program keeps removing the rules, stop reacting to its notifications, and restore them only every 30 s.
         _openings = written ? _openings + 1 : 0;
     }
 
@@ -124,7 +126,7 @@ internal sealed class RouteController : IReconciler<string>
         catch (RulesetException e)
         {
             throw new RulesetException(
-                $"packets of pods may leave with the wrong sender, because the table {_options.Table} could not be written: {e.Message}");
+                $"packets of pods may leave with the wrong source, because the table {_options.Table} could not be written: {e.Message}");
         }
 
         if (hasTunnel)
@@ -133,7 +135,7 @@ internal sealed class RouteController : IReconciler<string>
         }
     }
 
-    // What fails is no reason to leave out the rest.
+    // A failed step is recorded as a fault, and the remaining steps still run.
     private static async Task<bool> TryAsync(Func<Task> part, List<string> faults)
     {
         try
@@ -157,7 +159,7 @@ internal sealed class RouteController : IReconciler<string>
         }
     }
 
-    /// <summary>Each fault is logged when it begins, not every time that it is seen.</summary>
+    /// <summary>Logs each fault once, when it first appears.</summary>
     private void Report(IReadOnlyList<string> faults)
     {
         foreach (string fault in faults.Where(f => !_faults.Contains(f)))

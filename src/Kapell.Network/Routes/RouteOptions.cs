@@ -2,7 +2,7 @@ using System.Net;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>How the routes of a node are set up.</summary>
+/// <summary>The settings of a node's route controller.</summary>
 internal sealed record RouteOptions
 {
     public required string NodeName { get; init; }
@@ -13,13 +13,13 @@ internal sealed record RouteOptions
     /// <summary>The bridge of this node's pods.</summary>
     public required string Bridge { get; init; }
 
-    /// <summary>Where the pods of all nodes are.</summary>
+    /// <summary>The cluster's pod CIDR.</summary>
     public required IPNetwork ClusterRange { get; init; }
 
-    /// <summary>The name of the table with the packet rules.</summary>
+    /// <summary>The name of the nftables table.</summary>
     public required string Table { get; init; }
 
-    /// <summary>Whether packets of pods that leave the cluster get the node's address.</summary>
+    /// <summary>True masquerades pod traffic that leaves the cluster behind the node's address.</summary>
     public bool Masquerade { get; init; } = true;
 
     public int VxlanPort { get; init; } = 8472;

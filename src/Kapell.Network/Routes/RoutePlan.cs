@@ -4,10 +4,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>What the Node objects ask of one machine. A pure function of them.</summary>
+/// <summary>The pod routes that one machine needs, computed as a pure function of the Node objects.</summary>
 internal sealed class RoutePlan
 {
-    /// <summary>No network uses these addresses; simulated nodes and their pods have them. Nothing can be sent there.</summary>
+    /// <summary>The reserved range that simulated nodes and their pods use. It is not routable.</summary>
     private static readonly IPNetwork Simulated = IPNetwork.Parse("240.0.0.0/4");
 
     private static readonly IPNetwork[] Unusable = [IPNetwork.Parse("0.0.0.0/8"), IPNetwork.Parse("127.0.0.0/8"),
@@ -18,19 +18,19 @@ internal sealed class RoutePlan
 
     private RoutePlan(IPNetwork cluster) => _cluster = cluster;
 
-    /// <summary>This machine's node; null while it has no range of pods or no address.</summary>
+    /// <summary>The local machine's node; null while it has no pod CIDR or no address.</summary>
     public PodNode? Own { get; private set; }
 
-    /// <summary>The nodes on other machines, to whose pods a route leads.</summary>
+    /// <summary>The nodes on other machines whose pod CIDRs get a route.</summary>
     public IReadOnlyList<PodNode> Others => _others;
 
-    /// <summary>What is wrong with nodes, each with the next step. The other nodes have their routes nevertheless.</summary>
+    /// <summary>An error message with a remedy for each misconfigured node. The remaining nodes still get their routes.</summary>
     public IReadOnlyList<string> Faults => _faults;
 
     public static RoutePlan Of(IEnumerable<KubeObject> nodes, string ownName, IPNetwork cluster)
     {
         RoutePlan plan = new(cluster);
-        // Who came first keeps a range that two have.
+        // If two nodes have overlapping pod CIDRs, the older node wins.
         KubeObject[] all = [.. nodes.OrderBy(static n => n.Metadata.Text("creationTimestamp"), StringComparer.Ordinal)
             .ThenBy(static n => n.Name, StringComparer.Ordinal)];
         KubeObject? own = all.FirstOrDefault(n => n.Name == ownName);
@@ -61,14 +61,14 @@ internal sealed class RoutePlan
         return plan;
     }
 
-    /// <summary>Whether a change of a node may change the plan. Most are heartbeats.</summary>
+    /// <summary>True if a Node update can change the plan. Most updates are heartbeats, which cannot.</summary>
     public static bool IsTouchedBy(KubeObject before, KubeObject now) => Facts(before) != Facts(now);
 
     private static string Facts(KubeObject node) =>
         $"{node.Spec.Text("podCIDR")} {node.Spec.Get("podCIDRs")} {node.Status.Get("addresses")} "
             + $"{node.Status.Get("nodeInfo").Text("bootID")}";
 
-    /// <returns>Null when the node has no range or address yet, when it is simulated, or when it has a fault.</returns>
+    /// <returns>Null if the node has no pod CIDR or address yet, is simulated, or is misconfigured.</returns>
     private PodNode? Read(KubeObject node)
     {
         string[] ranges = [.. node.Spec.Items("podCIDRs").Select(static r => r.ToString()).Prepend(node.Spec.Text("podCIDR"))
@@ -104,7 +104,7 @@ internal sealed class RoutePlan
         if (Array.Exists(Unusable, u => u.Contains(address)) || _cluster.Contains(address))
         {
             string where = _cluster.Contains(address) ? $"lies among those of the pods ({_cluster})"
-                : "is none that other machines can reach";
+                : "is not one that other machines can reach";
             return Fault(node, $"its address {address} {where}", "start its kubelet with another --node-ip");
         }
 
@@ -119,8 +119,8 @@ internal sealed class RoutePlan
         return null;
     }
 
-    // Several nodes may share a machine, and its bridge. Two machines with one address are an error:
-    // virtual machines often have one that all share.
+    // Several nodes may share a machine and its bridge. The same address with different boot IDs is an error: virtual machines often all
+    // have the same NAT address.
     private bool IsHere(PodNode other, KubeObject node, KubeObject own)
     {
         if (!other.Address.Equals(Own!.Address))

@@ -9,15 +9,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Routes;
 
-/// <summary><c>kapell routes</c>.</summary>
+/// <summary><c>kapell routes</c>: connects the pods of all nodes through a VXLAN overlay.</summary>
 public static class RoutesCommand
 {
-    private const int DeviceNameMax = 15; // the kernel's
+    private const int DeviceNameMax = 15; // the kernel's IFNAMSIZ minus 1
     private const int VxlanIdMax = (1 << 24) - 1;
 
     /// <summary>
-    /// Runs until <paramref name="stopping"/>, 2 when it could not start. The routes stay, so
-    /// that connections go on while it is started again.
+    /// Runs the route controller until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start. The routes
+    /// stay, so that connections survive a restart.
     /// </summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
@@ -29,12 +29,12 @@ public static class RoutesCommand
         FlagValue<string> hostname = flags.String("hostname-override", "", "The node's name; empty for the machine's.");
         FlagValue<string> device = flags.String("device", "vxlan-kapell", "Name of the VXLAN device, at most 15 characters.");
         FlagValue<string> bridge = flags.String("bridge", "", "The bridge of this node's pods.");
-        FlagValue<string> cluster = flags.String("cluster-cidr", "", "Where the pods of all nodes are.");
+        FlagValue<string> cluster = flags.String("cluster-cidr", "", "The cluster's pod CIDR.");
         FlagValue<string> table = flags.String("nft-table", "kapell-routes", "Name of the table that holds the packet rules.");
         FlagValue<bool> masquerade = flags.Bool("masquerade", true, "Packets of pods that leave the cluster get the node's address.");
         FlagValue<int> port = flags.Int("vxlan-port", 8472,
             "The UDP port at which nodes send each other the packets of pods. The same on all nodes.");
-        FlagValue<int> id = flags.Int("vxlan-id", 1, "The number of the VXLAN network. The same on all nodes.");
+        FlagValue<int> id = flags.Int("vxlan-id", 1, "The VXLAN network identifier (VNI). The same on all nodes.");
         flags.Examples.Add("kapell routes --kubeconfig=/etc/kubernetes/kubelet.conf --bridge=cni0 --cluster-cidr=10.244.0.0/16");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -67,7 +67,7 @@ public static class RoutesCommand
 
     private static IPNetwork RangeOf(string text) =>
         IPNetwork.TryParse(text, out IPNetwork range) && range.BaseAddress.AddressFamily == AddressFamily.InterNetwork ? range
-        : throw new FlagException(text.Length == 0 ? "--cluster-cidr is needed: where the pods of all nodes are"
+        : throw new FlagException(text.Length == 0 ? "--cluster-cidr is needed: the cluster's pod CIDR"
             : $"--cluster-cidr: \"{text}\" is not one range of IPv4 addresses, such as 10.244.0.0/16");
 
     private static string DeviceName(string flag, string name) =>

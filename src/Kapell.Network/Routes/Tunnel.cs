@@ -3,11 +3,11 @@ using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>Makes the machine's VXLAN device and its entries what a plan says, whatever is there.</summary>
+/// <summary>Reconciles the machine's VXLAN device and its FDB, neighbour and route entries with a <see cref="RoutePlan"/>.</summary>
 internal sealed class Tunnel(RouteOptions options)
 {
-    /// <returns>What could not be done, each with the next step.</returns>
-    /// <exception cref="RulesetException">There can be no device.</exception>
+    /// <returns>An error message for each change that failed.</returns>
+    /// <exception cref="RulesetException">The VXLAN device cannot be created or configured.</exception>
     public async Task<IReadOnlyList<string>> ApplyAsync(RoutePlan plan, CancellationToken cancellation)
     {
         Link[] links = [.. (await IpProgram.ShowAsync("ip", "-details address show", cancellation)).EnumerateArray().Select(Link.Of)];
@@ -32,7 +32,7 @@ internal sealed class Tunnel(RouteOptions options)
         {
             foreach (TunnelEntry entry in TunnelEntries.Of(node, source))
             {
-                wanted.TryAdd(entry, node.Name); // two nodes of one machine share its hardware address
+                wanted.TryAdd(entry, node.Name); // nodes on one machine share a MAC address
             }
         }
 

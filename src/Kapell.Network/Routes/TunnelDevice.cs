@@ -1,17 +1,17 @@
 namespace Kapell.Network.Routes;
 
-/// <summary>Works out what makes the VXLAN device right. Pure.</summary>
+/// <summary>Computes the commands that create or repair the VXLAN device. Pure.</summary>
 internal static class TunnelDevice
 {
-    private const int HeaderBytes = 50; // what VXLAN puts around each packet
+    private const int HeaderBytes = 50; // VXLAN encapsulation overhead
     private const int MtuOfEthernet = 1500;
 
-    /// <summary>A device of this name that another program made is left alone.</summary>
+    /// <summary>True if the device is Kapell's. A device of the same name that another program created must not be changed.</summary>
     public static bool IsOurs(Link link, RouteOptions options) =>
         link.Vxlan is { } vxlan && (link.Mac.StartsWith(PodNode.MacPrefix, StringComparison.Ordinal)
             || (vxlan.Id == options.VxlanId && vxlan.Port == options.VxlanPort));
 
-    /// <returns>Lines for <c>ip -batch</c>; none when all is right.</returns>
+    /// <returns>Commands for <c>ip -batch</c>; empty if the device needs no change.</returns>
     /// <exception cref="Proxy.RulesetException">The device cannot be made.</exception>
     public static IReadOnlyList<string> Commands(RouteOptions options, PodNode own, IReadOnlyList<Link> links)
     {
@@ -38,7 +38,7 @@ internal static class TunnelDevice
 
         if (link is null)
         {
-            // Without a checksum of the outer packet, as the standard advises for IPv4: network cards then cut large packets themselves.
+            // No outer UDP checksum, as RFC 7348 recommends: NICs can then offload segmentation.
             commands.Add($"link add name {name} address {own.Mac} type vxlan id {wanted.Id} dstport {wanted.Port} local {local} nolearning "
                 + $"noudpcsum");
         }

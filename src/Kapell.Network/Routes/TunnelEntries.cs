@@ -3,18 +3,22 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>The entries that a VXLAN device should have, those it has, and the commands that make the one of the other. Pure.</summary>
+/// <summary>
+/// Computes the desired entries of the VXLAN device, parses the actual ones, and generates commands for the difference. Pure.
+/// </summary>
 internal static class TunnelEntries
 {
-    /// <param name="node">On another machine.</param>
-    /// <param name="source">The address that packets of this machine itself get; empty for the device's own.</param>
+    /// <param name="node">A node on another machine.</param>
+    /// <param name="source">The preferred source address of the route; empty for the device's own address.</param>
     public static IEnumerable<TunnelEntry> Of(PodNode node, string source) =>
     [
         new(EntryKind.Forwarding, node.Mac, node.Address.ToString()), new(EntryKind.Neighbour, node.Gateway.ToString(), node.Mac),
         new(EntryKind.Route, node.Range.ToString(), RouteValue(node.Gateway.ToString(), source)),
     ];
 
-    /// <summary>What <c>bridge -json fdb show</c>, <c>ip -json neigh show</c> and <c>ip -json route show</c> say of one device.</summary>
+    /// <summary>
+    /// Parses the output of <c>bridge -json fdb show</c>, <c>ip -json neigh show</c> and <c>ip -json route show</c> for one device.
+    /// </summary>
     public static IEnumerable<TunnelEntry> Read(JsonElement forwarding, JsonElement neighbours, JsonElement routes) =>
     [
         .. Each(forwarding).Where(static e => e.Has("dst"))
@@ -25,7 +29,10 @@ internal static class TunnelEntries
             RouteValue(e.Text("gateway"), e.Text("prefsrc")))),
     ];
 
-    /// <summary>New entries come before old ones go, so that a node that only changes stays within reach.</summary>
+    /// <summary>
+    /// Returns the commands that turn the found entries into the wanted ones. Additions precede removals, so that a changed node stays
+    /// reachable.
+    /// </summary>
     public static IReadOnlyList<TunnelCommand> Changes(string device, IReadOnlyDictionary<TunnelEntry, string> wanted,
         IReadOnlyCollection<TunnelEntry> found)
     {
@@ -42,7 +49,7 @@ internal static class TunnelEntries
         ];
     }
 
-    // Only a route of our own is replaced: "replace" would also take the place of one that leads to another device.
+    // Use "route replace" only for a route on this device: it would also overwrite a route through another device.
     private static string Put(string device, TunnelEntry entry, bool isThere) => entry.Kind switch
     {
         EntryKind.Forwarding => $"fdb replace {entry.Key} dev {device} dst {entry.Value} self permanent",

@@ -1,15 +1,15 @@
 namespace Kapell.Network.Routes;
 
-/// <summary>What the kernel keeps for a VXLAN device. One way to the pods of a node needs one of each.</summary>
+/// <summary>The kinds of kernel entries of a VXLAN device. Reaching a node's pods takes one entry of each kind.</summary>
 internal enum EntryKind
 {
-    /// <summary>A hardware address, and the machine behind which it is.</summary>
+    /// <summary>An FDB entry: maps a remote VXLAN device's MAC address to its node's IP address.</summary>
     Forwarding,
 
-    /// <summary>The address of a node's device, and its hardware address.</summary>
+    /// <summary>A neighbour (ARP) entry: maps a remote VXLAN device's IP address to its MAC address.</summary>
     Neighbour,
 
-    /// <summary>The range of a node's pods, and the address of its device.</summary>
+    /// <summary>A route: sends a node's pod CIDR to the IP address of its VXLAN device.</summary>
     Route,
 }
 

@@ -4,22 +4,22 @@ using System.Net.Sockets;
 
 namespace Kapell.Network.VirtualIp;
 
-/// <summary>A gratuitous ARP request (RFC 5227): whoever has the address in its table learns the new place.</summary>
+/// <summary>A gratuitous ARP request (RFC 5227), which updates the neighbours' ARP caches after the address has moved.</summary>
 internal static class ArpAnnouncement
 {
     private const ushort Arp = 0x0806;
 
-    /// <summary>In the order of the network, as packet sockets take it.</summary>
+    /// <summary>The ARP EtherType in network byte order, as packet sockets expect it.</summary>
     public static ProtocolType Protocol => (ProtocolType)(BitConverter.IsLittleEndian ? BinaryPrimitives.ReverseEndianness(Arp) : Arp);
 
-    /// <param name="card">The hardware address of this machine's interface, 6 bytes.</param>
+    /// <param name="card">The 6-byte MAC address of this machine's interface.</param>
     public static byte[] Frame(byte[] card, IPAddress address)
     {
         byte[] ip = address.GetAddressBytes();
         return
         [
-            0xff, 0xff, 0xff, 0xff, 0xff, 0xff, .. card, 0x08, 0x06, // Ethernet: to all, from us, ARP
-            0, 1, 0x08, 0, 6, 4, 0, 1, // Ethernet and IPv4, a request
+            0xff, 0xff, 0xff, 0xff, 0xff, 0xff, .. card, 0x08, 0x06, // Ethernet header: broadcast, source MAC, EtherType ARP
+            0, 1, 0x08, 0, 6, 4, 0, 1, // ARP header: Ethernet, IPv4, address lengths, request
             .. card, .. ip, 0, 0, 0, 0, 0, 0, .. ip, // sender and target are the same address
         ];
     }

@@ -10,23 +10,23 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Network.VirtualIp;
 
 /// <summary>
-/// Gives this machine an address for as long as it has the lease. The kernel takes the address away by itself, so that a machine whose
-/// processes stand still does not keep it. An overlap would cost connections, never data: each API server serves all clients.
+/// Assigns the virtual IP to this machine while it holds the lease. The address has a short lifetime, so the kernel removes it if the
+/// process hangs. Two holders at once would break connections but lose no data: every API server serves all clients.
 /// </summary>
 internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger log)
 {
     /// <summary>How long the kernel keeps the address after the last renewal.</summary>
     public static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(2);
 
-    /// <summary>The kernel looks for expired addresses at most so much later.</summary>
+    /// <summary>The longest delay with which the kernel removes an expired address.</summary>
     public static readonly TimeSpan KernelSlack = TimeSpan.FromSeconds(1.5);
 
     private static readonly TimeSpan RenewEvery = TimeSpan.FromMilliseconds(700);
     private static readonly TimeSpan AnnounceEvery = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The work ends at the latest <see cref="LeaderElectionOptions.RenewDeadline"/> after the lease was renewed; the address ends before
-    /// others may take the lease.
+    /// The lease timing. Holding ends at most <see cref="LeaderElectionOptions.RenewDeadline"/> after the last renewal, and the address
+    /// expires before another server can acquire the lease.
     /// </summary>
     public static LeaderElectionOptions Lease { get; } = new()
     {
@@ -34,7 +34,7 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
         RetryPeriod = TimeSpan.FromSeconds(1),
     };
 
-    /// <summary>Ends with the lease.</summary>
+    /// <summary>Assigns, renews and announces the address until leadership ends, then removes it.</summary>
     public async Task HoldAsync(CancellationToken leading)
     {
         NetworkInterface? card = CardFor(address);
@@ -42,7 +42,7 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
         {
             Log.VirtualIpHasNoNetwork(log, address.ToString());
             await time.DelayAsync(AnnounceEvery, leading);
-            return; // another server may be in that network
+            return; // release the lease: another server may be on that subnet
         }
 
         string seconds = Lifetime.TotalSeconds.ToString(CultureInfo.InvariantCulture);
@@ -71,7 +71,7 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
         }
     }
 
-    /// <summary>The interface in whose network an address lies.</summary>
+    /// <summary>Returns the interface whose subnet contains the address, or null.</summary>
     internal static NetworkInterface? CardFor(IPAddress address) => NetworkInterface.GetAllNetworkInterfaces()
         .Where(static n => n.OperationalStatus == OperationalStatus.Up && n.NetworkInterfaceType != NetworkInterfaceType.Loopback)
         .FirstOrDefault(n => n.GetIPProperties().UnicastAddresses.Any(a => a.Address.AddressFamily == address.AddressFamily
@@ -93,7 +93,7 @@ internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger 
         }
     }
 
-    /// <summary>Tells all neighbours at which machine the address is now.</summary>
+    /// <summary>Announces the address to the link, by gratuitous ARP or an IPv6 neighbor advertisement.</summary>
     private void Announce(NetworkInterface card)
     {
         try

@@ -11,7 +11,7 @@ internal static class NeighborAdvertisement
     private const int HopLimit = 255;
 
     /// <summary>The ICMPv6 message. The kernel fills in the checksum.</summary>
-    /// <param name="card">The hardware address of this machine's interface, 6 bytes.</param>
+    /// <param name="card">The 6-byte MAC address of this machine's interface.</param>
     public static byte[] Message(byte[] card, IPAddress address) =>
     [
         136, 0, 0, 0, // type, code, checksum
@@ -20,7 +20,7 @@ internal static class NeighborAdvertisement
         2, 1, .. card, // the option Target Link-Layer Address, of 8 bytes
     ];
 
-    /// <summary>Sends it to all nodes of the interface's link.</summary>
+    /// <summary>Sends the advertisement to the all-nodes multicast address of the interface's link.</summary>
     /// <exception cref="SocketException">The process may not open raw sockets, or the link is down.</exception>
     public static void Send(NetworkInterface card, IPAddress address)
     {

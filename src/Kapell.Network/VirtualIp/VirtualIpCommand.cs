@@ -7,10 +7,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.VirtualIp;
 
-/// <summary><c>kapell virtual-ip</c>: one address that is always at one of several servers, for clients outside the cluster.</summary>
+/// <summary><c>kapell virtual-ip</c>: a floating IP address that one of the servers holds, for clients outside the cluster.</summary>
 public static class VirtualIpCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>
+    /// Competes for the address until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.
+    /// </summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
@@ -19,7 +21,7 @@ public static class VirtualIpCommand
                 + "kube-system/kapell-virtual-ip has the address.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server of this machine.");
         FlagValue<string> address = flags.String("address", "",
-            "The address. It lies in a network of this machine, and nobody else has it.");
+            "The virtual IP: an unused address in a subnet of this machine.");
         FlagValue<string> identity = flags.String("identity", "", "The name of this server in the lease.");
         flags.Examples.Add("kapell virtual-ip --kubeconfig=/etc/kubernetes/admin.conf --address=192.0.2.100 --identity=server1");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
