@@ -3,19 +3,19 @@ using System.Globalization;
 namespace Kapell.Etcd.Client;
 
 /// <summary>
-/// The cluster id that calls to fallback endpoints name, so that a member of another cluster refuses them. After a recovery the old and the
-/// new store have the same certificates and may both answer; a client must not mix their revisions or write to the wrong one.
+/// Sends the cluster id with calls to fallback endpoints, so that a member of another cluster refuses them. After a disaster recovery the
+/// old and the new store share certificates and may both answer; a client must not mix their revisions or write to the wrong one.
 /// </summary>
 internal sealed class ClusterPin
 {
-    /// <summary>Holds the id in hexadecimal. Kapell's store compares it with its own; etcd ignores it.</summary>
+    /// <summary>The header with the cluster id in hexadecimal. Kapell's store compares it with its own id; etcd ignores it.</summary>
     private const string Header = "kapell-cluster-id";
     private readonly TaskCompletionSource _asked = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile string? _id;
 
     public bool IsKnown => _id is not null;
 
-    /// <param name="id">0: the preferred endpoint did not answer, and calls go on with the id that they have.</param>
+    /// <param name="id">The cluster id, or 0 if the preferred endpoint did not answer, which keeps the previous id.</param>
     public void Set(ulong id)
     {
         _id = id == 0 ? _id : id.ToString("x", CultureInfo.InvariantCulture);

@@ -22,7 +22,7 @@ public sealed class EtcdCache : IAsyncDisposable
         get
         {
             ThrowIfEnded();
-            return _state.Snapshot!; // StartAsync returns after the first one.
+            return _state.Snapshot!; // StartAsync has waited for the first snapshot.
         }
     }
 
@@ -69,7 +69,7 @@ public sealed class EtcdCache : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
-        await _following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // Readers have got its failure.
+        await _following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // Readers already get the exception.
     }
 
     private void ThrowIfEnded()

@@ -125,12 +125,12 @@ public sealed class EtcdClient : IEtcdClient
 
     internal static ByteString ToWire(ReadOnlyMemory<byte> bytes) => UnsafeByteOperations.UnsafeWrap(bytes);
 
-    /// <param name="patience">After this time the member counts as failed, and the next call goes to another one.</param>
+    /// <param name="patience">The timeout after which the member is treated as failed, and the next call goes to another member.</param>
     internal async Task<long> KeepAliveAsync(long lease, TimeSpan patience, CancellationToken cancellation)
     {
         long left = await RetryAsync(lease, KeepAliveOnceAsync, idempotent: true, patience, cancellation);
 
-        // A lease that is gone answers with a TTL of zero.
+        // The store reports an expired or revoked lease as a TTL of zero.
         return left > 0 ? left : throw new EtcdException(EtcdErrorKind.LeaseNotFound, "etcdserver: requested lease not found");
     }
 
@@ -151,7 +151,8 @@ public sealed class EtcdClient : IEtcdClient
         RetryAsync((request, send), static (c, state, o) => state.send(c, state.request, o).ResponseAsync, idempotent,
             _options.CallTimeout, cancellation);
 
-    // The rules are those of etcd's client/v3/retry_interceptor.go.
+    // Retries a failed call if that is safe, by the rules of etcd's Go client.
+    // etcd: client/v3/retry_interceptor.go
     private async Task<TResponse> RetryAsync<TRequest, TResponse>(
         TRequest request,
         Func<EtcdConnections.Connection, TRequest, CallOptions, Task<TResponse>> send,

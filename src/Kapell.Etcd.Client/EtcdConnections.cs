@@ -7,16 +7,16 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>One channel an endpoint, and which of them is used now.</summary>
+/// <summary>Holds one gRPC channel per endpoint, and tracks which endpoint is in use.</summary>
 internal sealed class EtcdConnections : IDisposable
 {
     private const int EndpointsMax = 32;
-    private readonly Lock _lock = new(); // Guards the writing of the two fields.
+    private readonly Lock _lock = new(); // guards writes to _all and _current
     private readonly ClusterPin? _pin;
     private volatile Connection[] _all;
     private volatile Connection _current;
 
-    /// <param name="pin">For all endpoints but the first.</param>
+    /// <param name="pin">The cluster id check, which applies to all endpoints but the first.</param>
     public EtcdConnections(EtcdClientOptions options, ClusterPin? pin = null)
     {
         if (options.Endpoints.Count == 0)
@@ -41,7 +41,7 @@ internal sealed class EtcdConnections : IDisposable
     /// <summary>The first of the given endpoints.</summary>
     public Connection Preferred => _all[0];
 
-    /// <summary>The next endpoint, unless another caller has moved on already.</summary>
+    /// <summary>Fails over to the next endpoint, unless another caller has already done so.</summary>
     public void LeaveFailed(Connection failed)
     {
         lock (_lock)
@@ -62,7 +62,7 @@ internal sealed class EtcdConnections : IDisposable
     }
 
     /// <summary>
-    /// Adds endpoints that are new. Those of members that have left stay: a call to one fails at once, and the next is asked.
+    /// Adds newly discovered endpoints. Those of removed members are kept: a call to one fails fast and moves on to the next.
     /// </summary>
     public void Learn(IEnumerable<string> endpoints, EtcdClientOptions options)
     {
@@ -84,7 +84,7 @@ internal sealed class EtcdConnections : IDisposable
     internal sealed record Connection(string Endpoint, GrpcChannel Channel, KV.KVClient Kv, Watch.WatchClient Watch,
         Lease.LeaseClient Lease)
     {
-        /// <summary>Null if the options name no user.</summary>
+        /// <summary>The login state of this connection, or null if the options name no user.</summary>
         public EtcdLogin? Login { get; private init; }
 
         public static Connection Open(string endpoint, EtcdClientOptions options, ClusterPin? pin = null)
@@ -108,16 +108,16 @@ internal sealed class EtcdConnections : IDisposable
                 {
                     HttpHandler = pin?.Around(handler) ?? handler,
                     DisposeHttpClient = true,
-                    // A list of everything may be large; what bounds it is the caller's limit.
+                    // Range responses can be very large; only the caller's limit bounds them.
                     MaxReceiveMessageSize = null,
                     MaxSendMessageSize = 16 << 20,
                     MaxRetryAttempts = null,
-                    // gRPC's back-off grows to two minutes, in which a member that is back would not be used.
+                    // gRPC's default back-off grows to two minutes, during which a recovered member would stay unused.
                     MaxReconnectBackoff = TimeSpan.FromSeconds(2),
                     Credentials = login is null ? null
                         : ChannelCredentials.Create(isSecure ? ChannelCredentials.SecureSsl : ChannelCredentials.Insecure,
                             CallCredentials.FromInterceptor(login.AddTokenAsync)),
-                    // etcd takes passwords without TLS too; an http:// endpoint is the caller's choice.
+                    // etcd accepts passwords without TLS too; an http:// endpoint is the caller's choice.
                     UnsafeUseInsecureChannelCallCredentials = login is not null,
                 });
             login?.Use(channel);

@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Client;
 /// </summary>
 /// <param name="client">The client of the store that holds the election.</param>
 /// <param name="name">The election's name. Candidates write their keys below <c>NAME/</c>, where no other keys may be.</param>
-/// <param name="log">Gets a line when leadership is won or lost, and when a campaign fails.</param>
+/// <param name="log">The logger for won and lost leadership and for failed campaigns.</param>
 public sealed partial class EtcdElection(EtcdClient client, string name, ILogger? log = null)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
@@ -46,15 +46,17 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // A stop is the normal end, and the leadership has been given up.
+            // Cancellation is the normal way to end; the candidate has already resigned.
         }
     }
 
-    /// <summary>Reads the leader's candidate text. Returns null if there is no candidate.</summary>
+    /// <summary>Reads the leader's candidate text. Returns null if the election has no candidates.</summary>
     public async Task<string?> GetLeaderAsync(CancellationToken cancellation = default) =>
         Oldest(await client.GetPrefixAsync(name + "/", cancellation))?.ValueText();
 
-    /// <summary>Yields the leader's candidate text now and after each change of leader; null while there is no candidate.</summary>
+    /// <summary>
+    /// Yields the leader's candidate text now and after each change of leader; null while the election has no candidates.
+    /// </summary>
     public async IAsyncEnumerable<string?> ObserveAsync([EnumeratorCancellation] CancellationToken cancellation = default)
     {
         long seen = -1;
@@ -72,7 +74,7 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
     private static EtcdEntry? Oldest(IEnumerable<EtcdEntry> candidates) =>
         candidates.Cast<EtcdEntry?>().MinBy(static e => e!.Value.CreateRevision);
 
-    /// <summary>True if the work ended while this candidate still led.</summary>
+    /// <summary>Campaigns and leads once. Returns true if the work ended while this candidate was still the leader.</summary>
     private async Task<bool> LeadOnceAsync(string candidate, Func<EtcdLock, CancellationToken, Task> lead, CancellationToken stopping)
     {
         EtcdLock leadership;

@@ -3,7 +3,8 @@ using Grpc.Core;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>gRPC statuses to <see cref="EtcdException"/> (etcd: api/v3rpc/rpctypes/error.go).</summary>
+/// <summary>Maps gRPC statuses to <see cref="EtcdException"/>.</summary>
+/// <remarks>etcd: api/v3rpc/rpctypes/error.go</remarks>
 internal static class EtcdErrors
 {
     public static EtcdException From(RpcException e)
@@ -12,7 +13,7 @@ internal static class EtcdErrors
         if (text.Contains("not supported for learner", StringComparison.Ordinal)
             || text.Contains("cluster ID mismatch", StringComparison.Ordinal))
         {
-            // A member that voted until now, or one of another cluster. Each voter of this cluster takes the same call.
+            // A learner or a member of another cluster refused the call without applying it, so it can be retried on a voter.
             return new EtcdException(EtcdErrorKind.Unavailable, text, e) { NothingSent = true };
         }
 
@@ -31,7 +32,7 @@ internal static class EtcdErrors
             StatusCode.DeadlineExceeded => EtcdErrorKind.Timeout,
             StatusCode.Unavailable when text.Contains("timed out", StringComparison.Ordinal) => EtcdErrorKind.Timeout,
             StatusCode.Unavailable or StatusCode.Aborted => EtcdErrorKind.Unavailable,
-            // The connection broke under the call.
+            // The connection broke during the call.
             StatusCode.Internal when e.InnerException is HttpRequestException or IOException => EtcdErrorKind.Unavailable,
             _ => EtcdErrorKind.Other,
         };
@@ -44,7 +45,7 @@ internal static class EtcdErrors
             HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError
                 or HttpRequestError.SecureConnectionError,
         }
-        // Grpc.Net.Client connects by itself before it sends the first call.
+        // Grpc.Net.Client connects its subchannel before it sends the first call, so this error means that nothing was sent.
         || (e.Status.DebugException is SocketException
             && e.Status.Detail.StartsWith("Error connecting to subchannel", StringComparison.Ordinal));
 }

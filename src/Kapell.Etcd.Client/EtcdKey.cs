@@ -23,12 +23,12 @@ public sealed class EtcdKey(string name)
     /// <summary>The condition that the key exists and has this value.</summary>
     public EtcdCompare HasValue(string value) => new(EtcdCompareTarget.Value, _bytes, 0) { ExpectedValue = Encoding.UTF8.GetBytes(value) };
 
-    /// <summary>The condition of a compare-and-swap: nobody wrote the key since it was read. Null means that it was missing.</summary>
+    /// <summary>The condition of a compare-and-swap: the key has not been written since it was read. Pass null if it was missing.</summary>
     public EtcdCompare IsUnchanged(EtcdEntry? read) =>
         Has(EtcdCompareTarget.ModRevision, EtcdCompareOperator.Equal, read?.ModRevision ?? 0);
 
-    /// <summary>The condition that the key's version, revision or lease stands in a relation to a number.</summary>
-    /// <exception cref="ArgumentException">The target is the value, which is no number.</exception>
+    /// <summary>The condition that compares the key's version, revision or lease with a number.</summary>
+    /// <exception cref="ArgumentException">The target is the value, which is not a number.</exception>
     public EtcdCompare Has(EtcdCompareTarget target, EtcdCompareOperator relation, long number) => target == EtcdCompareTarget.Value
         ? throw new ArgumentException("a value is compared with text, not with a number; use HasValue", nameof(target))
         : new(target, _bytes, number) { Operator = relation };

@@ -34,8 +34,8 @@ public sealed class EtcdLock : IAsyncDisposable
     public long FencingToken { get; }
 
     /// <summary>
-    /// Cancelled when the lock is no longer held: it was released, its key or lease was deleted, or the store was unreachable for nine
-    /// tenths of the time to live. A process that is paused notices late, so guard writes with <see cref="IsHeld"/>.
+    /// Cancelled when the lock is released or lost: its key or lease was deleted, or the store was unreachable for nine tenths of the time
+    /// to live. A paused process notices late, so guard writes with <see cref="IsHeld"/>.
     /// </summary>
     public CancellationToken Lost => _session.Lost;
 
@@ -49,7 +49,7 @@ public sealed class EtcdLock : IAsyncDisposable
         CancellationToken cancellation = default) =>
         (await QueueAsync(client, name, "", timeToLive, Timeout.InfiniteTimeSpan, cancellation))!;
 
-    /// <summary>Takes a lock if it is free or becomes free in time. Returns null if somebody else still holds it.</summary>
+    /// <summary>Acquires a lock if it is free or becomes free in time. Returns null if it is still held by another owner.</summary>
     /// <param name="wait">How long to wait for the holders before this one. The default, zero, does not wait.</param>
     /// <param name="timeToLive">How long the lock outlives a dead holder, in whole seconds. The default is 15 seconds.</param>
     /// <exception cref="EtcdException">The store refused, or was unreachable for so long that the place in the queue is lost.</exception>
@@ -161,7 +161,7 @@ public sealed class EtcdLock : IAsyncDisposable
         }
         catch (Exception e)
         {
-            // Without the watch a deletion would go unnoticed, so the lock counts as lost. An earlier reason of the session stays.
+            // A deletion would go unnoticed once the watch has failed, so treat the lock as lost. The session keeps an earlier reason.
             reason = e;
         }
 

@@ -3,13 +3,13 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>A member of a store, and what it says of itself.</summary>
-/// <param name="Name">Empty for a member that has not started yet.</param>
-/// <param name="Status">Null when it does not answer.</param>
+/// <summary>An etcd member and the status that it reports.</summary>
+/// <param name="Name">The member's name; empty if it has not started yet.</param>
+/// <param name="Status">The member's status; null if it does not answer.</param>
 public sealed record EtcdMemberState(string Name, ulong Id, bool IsLearner, EtcdStatus? Status)
 {
-    /// <summary>Takes the list of members from the first endpoint that has one, and asks all of them at once.</summary>
-    /// <returns>Nothing when no endpoint answers within <see cref="EtcdClientOptions.CallTimeout"/>.</returns>
+    /// <summary>Gets the member list from the first endpoint that answers, then reads all members' statuses in parallel.</summary>
+    /// <returns>An empty list if no endpoint answers within <see cref="EtcdClientOptions.CallTimeout"/>.</returns>
     public static async Task<IReadOnlyList<EtcdMemberState>> ReadAllAsync(EtcdClientOptions options, TimeProvider time,
         CancellationToken cancellation)
     {

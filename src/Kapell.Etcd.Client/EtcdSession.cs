@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Client;
 /// </summary>
 public sealed class EtcdSession : IAsyncDisposable
 {
-    /// <summary>The part of the time to live that the client relies on. The rest covers clock drift and late timers.</summary>
+    /// <summary>The fraction of the TTL that the client relies on. The rest covers clock drift and late timers.</summary>
     private const double TrustedPart = 0.9;
     private const int GrantsMax = 3;
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
@@ -28,7 +28,7 @@ public sealed class EtcdSession : IAsyncDisposable
         _renewing = RenewAsync();
     }
 
-    /// <summary>The time to live of sessions, locks and elections that name none: 15 seconds.</summary>
+    /// <summary>The default time to live of sessions, locks and elections: 15 seconds.</summary>
     public static TimeSpan DefaultTimeToLive { get; } = TimeSpan.FromSeconds(15);
 
     /// <summary>The id of the lease, for the <c>lease</c> argument of a put.</summary>
@@ -61,7 +61,7 @@ public sealed class EtcdSession : IAsyncDisposable
             long askedAt = client.Time.GetTimestamp();
             long lease = await client.LeaseGrantAsync((long)ttl.TotalSeconds, cancellation);
 
-            // After a grant that waited out an outage too little is known of the lease's age. It has no keys, and expires by itself.
+            // After a slow grant, too little of the TTL may be left: grant again. The unused lease has no keys, and expires.
             if (client.Time.GetElapsedTime(askedAt) < ttl / 2)
             {
                 return new EtcdSession(client, lease, ttl, askedAt);
@@ -94,7 +94,7 @@ public sealed class EtcdSession : IAsyncDisposable
         }
     }
 
-    /// <summary>Ends the renewals. The first reason stays.</summary>
+    /// <summary>Stops the renewals and cancels <see cref="Lost"/>. Only the first reason is kept.</summary>
     internal Task LoseAsync(Exception reason)
     {
         if (!Lost.IsCancellationRequested)
@@ -115,11 +115,13 @@ public sealed class EtcdSession : IAsyncDisposable
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException
             or EtcdException { IsOfMember: true } or EtcdException { Kind: EtcdErrorKind.LeaseNotFound or EtcdErrorKind.TooManyRequests })
         {
-            // The lease has ended already, or expires by itself now that nobody renews it.
+            // The lease has already ended, or will expire now that renewals have stopped.
         }
     }
 
-    /// <summary>The store starts the time to live no earlier than the request was sent, so the client counts from there.</summary>
+    /// <summary>
+    /// Resets the local expiry timer. It counts from when the request was sent, because the store's TTL cannot start earlier.
+    /// </summary>
     private void TrustFrom(long sentAt)
     {
         TimeSpan left = (_timeToLive * TrustedPart) - _client.Time.GetElapsedTime(sentAt);
@@ -136,7 +138,7 @@ public sealed class EtcdSession : IAsyncDisposable
                 await Task.Delay(pause, _client.Time, Lost);
                 long sentAt = _client.Time.GetTimestamp();
 
-                // A silent member is left early enough to ask two others.
+                // A timeout of a fifth of the TTL leaves time to try two other members if this one does not respond.
                 await _client.KeepAliveAsync(Lease, _timeToLive / 5, Lost);
                 TrustFrom(sentAt);
                 pause = _timeToLive / 3;

@@ -3,20 +3,20 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>What one member of a store says of itself.</summary>
-/// <param name="Member">Its id.</param>
-/// <param name="Leader">Id of the member that it follows, or its own; 0 without a leader.</param>
-/// <param name="Term">Raft's term.</param>
-/// <param name="LogIndex">Position of the last committed entry that it knows.</param>
-/// <param name="AppliedIndex">Position of the last entry that it has applied.</param>
-/// <param name="Revision">Of the newest change in its store.</param>
+/// <summary>The status that one etcd member reports.</summary>
+/// <param name="Member">The member's id.</param>
+/// <param name="Leader">The id of the leader as this member knows it; 0 without a leader.</param>
+/// <param name="Term">The current Raft term.</param>
+/// <param name="LogIndex">The member's Raft commit index.</param>
+/// <param name="AppliedIndex">The index of the last Raft entry that the member has applied.</param>
+/// <param name="Revision">The current revision of the member's store.</param>
 public sealed record EtcdStatus(ulong Member, ulong Leader, ulong Term, ulong LogIndex, ulong AppliedIndex, long Revision)
 {
     /// <summary>True if the member is a learner: it replicates the store and does not vote.</summary>
     public bool IsLearner { get; init; }
 
-    /// <summary>Asks the first endpoint of the options, and no other one.</summary>
-    /// <returns>Null when it does not answer within <see cref="EtcdClientOptions.CallTimeout"/>.</returns>
+    /// <summary>Reads the status of the first endpoint in the options, without failover.</summary>
+    /// <returns>Null if the endpoint does not answer within <see cref="EtcdClientOptions.CallTimeout"/>.</returns>
     public static async Task<EtcdStatus?> ReadAsync(EtcdClientOptions options, TimeProvider time, CancellationToken cancellation)
     {
         using EtcdConnections connections = new(options);

@@ -44,7 +44,8 @@ public sealed record EtcdRange(ReadOnlyMemory<byte> Key)
     /// <summary>All keys that start with <paramref name="prefix"/>.</summary>
     public static EtcdRange Prefix(ReadOnlyMemory<byte> prefix) => new(prefix) { End = EndOfPrefix(prefix.Span) };
 
-    /// <summary>The first key after all keys with this prefix (clientv3.GetPrefixRangeEnd).</summary>
+    /// <summary>Returns the range end for a prefix: the first key after all keys with it.</summary>
+    /// <remarks>etcd: client/v3/op.go GetPrefixRangeEnd</remarks>
     public static byte[] EndOfPrefix(ReadOnlySpan<byte> prefix)
     {
         for (int i = prefix.Length - 1; i >= 0; i--)
@@ -61,10 +62,10 @@ public sealed record EtcdRange(ReadOnlyMemory<byte> Key)
     }
 }
 
-/// <summary>The answer to a range.</summary>
+/// <summary>The result of a range read.</summary>
 /// <param name="Entries">The keys that were found, in the order of their bytes.</param>
 /// <param name="More">True if the limit cut the answer short.</param>
-/// <param name="Count">How many keys there are in all, whatever the limit.</param>
+/// <param name="Count">The total number of keys in the range, regardless of the limit.</param>
 /// <param name="Revision">The store's revision when it answered.</param>
 public sealed record EtcdRangeResult(IReadOnlyList<EtcdEntry> Entries, bool More, long Count, long Revision);
 
@@ -144,11 +145,12 @@ public sealed record EtcdTxnResult(bool Succeeded, long Revision, IReadOnlyList<
     public long Deleted { get; init; }
 }
 
-/// <summary>One change in a watch.</summary>
+/// <summary>One watch event: a put or a deletion of a key.</summary>
 public readonly record struct EtcdEvent(bool IsDelete, EtcdEntry Entry);
 
 /// <summary>
-/// Changes that came together. Without events it is progress: all changes up to <paramref name="Revision"/> have been delivered.
+/// The events of one watch response. An empty batch is a progress notification: all changes up to <paramref name="Revision"/> have been
+/// delivered.
 /// </summary>
 public sealed record EtcdWatchBatch(IReadOnlyList<EtcdEvent> Events, long Revision)
 {
@@ -156,22 +158,22 @@ public sealed record EtcdWatchBatch(IReadOnlyList<EtcdEvent> Events, long Revisi
     public bool IsProgress => Events.Count == 0;
 }
 
-/// <summary>The kind of a failure of the store, or on the way to it.</summary>
+/// <summary>The category of an <see cref="EtcdException"/>.</summary>
 public enum EtcdErrorKind
 {
-    /// <summary>No member could be reached, or none leads. Whether a write happened is unknown.</summary>
+    /// <summary>No member is reachable, or the cluster has no leader. The outcome of a write is unknown.</summary>
     Unavailable,
 
     /// <summary>The call got no answer in time. Whether a write happened is unknown.</summary>
     Timeout,
 
-    /// <summary>The revision asked for is compacted away; see <see cref="EtcdException.CompactRevision"/>.</summary>
+    /// <summary>The requested revision has been compacted; see <see cref="EtcdException.CompactRevision"/>.</summary>
     Compacted,
 
     /// <summary>The revision asked for is newer than the store's.</summary>
     FutureRevision,
 
-    /// <summary>The store is over its quota and takes only reads and deletions.</summary>
+    /// <summary>The store is over its space quota and accepts only reads and deletions.</summary>
     NoSpace,
 
     /// <summary>The request exceeds the store's size limit.</summary>
@@ -190,13 +192,13 @@ public enum EtcdErrorKind
     Other,
 }
 
-/// <summary>The store refused or could not be reached; the message is the store's.</summary>
+/// <summary>Thrown when etcd refuses a call or cannot be reached. <see cref="Kind"/> classifies the failure.</summary>
 public sealed class EtcdException(EtcdErrorKind kind, string message, Exception? inner = null) : Exception(message, inner), IExpectedFailure
 {
     /// <summary>The category of the failure, for deciding whether to retry.</summary>
     public EtcdErrorKind Kind { get; } = kind;
 
-    /// <summary>For <see cref="EtcdErrorKind.Compacted"/> in a watch: the oldest revision there is; 0 when unknown.</summary>
+    /// <summary>The oldest available revision, if a watch failed with <see cref="EtcdErrorKind.Compacted"/>; 0 if unknown.</summary>
     public long CompactRevision { get; init; }
 
     /// <summary>

@@ -4,13 +4,15 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>A watch on one stream of its own, resumed after failures (etcd: clientv3/watch.go).</summary>
+/// <summary>A watch on its own gRPC stream, which resumes after connection failures.</summary>
+/// <remarks>etcd: client/v3/watch.go</remarks>
 internal sealed class EtcdWatch(
     EtcdConnections connections, ReadOnlyMemory<byte> prefix, long startRevision, bool progressNotify, TimeProvider time) : IEtcdWatch
 {
     private static readonly TimeSpan BackoffMax = TimeSpan.FromSeconds(2);
 
-    // A member that is cut off from its leader ends a stream with this mark instead of staying silent. etcd: clientv3 WithRequireLeader
+    // With this header, a member that has lost its leader closes the stream instead of staying silent.
+    // etcd: client/v3/ctx.go WithRequireLeader
     private static readonly Metadata RequireLeader = new() { { "hasleader", "true" } };
 
     private readonly SemaphoreSlim _writing = new(1, 1);
@@ -48,7 +50,7 @@ internal sealed class EtcdWatch(
 
             if (response.Created)
             {
-                // "From now" becomes a fixed place, so that a resume misses nothing.
+                // Pin a watch "from now" to a concrete revision, so that resuming misses no event.
                 _next = _next == 0 ? response.Header.Revision + 1 : _next;
                 _created = true;
                 continue;
@@ -60,8 +62,8 @@ internal sealed class EtcdWatch(
             }
             else if (_created)
             {
-                // All before it was sent: a resume need not begin at the last event, which may be
-                // compacted by then. etcd: clientv3/watch.go
+                // A progress notification advances the resume revision: the last event's revision may be compacted by the next resume.
+                // etcd: client/v3/watch.go
                 _next = Math.Max(_next, response.Header.Revision + 1);
                 yield return new EtcdWatchBatch([], response.Header.Revision);
             }
@@ -82,7 +84,7 @@ internal sealed class EtcdWatch(
         }
         catch (Exception e) when (e is RpcException or InvalidOperationException)
         {
-            // The reader sees the same break and resumes; progress will be asked for again.
+            // The reader sees the same stream failure and resumes; the caller requests progress again later.
             return;
         }
         finally
@@ -107,7 +109,7 @@ internal sealed class EtcdWatch(
             events[i] = new EtcdEvent(e.Type == Event.Types.EventType.Delete, EtcdClient.FromWire(e.Kv));
         }
 
-        // One revision may be split over several responses only when fragments are asked for, which we do not.
+        // A revision is split across responses only if the watch requests fragments, which this client never does.
         long last = events[^1].Entry.ModRevision;
         _next = last + 1;
         return new EtcdWatchBatch(events, last);

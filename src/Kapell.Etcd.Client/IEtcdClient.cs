@@ -1,9 +1,8 @@
 namespace Kapell.Etcd.Client;
 
 /// <summary>
-/// The calls of an etcd v3 store. Safe for concurrent use. Reads are tried again on another endpoint when one fails;
-/// writes only when they cannot have been sent. Every failure is an <see cref="EtcdException"/>, or <see
-/// cref="OperationCanceledException"/> when the caller's token ends it.
+/// The etcd v3 key-value, lease and watch API. Safe for concurrent use. Reads are retried on another endpoint, writes only if they cannot
+/// have been sent. Failures throw <see cref="EtcdException"/>, and cancellation <see cref="OperationCanceledException"/>.
 /// </summary>
 public interface IEtcdClient : IAsyncDisposable
 {
@@ -30,9 +29,10 @@ public interface IEtcdClient : IAsyncDisposable
     Task LeaseRevokeAsync(long lease, CancellationToken cancel);
 
     /// <summary>
-    /// Whether an answer to <see cref="IEtcdWatch.RequestProgressAsync"/> comes after all events before its revision. etcd before 3.4.31
-    /// and 3.5.13 could send it earlier (apiserver: storage/feature RequestWatchProgress).
+    /// True if the store sends the response to <see cref="IEtcdWatch.RequestProgressAsync"/> only after all earlier events. etcd before
+    /// 3.4.31 and 3.5.13 could send it too early.
     /// </summary>
+    /// <remarks>Kubernetes: apiserver/pkg/storage/feature/feature_support_checker.go</remarks>
     Task<bool> HasOrderedProgressAsync(CancellationToken cancellation) => Task.FromResult(false);
 
     /// <summary>Opens a watch on all keys with a prefix, from <paramref name="startRevision"/> on (0: from now).</summary>
@@ -40,8 +40,8 @@ public interface IEtcdClient : IAsyncDisposable
 }
 
 /// <summary>
-/// One watch. Survives lost connections by resuming after the last revision delivered, so each change comes exactly once and in
-/// order. One reader.
+/// A watch on a key prefix, for a single reader. After a lost connection it resumes behind the last delivered revision, so each change
+/// arrives exactly once and in order.
 /// </summary>
 public interface IEtcdWatch : IAsyncDisposable
 {
@@ -51,6 +51,6 @@ public interface IEtcdWatch : IAsyncDisposable
     /// </summary>
     IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync(CancellationToken cancel);
 
-    /// <summary>Asks for a progress batch soon. Does nothing while not connected.</summary>
+    /// <summary>Requests a progress notification, which arrives as an empty batch. Does nothing while disconnected.</summary>
     Task RequestProgressAsync(CancellationToken cancel);
 }

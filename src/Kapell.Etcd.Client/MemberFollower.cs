@@ -4,8 +4,8 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Client;
 
 /// <summary>
-/// Keeps the endpoints of a client fresh: learns the addresses of voting members from the store itself, and returns to the preferred
-/// endpoint when it serves again. A learner serves nobody, so a client beside one uses the voters until its own member votes.
+/// Keeps a client's endpoints current: discovers the voting members from the member list, and fails back to the preferred endpoint when it
+/// serves again. A learner serves no client requests, so its local client uses the voters until the learner is promoted.
 /// </summary>
 internal sealed class MemberFollower : IAsyncDisposable
 {
@@ -63,7 +63,7 @@ internal sealed class MemberFollower : IAsyncDisposable
         }
         catch (RpcException) when (!ending.IsCancellationRequested)
         {
-            // The preferred endpoint is away, or the current one is: then the next call finds another.
+            // The current endpoint did not answer: move on, so that the next call tries another.
             _connections.LeaveFailed(current);
         }
     }

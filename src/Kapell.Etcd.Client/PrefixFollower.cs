@@ -52,7 +52,7 @@ internal static class PrefixFollower
         }
     }
 
-    /// <summary>False if the changes that the watch needs are compacted.</summary>
+    /// <summary>Advances the watch. Returns false if the revisions that it needs have been compacted.</summary>
     private static async Task<bool> NextAsync(IAsyncEnumerator<EtcdWatchBatch> batches)
     {
         try

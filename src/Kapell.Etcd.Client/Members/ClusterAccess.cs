@@ -5,8 +5,8 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Client.Members;
 
 /// <summary>
-/// The membership of a cluster, asked of whichever endpoint answers. A change is asked for once: whether an unanswered one was carried out
-/// shows in the list of members.
+/// Calls etcd's membership API on any endpoint that answers. Add, promote and remove are sent only once: the member list shows whether an
+/// unanswered change was applied.
 /// </summary>
 internal sealed class ClusterAccess : IDisposable
 {
@@ -19,7 +19,7 @@ internal sealed class ClusterAccess : IDisposable
     public ClusterAccess(EtcdClientOptions options, TimeProvider time) =>
         (_options, _connections, _time) = (options, new EtcdConnections(options), time);
 
-    /// <summary>All further calls are this user's.</summary>
+    /// <summary>Authenticates as an etcd user for all further calls.</summary>
     public async Task LogInAsync(string user, string password, CancellationToken cancellation)
     {
         AuthenticateResponse response = await AskAsync(
@@ -32,16 +32,16 @@ internal sealed class ClusterAccess : IDisposable
         static (channel, call) => new Cluster.ClusterClient(channel).MemberListAsync(new MemberListRequest { Linearizable = true }, call),
         cancellation)).Members;
 
-    /// <summary>Members that answer on one of their client addresses.</summary>
+    /// <summary>Returns the ids of the members that answer on one of their client URLs.</summary>
     public async Task<IReadOnlySet<ulong>> AliveAsync(IReadOnlyList<Member> members, CancellationToken cancellation)
     {
         (ulong Id, bool Alive)[] probes = await Task.WhenAll(members.Select(async m => (m.ID, await AnswersAsync(m, cancellation))));
         return probes.Where(static p => p.Alive).Select(static p => p.Id).ToHashSet();
     }
 
-    /// <param name="peerUrls">Of the new member.</param>
-    /// <param name="dead">The voter that it replaces. Kapell's store lets the learner in although that voter is down.</param>
-    /// <param name="cancellation">Ends the wait.</param>
+    /// <param name="peerUrls">The peer URLs of the new member.</param>
+    /// <param name="dead">The id of the voter being replaced. Kapell's store then admits the learner although that voter is down.</param>
+    /// <param name="cancellation">Cancels the call.</param>
     public async Task<Member> AddLearnerAsync(IEnumerable<string> peerUrls, ulong dead, CancellationToken cancellation)
     {
         MemberAddRequest request = new() { IsLearner = true };
@@ -77,7 +77,7 @@ internal sealed class ClusterAccess : IDisposable
 
     public void Dispose() => _connections.Dispose();
 
-    /// <summary>Asks one endpoint after another until one answers. Only for calls that may be made twice.</summary>
+    /// <summary>Tries the endpoints in turn until one answers. Only for idempotent calls.</summary>
     private async Task<T> AskAsync<T>(Func<CallInvoker, CallOptions, AsyncUnaryCall<T>> call, CancellationToken cancellation)
     {
         List<string> failures = [];
@@ -113,7 +113,7 @@ internal sealed class ClusterAccess : IDisposable
         }
     }
 
-    // gRPC's message for an endpoint where nobody listens names neither the endpoint nor the socket's error.
+    // gRPC's message for a refused connection names neither the endpoint nor the socket error, so use the root cause.
     private string ReasonOf(Status status) =>
         status.StatusCode == StatusCode.DeadlineExceeded && status.Detail.Length == 0
             ? string.Create(CultureInfo.InvariantCulture, $"no answer within {_options.CallTimeout.TotalSeconds:0.#} s")
@@ -133,7 +133,7 @@ internal sealed class ClusterAccess : IDisposable
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unauthenticated or StatusCode.PermissionDenied)
             {
-                // It is there, it only does not like us.
+                // An authentication error still proves that the member is alive.
                 return true;
             }
             catch (RpcException) when (!cancellation.IsCancellationRequested)

@@ -5,10 +5,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client.Members;
 
-/// <summary>
-/// The command <c>member replace</c>. Exit codes: 0 done, 1 refused or not done in time (the line says why and what to do), 2 the flags are
-/// wrong.
-/// </summary>
+/// <summary>The command <c>kapell member replace</c>. Exit codes: 0 success, 1 refused or timed out, 2 invalid flags.</summary>
 public static class MemberCommand
 {
     private const int Failed = 1;
@@ -98,7 +95,7 @@ public static class MemberCommand
         }
     }
 
-    // One that is gone already has a number and no name any more: then the work was interrupted at its very end.
+    // An already removed member can be given by its id, to resume a replacement that was interrupted at its last step.
     private static ulong Find(IReadOnlyList<Member> members, string text)
     {
         Member[] named = [.. members.Where(m => m.Name == text)];

@@ -9,8 +9,8 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementWish w
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private ReplacementStep? _said;
 
-    /// <summary>True when it is done; false when it was refused, and the reason is printed.</summary>
-    /// <exception cref="TimeoutException">Not in time; it can be taken up again.</exception>
+    /// <summary>Runs the replacement. Returns true on success, or prints the reason and returns false if it is refused.</summary>
+    /// <exception cref="TimeoutException">The replacement did not finish in time. Running it again resumes it.</exception>
     public async Task<bool> RunAsync(TimeSpan patience, CancellationToken cancellation)
     {
         long begun = time.GetTimestamp();
@@ -34,7 +34,7 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementWish w
             catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded
                 or StatusCode.FailedPrecondition)
             {
-                // The change may have been made. The next look at the members shows it.
+                // The change may have been applied anyway; the next member list shows whether it was.
                 last = e.Status.Detail;
             }
 
@@ -90,7 +90,7 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementWish w
         }
     }
 
-    /// <summary>As --initial-cluster wants them.</summary>
+    /// <summary>A member's peer URLs in the format of <c>--initial-cluster</c>.</summary>
     private static IEnumerable<string> UrlsOf(Member member) => member.PeerURLs.Select(u => $"{member.Name}={u}");
 
     private Member Fresh(IReadOnlyList<Member> members) =>

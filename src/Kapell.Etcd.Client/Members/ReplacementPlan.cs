@@ -3,38 +3,38 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client.Members;
 
-/// <summary>The next thing to do to replace a member.</summary>
+/// <summary>The steps of a member replacement.</summary>
 internal enum ReplacementStep
 {
-    /// <summary>Tell the cluster of the new member, as a learner.</summary>
+    /// <summary>Add the new member as a learner.</summary>
     Add,
 
-    /// <summary>Somebody must start the new member's process.</summary>
+    /// <summary>Wait for the operator to start the new member's process.</summary>
     AwaitStart,
 
-    /// <summary>Let it vote; refused by the cluster until it has caught up.</summary>
+    /// <summary>Promote the learner to a voter. The cluster refuses this until the learner has caught up.</summary>
     Promote,
 
-    /// <summary>The dead one goes for good.</summary>
+    /// <summary>Remove the dead member.</summary>
     Remove,
     Done,
     Refused,
 }
 
-/// <summary>The operator's request.</summary>
+/// <summary>The parameters of a member replacement, as the operator gave them.</summary>
 /// <param name="Dead">The member to be replaced.</param>
-/// <param name="PeerUrls">Where the new one will listen for its peers; by these it is known again when the work is resumed.</param>
-/// <param name="VotersMin">Voters that there must be before and after; 0: as many as there are.</param>
+/// <param name="PeerUrls">The new member's peer URLs. They also identify the member when the replacement is resumed.</param>
+/// <param name="VotersMin">The minimum number of voters before and after; 0 accepts the current number.</param>
 internal sealed record ReplacementWish(ulong Dead, IReadOnlyList<string> PeerUrls, int VotersMin);
 
 /// <summary>
-/// Which step comes next, from what the cluster looks like now and nothing else: so the work can be interrupted anywhere and taken up
-/// again. The order is add, promote, remove: there are never fewer voters than before.
+/// The next step of a member replacement. It depends only on the current membership, so a replacement can be interrupted and resumed at any
+/// point. The order add, promote, remove never reduces the number of voters below the original.
 /// </summary>
-/// <param name="Words">Why it is refused; otherwise empty.</param>
+/// <param name="Words">The reason for a refusal; empty for other steps.</param>
 internal readonly record struct ReplacementPlan(ReplacementStep Step, string Words)
 {
-    /// <param name="alive">Of the members, those that answer.</param>
+    /// <param name="alive">The ids of the members that answer.</param>
     public static ReplacementPlan Next(ReplacementWish wish, IReadOnlyList<Member> members, IReadOnlySet<ulong> alive)
     {
         Member? dead = members.FirstOrDefault(m => m.ID == wish.Dead);
@@ -49,7 +49,7 @@ internal readonly record struct ReplacementPlan(ReplacementStep Step, string Wor
             : dead is { IsLearner: true }
             ? Refuse($"member {Hex(wish.Dead)} is a learner and does not vote: remove it with `etcdctl member remove {Hex(wish.Dead)}`")
             : dead is not null && alive.Contains(wish.Dead)
-            ? Refuse($"member {Hex(wish.Dead)} ({dead.Name}) answers: it is not dead; stop it first if it is to go")
+            ? Refuse($"member {Hex(wish.Dead)} ({dead.Name}) answers: it is not dead; stop it first to replace it")
             : before < wish.VotersMin
             ? Refuse($"the cluster has {before} voting members, fewer than --min-voters={wish.VotersMin}: add members instead of replacing "
                 + $"one")

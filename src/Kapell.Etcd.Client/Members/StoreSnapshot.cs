@@ -3,7 +3,7 @@ using Kapell.Etcd.Protocol;
 
 namespace Kapell.Etcd.Client.Members;
 
-/// <summary>Saves the content of one member to a file, as <c>etcdctl snapshot save</c> does. The member needs no majority for it.</summary>
+/// <summary>Saves a snapshot of one member to a file, like <c>etcdctl snapshot save</c>. It works without a quorum.</summary>
 internal static class StoreSnapshot
 {
     /// <param name="options">Only the first endpoint is asked.</param>
