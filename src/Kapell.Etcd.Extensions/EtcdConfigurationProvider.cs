@@ -3,14 +3,14 @@ using Microsoft.Extensions.Configuration;
 
 namespace Kapell.Etcd.Extensions;
 
-/// <summary>Shows an <see cref="EtcdCache"/> as configuration. Owns the client.</summary>
+/// <summary>Exposes an <see cref="EtcdCache"/> as configuration. Owns the client.</summary>
 internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix, Action<Exception> onFailure)
     : ConfigurationProvider, IDisposable
 {
     private readonly CancellationTokenSource _stop = new();
     private Task? _following;
 
-    /// <summary>Starts the watch unless it runs: a running one keeps the values current.</summary>
+    /// <summary>Loads the keys and starts the watch. Does nothing if the watch is already running.</summary>
     public override void Load()
     {
         if (_following is null or { IsCompleted: true })

@@ -17,7 +17,7 @@ public sealed class EtcdHealthCheck(IEtcdClient client) : IHealthCheck
         }
         catch (EtcdException e) when (e.Message == "etcdserver: permission denied")
         {
-            // A user need not have this key. etcdctl endpoint health counts the refusal as healthy too.
+            // The user may lack permission for this key. Like etcdctl endpoint health, treat that refusal as healthy.
             return HealthCheckResult.Healthy("the store answers");
         }
         catch (EtcdException e)

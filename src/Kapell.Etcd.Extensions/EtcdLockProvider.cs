@@ -16,7 +16,7 @@ public sealed class EtcdLockProvider(EtcdClient client) : IDistributedLockProvid
     /// <summary>Creates a lock without acquiring it. The name is URL-escaped in its key, so <c>a</c> does not block <c>a/b</c>.</summary>
     public IDistributedLock CreateLock(string name) => new NamedLock(client, name, Prefix + Uri.EscapeDataString(name), TimeToLive);
 
-    // Task.Run leaves the caller's SynchronizationContext, which a blocked caller could not serve.
+    // Task.Run avoids a deadlock: the blocked caller could not run continuations on its SynchronizationContext.
     private static T Wait<T>(Func<ValueTask<T>> work) => Task.Run(() => work().AsTask()).GetAwaiter().GetResult();
 
     private sealed class NamedLock(EtcdClient client, string name, string key, TimeSpan timeToLive) : IDistributedLock
@@ -34,7 +34,7 @@ public sealed class EtcdLockProvider(EtcdClient client) : IDistributedLockProvid
 
         public async ValueTask<IDistributedSynchronizationHandle> AcquireAsync(TimeSpan? timeout, CancellationToken cancellationToken) =>
             await TryAcquireAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken)
-                ?? throw new TimeoutException($"the lock {name} was still held by somebody else after {timeout}");
+                ?? throw new TimeoutException($"the lock {name} was still held by another owner after {timeout}");
     }
 
     private sealed class Handle(EtcdLock held) : IDistributedSynchronizationHandle
