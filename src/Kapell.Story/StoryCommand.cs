@@ -7,14 +7,14 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Story;
 
-/// <summary><c>kapell story</c>: keeps the history of the cluster's objects, and answers the API server about it.</summary>
+/// <summary><c>kapell story</c>: records the history of the cluster's objects, and serves it to the API server.</summary>
 internal static class StoryCommand
 {
-    /// <summary>Runs until <paramref name="stopping"/>; 2 when it could not start.</summary>
+    /// <summary>Runs the recorder until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
-        _ = seed; // nothing here is random
+        _ = seed; // this command uses no randomness
         FlagSet flags = new("kapell story",
             "Keeps what changed in the cluster, who changed it, and every object's earlier states. The API server answers from it.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Kubeconfig of a user who may read all resources.");
@@ -24,7 +24,7 @@ internal static class StoryCommand
             "File with the address and port of each API server of the cluster. Each is asked who made its writes.");
         FlagValue<TimeSpan> age = flags.Duration("keep", HistoryLimits.Usual.Age, "For how long the history is kept.");
         FlagValue<int> megabytes = flags.Int("max-megabytes", (int)(HistoryLimits.Usual.Bytes >> 20),
-            "Size of the history; the oldest part goes first.");
+            "Size limit of the history; the oldest files are deleted first.");
         flags.Examples.Add("kapell story --kubeconfig=admin.conf --history-dir=/var/lib/history --socket=/run/history.sock");
         try
         {
@@ -65,7 +65,7 @@ internal static class StoryCommand
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            // Asked to stop.
+            // Cancellation is the normal shutdown.
         }
         finally
         {

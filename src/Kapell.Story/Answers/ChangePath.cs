@@ -1,17 +1,17 @@
 namespace Kapell.Story.Answers;
 
-/// <summary>A write that followed from another one.</summary>
-/// <param name="Cause">Revision of the write that woke the writer; 0 for the first.</param>
+/// <summary>One write in a causal chain of writes.</summary>
+/// <param name="Cause">The revision of the write that triggered this one; 0 for the first step.</param>
 internal sealed record PathStep(ObjectWrite Write, long Cause);
 
 /// <summary>
-/// Finds what followed from one write. A component hears of a write through its watch, and writes to the same object, to one that the
-/// object owns, or an event about it. Pure.
+/// Infers the causal chain that follows one write. A component sees a write in its watch, and then writes to the same object, to an object
+/// that it owns, or an event about it. Pure.
 /// </summary>
 internal static class ChangePath
 {
     /// <param name="writes">All writes from the first one on, oldest first.</param>
-    /// <param name="first">Its revision.</param>
+    /// <param name="first">The revision of the first write.</param>
     public static IReadOnlyList<PathStep> Of(IReadOnlyList<ObjectWrite> writes, long first)
     {
         List<PathStep> steps = [];
@@ -33,7 +33,7 @@ internal static class ChangePath
         return steps;
     }
 
-    /// <summary>An EndpointSlice names the pods that it lists, without being theirs.</summary>
+    /// <summary>True if a write concerns one of the objects. An EndpointSlice matches by the pods it lists, which do not own it.</summary>
     private static bool Belongs(ObjectWrite write, HashSet<string> uids) => uids.Contains(write.Uid) || write.Related.Any(uids.Contains)
         || (write.Resource == "endpointslices"
             && write.Changes.Any(c => uids.Any(u => c.To?.Contains(u, StringComparison.Ordinal) == true)));

@@ -3,21 +3,21 @@ using Kapell.Machinery;
 
 namespace Kapell.Story.Answers;
 
-/// <summary>One field that is different in two states of an object.</summary>
-/// <param name="Path">Such as <c>spec.template.spec.containers[web].image</c>.</param>
-/// <param name="From">JSON; a text without its quotes; null when the field was not there.</param>
-/// <param name="To">The same; null when the field is gone.</param>
+/// <summary>One field that differs between two states of an object.</summary>
+/// <param name="Path">The field's path, such as <c>spec.template.spec.containers[web].image</c>.</param>
+/// <param name="From">The old value as JSON, with strings unquoted; null if the field was absent.</param>
+/// <param name="To">The new value in the same form; null if the field was removed.</param>
 internal sealed record FieldChange(string Path, string? From, string? To)
 {
     private const int ChangesMax = 40;
     private const int TextMax = 300;
     private static readonly string[] Keys = ["name", "type", "uid", "ip", "containerPort", "port", "key", "topologyKey", "addresses"];
 
-    /// <summary>Fields that follow from others, or that each write changes.</summary>
+    /// <summary>Fields left out of diffs, because they are derived or change with every write.</summary>
     private static readonly string[] Skipped =
         ["metadata.generation", "metadata.uid", "metadata.creationTimestamp", "status.observedGeneration", "apiVersion", "kind"];
 
-    /// <param name="before">Undefined: the object is new.</param>
+    /// <param name="before">The old state; undefined for a new object.</param>
     public static IReadOnlyList<FieldChange> Between(JsonElement before, JsonElement after)
     {
         List<FieldChange> changes = [];
@@ -59,7 +59,7 @@ internal sealed record FieldChange(string Path, string? From, string? To)
 
     private static readonly JsonElement Null = JsonElement.Parse("null"u8);
 
-    /// <summary>What is absent is compared like an empty one, so that its fields are named one by one.</summary>
+    /// <summary>Treats an absent value as an empty object or array, so that the diff lists the fields one by one.</summary>
     private static bool IsBranch(JsonElement value, JsonValueKind kind) =>
         value.ValueKind == kind || value.ValueKind == JsonValueKind.Undefined;
 
@@ -80,7 +80,9 @@ internal sealed record FieldChange(string Path, string? From, string? To)
     private static Dictionary<string, JsonElement> ByKey(JsonElement list, string key) =>
         Items(list).ToDictionary(i => NameOf(i, key), StringComparer.Ordinal);
 
-    /// <summary>Taints and tolerations may share a key; kubectl tells them apart as KEY:EFFECT.</summary>
+    /// <summary>
+    /// Names a list item by its key. Taints and tolerations may share a key, so they are named KEY:EFFECT, as in kubectl.
+    /// </summary>
     private static string NameOf(JsonElement item, string key) =>
         key == "key" && item.Has("effect") ? $"{item.Get(key)}:{item.Get("effect")}" : item.Get(key).ToString();
 

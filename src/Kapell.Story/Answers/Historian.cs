@@ -4,25 +4,24 @@ using Kapell.Story.History;
 
 namespace Kapell.Story.Answers;
 
-/// <summary>Answers questions about the past out of the history.</summary>
+/// <summary>Answers queries about past writes and object states from the history.</summary>
 internal sealed class Historian(HistoryFolder history)
 {
-    /// <summary>Two states of so many objects are in memory at most while a question is answered.</summary>
+    /// <summary>The maximum number of objects in one query, which holds two states of each in memory.</summary>
     public const int ObjectsMax = 5000;
 
     private static readonly JsonDocumentOptions Deep = new() { MaxDepth = JsonDepth.Inner };
 
-    /// <summary>The writes in a time, oldest first; with too many the newest ones.</summary>
-    /// <param name="since">Exclusive.</param>
-    /// <param name="isNet">
-    /// All writes of an object become one: the difference of the two moments, by the writer of its newest generation.
-    /// </param>
+    /// <summary>Returns the writes in a time range, oldest first. If there are more than the limit, the newest are returned.</summary>
+    /// <param name="since">The start of the range, exclusive.</param>
+    /// <param name="isNet">True merges each object's writes into one net diff, attributed to the writer of its newest generation.</param>
     public IReadOnlyList<ObjectWrite> Writes(Scope scope, DateTimeOffset since, DateTimeOffset until, int limit, bool isNet)
     {
         IReadOnlyList<IBlock> blocks = history.Blocks(since, until, scope.Wants);
         for (int candidates = limit; ; candidates = Math.Min(4 * candidates, ObjectsMax))
         {
-            // Some candidates are no answer, such as objects that came and went. Look further back until the answer is full or whole.
+            // Some candidates are filtered out, such as objects created and deleted within the range. Widen the search until the limit is
+            // reached or the range is exhausted.
             WriteSearch search = new(blocks, scope, since, until, candidates, isNet);
             IEnumerable<Transition> all = search.Transitions();
             ObjectWrite[] writes = [.. (isNet ? Transition.Net(all) : all).TakeLast(candidates).Reverse().Select(Describe)
@@ -34,7 +33,7 @@ internal sealed class Historian(HistoryFolder history)
         }
     }
 
-    /// <summary>The objects that were there at a moment.</summary>
+    /// <summary>Returns the objects that existed at a point in time.</summary>
     public IReadOnlyList<StoryRecord> At(Scope scope, DateTimeOffset moment)
     {
         Dictionary<ObjectPlace, StoryRecord> there = [];
@@ -66,7 +65,8 @@ internal sealed class Historian(HistoryFolder history)
             Deed = ObjectWrite.DeedOf(kind),
             User = author.Writer.User, Agent = author.Writer.Agent, Reason = author.Writer.Reason,
             Milliseconds = author.Writer.Milliseconds,
-            // All fields of a new object would make answers ten times as long. Of an EndpointSlice they say which pods it is about.
+            // Omit the fields of new objects, which would make responses ten times as long. EndpointSlices keep theirs, which name the
+            // pods.
             Changes = kind == RecordKind.Modified || now.Place.Resource == "endpointslices"
                 ? isEvent ? [] : FieldChange.Between(old?.RootElement ?? default, root) : [],
             Message = isEvent ? $"{root.Text("reason")}: {root.Text("message")}" : "",

@@ -3,10 +3,10 @@ using Kapell.Story.History;
 
 namespace Kapell.Story.Answers;
 
-/// <summary>One write, or all writes of one object in a time as one.</summary>
+/// <summary>One write to an object, or the net effect of all its writes in a time range.</summary>
 internal sealed record ObjectWrite
 {
-    // Group, resource and namespace come first: the API server decides by them who may see the line.
+    // Group, resource and namespace come first in the JSON: the API server reads them to authorize each line.
     public required string Group { get; init; }
 
     public required string Resource { get; init; }
@@ -19,7 +19,7 @@ internal sealed record ObjectWrite
 
     public string Uid { get; init; } = "";
 
-    /// <summary>Uids of owners, or of an event's subject.</summary>
+    /// <summary>The uids of the object's owners, or of an event's involved object.</summary>
     public IReadOnlyList<string> Related { get; init; } = [];
 
     public required long Revision { get; init; }
@@ -33,29 +33,27 @@ internal sealed record ObjectWrite
 
     public string Agent { get; init; } = "";
 
-    /// <summary>The writer's name for people.</summary>
+    /// <summary>The writer's name for display.</summary>
     public string Author => AuthorOf(User, Agent);
 
-    /// <summary>
-    /// Something that somebody wanted: no event, not only another status, and nothing that always follows from something else.
-    /// </summary>
+    /// <summary>True if the write expresses intent: it is not an event, a status-only update, an EndpointSlice or a Lease.</summary>
     [JsonIgnore]
     public bool IsWanted => Message.Length == 0 && Resource is not ("endpointslices" or "leases")
         && (Deed != "changed" || Changes.Any(static c => !c.Path.StartsWith("status", StringComparison.Ordinal)));
 
-    /// <summary>The authorizer's reason.</summary>
+    /// <summary>The authorizer's reason for allowing the request.</summary>
     public string Reason { get; init; } = "";
 
     public int Milliseconds { get; init; }
 
     public IReadOnlyList<FieldChange> Changes { get; init; } = [];
 
-    /// <summary>For an event: its own words.</summary>
+    /// <summary>The reason and message of an Event; empty for other objects.</summary>
     public string Message { get; init; } = "";
 
     /// <summary>
-    /// Parts of the cluster are called by their short names: <c>deployment-controller</c> in place of
-    /// <c>system:serviceaccount:kube-system:deployment-controller</c>.
+    /// Shortens a user name for display: <c>system:serviceaccount:kube-system:deployment-controller</c> becomes
+    /// <c>deployment-controller</c>.
     /// </summary>
     public static string AuthorOf(string user, string agent)
     {

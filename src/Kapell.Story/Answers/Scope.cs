@@ -2,8 +2,8 @@ using Kapell.Story.History;
 
 namespace Kapell.Story.Answers;
 
-/// <summary>Which objects a question is about. Empty parts mean all.</summary>
-/// <param name="Group">Counts only together with a resource.</param>
+/// <summary>The filter that selects the objects of a history query. An empty field matches everything.</summary>
+/// <param name="Group">The API group; ignored without a resource.</param>
 /// <param name="Related">Objects with one of these uids, and those that name one as owner or as the subject of an event.</param>
 internal sealed record Scope(string Group, string Resource, string Namespace, string Name, IReadOnlyList<string> Related)
 {
@@ -12,10 +12,10 @@ internal sealed record Scope(string Group, string Resource, string Namespace, st
 
     public static readonly Scope All = new("", "", "", "", []);
 
-    /// <summary>True if the question names one object, whose first known state is an answer too.</summary>
+    /// <summary>True if the query names specific objects. Their first known state is then reported too.</summary>
     public bool IsOne => _hashes.Length > 0;
 
-    /// <summary>Only writes of people are answers. Earlier states count whoever wrote them.</summary>
+    /// <summary>True reports only writes by human users. The previous state in a diff may come from any writer.</summary>
     public bool OnlyPeople { get; init; }
 
     public bool WithoutEvents { get; init; }

@@ -4,12 +4,16 @@ using Kapell.Story.History;
 
 namespace Kapell.Story.Answers;
 
-/// <summary>Two states of an object.</summary>
-/// <param name="Before">Null: the object was not there, or nobody knows.</param>
-/// <param name="Author">The write that counts: of several ones the creation, or the newest that changed more than the status.</param>
+/// <summary>Two states of an object, before and after one or more writes.</summary>
+/// <param name="Before">The earlier state; null if the object did not exist or its state is unknown.</param>
+/// <param name="Author">
+/// The write that the change is attributed to: the creation, or else the newest that changed more than the status.
+/// </param>
 internal sealed record Transition(StoryRecord? Before, StoryRecord Now, StoryRecord Author)
 {
-    /// <summary>One transition for each object, without those that came and went, in the order of their revisions.</summary>
+    /// <summary>
+    /// Merges transitions into one per object, in revision order. Objects both created and deleted in the range are dropped.
+    /// </summary>
     public static IEnumerable<Transition> Net(IEnumerable<Transition> all)
     {
         Dictionary<ObjectPlace, Transition> net = [];
@@ -28,7 +32,9 @@ internal sealed record Transition(StoryRecord? Before, StoryRecord Now, StoryRec
     private bool IsCreationOf(StoryRecord later) =>
         Author.Kind == RecordKind.Added && later.Kind != RecordKind.Deleted && later.Uid == Author.Uid;
 
-    /// <summary>The API server counts generations of a spec. Nodes and services have a status and no generation.</summary>
+    /// <summary>
+    /// True for a status-only update. Compares generations, or the content for kinds without one, such as nodes and services.
+    /// </summary>
     private bool ChangesStatusOnly => Before is not null && Now.Kind == RecordKind.Modified
         && (Now.Generation > 0 ? Now.Generation == Before.Generation
             : IsSameBesideStatus(new KubeObject(Before.Document.Span), new KubeObject(Now.Document.Span)));

@@ -3,8 +3,8 @@ using Kapell.Story.History;
 namespace Kapell.Story.Answers;
 
 /// <summary>
-/// Finds the newest writes of a time span, and the state before each. The search goes backwards, so that its cost follows the size of the
-/// answer and not the length of the history.
+/// Finds the newest writes in a time range, and the state before each. It searches backwards, so that its cost depends on the size of the
+/// result, not on the length of the history.
 /// </summary>
 internal sealed class WriteSearch
 {
@@ -13,11 +13,11 @@ internal sealed class WriteSearch
     private readonly Scope _scope;
     private readonly DateTimeOffset _since, _until;
     private readonly HashSet<ObjectPlace> _places = [];
-    private readonly int _first; // index of the oldest block with a write of the answer
+    private readonly int _first; // index of the oldest block with a matching write
 
-    /// <param name="blocks">Oldest first.</param>
-    /// <param name="since">Exclusive.</param>
-    /// <param name="isNet">The limit counts objects, and all their writes since then are found. Otherwise it counts writes.</param>
+    /// <param name="blocks">The blocks to search, oldest first.</param>
+    /// <param name="since">The start of the range, exclusive.</param>
+    /// <param name="isNet">True applies the limit to objects, and finds all their writes in the range. False applies it to writes.</param>
     public WriteSearch(IReadOnlyList<IBlock> blocks, Scope scope, DateTimeOffset since, DateTimeOffset until, int limit, bool isNet)
     {
         (_blocks, _scope, _since, _until, _first) = (blocks, scope, since, until, blocks.Count);
@@ -53,7 +53,7 @@ internal sealed class WriteSearch
             if (last is not null && ((record.OwnsRevision && record.Revision <= last.Revision)
                 || (record.Kind == RecordKind.Present && Same(last, record))))
             {
-                continue; // the same state again, at the beginning of a file
+                continue; // a duplicate from the snapshot that starts each file
             }
 
             before[record.Place] = record;
@@ -78,7 +78,7 @@ internal sealed class WriteSearch
                 missing.Remove(record.Place);
             }
 
-            hashes = found.Count > 0 ? [.. missing.Select(static p => p.Hash)] : hashes; // two places may share a hash
+            hashes = found.Count > 0 ? [.. missing.Select(static p => p.Hash)] : hashes; // rebuilt, because two objects may share a hash
         }
 
         return states;
@@ -89,7 +89,7 @@ internal sealed class WriteSearch
     private bool IsWrite(StoryRecord record) =>
         IsInScope(record) && IsAnswer(record) && (record.Kind != RecordKind.Present || _scope.IsOne);
 
-    // An event expires after an hour: nobody has deleted it.
+    // Skip deletions of Events: they expire after an hour, and have no author.
     private bool IsAnswer(StoryRecord record) => record.At > _since && (!_scope.OnlyPeople || record.Writer.IsPerson)
         && record is not { Kind: RecordKind.Deleted, Place: { Group: "", Resource: "events" } };
 

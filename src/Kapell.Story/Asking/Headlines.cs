@@ -2,10 +2,10 @@ using Kapell.Story.Answers;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>Chooses the fields of a write that tell most, so that one line is enough.</summary>
+/// <summary>Selects the most informative changed fields of a write, for a one-line summary.</summary>
 internal static class Headlines
 {
-    /// <summary>Ends of paths, the most telling first.</summary>
+    /// <summary>Suffixes of the field paths to show first, in order of priority.</summary>
     private static readonly string[] Telling =
     [
         "spec.nodeName", "spec.replicas", ".image", "spec.unschedulable", "status.phase", ".state.waiting.reason",
@@ -15,25 +15,25 @@ internal static class Headlines
         "status.replicas", "status.availableReplicas", "metadata.deletionTimestamp",
     ];
 
-    /// <summary>Ends of paths that repeat what others say.</summary>
+    /// <summary>Suffixes of field paths that are redundant in a summary.</summary>
     private static readonly string[] Quiet =
         ["].type", "].name", "].key", "].observedGeneration", ".lastProbeTime", ".containerID", ".imageID", ".message", ".startedAt",
             ".finishedAt", "spec.acquireTime",
             "status.images", "].ip", "].timeAdded"];
 
-    /// <summary>All that tell something.</summary>
+    /// <summary>Returns a write's changes without the redundant ones, the most informative first.</summary>
     public static IReadOnlyList<FieldChange> Of(ObjectWrite write) =>
         [.. write.Changes.Where(static c => !Quiet.Any(q => c.Path.EndsWith(q, StringComparison.Ordinal))).OrderBy(static c => Rank(c.Path))
             .ThenBy(static c => c.Path.StartsWith("status", StringComparison.Ordinal))];
 
-    /// <summary>Such as <c>spec.replicas 1 → 3</c>.</summary>
+    /// <summary>Formats a change, such as <c>spec.replicas 1 → 3</c>.</summary>
     public static string Text(FieldChange change) =>
         change.From is null ? $"{change.Path} {change.To}" : change.To is null ? $"{change.Path} {change.From} → (gone)"
             : $"{change.Path} {change.From} → {change.To}";
 
     private static int Rank(string path)
     {
-        // A status repeats the image of the spec, under its full name.
+        // The status only repeats the spec's image under its full name, so rank it last.
         if (path.StartsWith("status", StringComparison.Ordinal) && path.EndsWith(".image", StringComparison.Ordinal))
         {
             return Telling.Length;

@@ -7,7 +7,7 @@ using Kapell.Story.Serving;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>A question about writes. What is null or empty does not count.</summary>
+/// <summary>A query for writes in the history. Null or empty properties do not filter.</summary>
 internal sealed record HistoryQuestion
 {
     public DateTimeOffset? Since { get; init; }
@@ -20,20 +20,20 @@ internal sealed record HistoryQuestion
 
     public string Name { get; init; } = "";
 
-    /// <summary>Uids of objects; their events and dependents belong to the answer.</summary>
+    /// <summary>The uids of objects to match, together with their events and dependents.</summary>
     public IReadOnlyList<string> Related { get; init; } = [];
 
     public int Limit { get; init; } = 500;
 
-    /// <summary>One difference for each object in place of all its writes.</summary>
+    /// <summary>True returns one net diff per object instead of every write.</summary>
     public bool IsNet { get; init; }
 
-    /// <summary>Without the writes of the cluster's components and of service accounts.</summary>
+    /// <summary>True excludes writes by cluster components and service accounts.</summary>
     public bool OnlyPeople { get; init; }
 
     public bool WithoutEvents { get; init; }
 
-    /// <summary>The same question about one object. Without a namespace, that of a namespaced kind is <c>default</c>.</summary>
+    /// <summary>Restricts the query to one object. For a namespaced kind, an empty namespace means <c>default</c>.</summary>
     public HistoryQuestion About(KnownKind kind, string name) => this with
     {
         Resource = kind.Resource.GroupResource, Name = name,
@@ -41,14 +41,14 @@ internal sealed record HistoryQuestion
     };
 }
 
-/// <summary>The answer, oldest write first.</summary>
-/// <param name="Begin">When the history begins; null without any.</param>
+/// <summary>The result of a history query, oldest write first.</summary>
+/// <param name="Begin">The start of the recorded history; null if nothing is recorded.</param>
 internal sealed record HistoryAnswer(IReadOnlyList<ObjectWrite> Writes, DateTimeOffset? Begin);
 
-/// <summary>Asks the API server about the past, with the rights of the kubeconfig.</summary>
+/// <summary>Queries the history through the API server, with the kubeconfig user's permissions.</summary>
 internal sealed class HistoryClient(KubeClient client)
 {
-    /// <exception cref="StatusException">The API server has no history, or is an upstream one (404).</exception>
+    /// <exception cref="StatusException">The API server keeps no history, or is not Kapell's (404).</exception>
     public async Task<HistoryAnswer> AskAsync(HistoryQuestion question, CancellationToken cancellation)
     {
         using HttpRequestMessage request = new(HttpMethod.Get, new Uri("/kapell/history/writes?" + Query(question), UriKind.Relative));

@@ -4,8 +4,8 @@ using Kapell.Story.Watching;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>A kind that a question can name. Those of <see cref="All"/> have a diagnosis, the others only a history.</summary>
-/// <param name="Words">What people call it; the first is its name in answers.</param>
+/// <summary>A kind that a query can name. The kinds in <see cref="All"/> can be diagnosed; other kinds have only a history.</summary>
+/// <param name="Words">The accepted names and abbreviations. The first is used in output.</param>
 internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespaced, params string[] Words)
 {
     public static readonly KnownKind Pod = new(Resources.Pods, true, "pod", "pods", "po");
@@ -23,10 +23,10 @@ internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespace
         new(Resources.Jobs, true, "job", "jobs"),
     ];
 
-    /// <summary>The members of the store, which exist in the history alone.</summary>
+    /// <summary>The pseudo-kind for the store's membership, which exists only in the history.</summary>
     public static readonly KnownKind Store = new(StoreWatcher.Resource.Resource, false, "store", "stores");
 
-    /// <summary>Finds a kind with a diagnosis, or else one that the API server serves. Null if there is none.</summary>
+    /// <summary>Resolves a name to a built-in diagnosable kind, or else through API discovery. Returns null if it is unknown.</summary>
     /// <param name="word">Kind, plural or short name in any case, optionally with its group: <c>widgets.example.com</c>.</param>
     public static async Task<KnownKind?> FindAsync(KubeClient client, string word, CancellationToken cancellation) =>
         All.FirstOrDefault(k => k.IsCalled(word))

@@ -4,17 +4,17 @@ using Kapell.Base;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>Reads a moment of the past as people write it.</summary>
+/// <summary>Parses a past time in the forms that users type, such as "10 minutes ago" or "14:05".</summary>
 internal static partial class PastTime
 {
     public const string Examples = "\"10 minutes ago\", 2h, yesterday, 14:05 or 2026-12-24T14:05:00Z";
 
-    /// <param name="zone">Of times without one.</param>
-    /// <exception cref="FlagException">It is no time, or one that has not come yet.</exception>
+    /// <param name="zone">The time zone for times that do not specify one.</param>
+    /// <exception cref="FlagException">The text is not a time, or is in the future.</exception>
     public static DateTimeOffset Parse(string text, DateTimeOffset now, TimeZoneInfo zone)
     {
-        DateTimeOffset moment = Read(text.Trim(), now, zone) ?? throw new FlagException($"\"{text}\" is no time: write it like {Examples}");
-        return moment <= now ? moment : throw new FlagException($"\"{text}\" has not come yet");
+        DateTimeOffset moment = Read(text.Trim(), now, zone) ?? throw new FlagException($"\"{text}\" is not a time: try {Examples}");
+        return moment <= now ? moment : throw new FlagException($"\"{text}\" is in the future");
     }
 
     private static DateTimeOffset? Read(string text, DateTimeOffset now, TimeZoneInfo zone)
@@ -46,7 +46,7 @@ internal static partial class PastTime
             return new DateTimeOffset(time);
         }
 
-        // A time without a date is that of the present day: the parser takes the machine's clock for it.
+        // A time without a date means today. DateTime.TryParse takes that date from the system clock, so replace it.
         DateTime local = ClockTime().IsMatch(text) ? TimeZoneInfo.ConvertTime(now, zone).Date + time.TimeOfDay : time;
         return new DateTimeOffset(local, zone.GetUtcOffset(local));
     }

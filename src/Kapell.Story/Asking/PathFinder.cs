@@ -4,7 +4,9 @@ using Kapell.Story.History;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>Asks the history for what followed from one write, by uids, so that the rest of a busy cluster is not read.</summary>
+/// <summary>
+/// Queries the history for the consequences of one write. It filters by uid, to avoid reading a busy cluster's other writes.
+/// </summary>
 internal sealed class PathFinder(HistoryClient history)
 {
     private const int WritesMax = 2000;
@@ -12,22 +14,24 @@ internal sealed class PathFinder(HistoryClient history)
     private const int RequestsMax = 20;
     private static readonly TimeSpan PathTime = TimeSpan.FromMinutes(2);
 
-    /// <summary>Watches of different resources report writes a little late, and not in their order.</summary>
+    /// <summary>
+    /// The tolerance for record timestamps: watches of different resources deliver writes slightly late and out of order.
+    /// </summary>
     private static readonly TimeSpan Disorder = TimeSpan.FromSeconds(1);
 
-    /// <summary>The latest writes of people, newest first.</summary>
+    /// <summary>Returns the latest writes by human users, newest first.</summary>
     public async Task<IReadOnlyList<ObjectWrite>> RequestsAsync(DateTimeOffset since, CancellationToken cancellation) =>
     [
         .. (await history.AskAsync(new HistoryQuestion { Since = since, OnlyPeople = true, WithoutEvents = true, Limit = 2 * RequestsMax },
             cancellation)).Writes.Where(static w => w.IsWanted).Reverse().Take(RequestsMax),
     ];
 
-    /// <summary>The write with a revision, if it is among the newest ones of the time span.</summary>
+    /// <summary>Finds the write with a revision among the newest 2000 of a time range, or returns null.</summary>
     public async Task<ObjectWrite?> FindAsync(long revision, DateTimeOffset since, DateTimeOffset until, CancellationToken cancellation) =>
         (await history.AskAsync(new HistoryQuestion { Since = since, Until = until, Limit = WritesMax }, cancellation))
             .Writes.FirstOrDefault(w => w.Revision == revision && w.Group != ObjectPlace.HistoryGroup);
 
-    /// <summary>The first write, and those that followed within two minutes.</summary>
+    /// <summary>Returns a write and its consequences within the next two minutes.</summary>
     public async Task<IReadOnlyList<PathStep>> FollowAsync(ObjectWrite first, CancellationToken cancellation)
     {
         HistoryQuestion span = new() { Since = first.At - Disorder, Until = first.At + PathTime, Limit = WritesMax };
@@ -46,7 +50,7 @@ internal sealed class PathFinder(HistoryClient history)
         if (writes.Any(static w => w.Resource == "pods"
             && w.Changes.Any(static c => c.Path.StartsWith("status", StringComparison.Ordinal))))
         {
-            // An EndpointSlice belongs to its service, not to the pods that it lists.
+            // EndpointSlices are owned by their service, not by the pods that they list, so they need a separate query.
             writes = [.. writes.UnionBy((await history.AskAsync(
                 span with { Resource = Resources.EndpointSlices.GroupResource, Namespace = first.Namespace }, cancellation)).Writes,
                 static w => w.Revision)];

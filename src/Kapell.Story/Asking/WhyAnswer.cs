@@ -3,9 +3,9 @@ using Kapell.Story.Diagnosis;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>Where an object stands, why, and what led to it.</summary>
-/// <param name="Kind">In lower case, as on the command line: <c>pod</c>.</param>
-/// <param name="Writes">To the object, its dependents and its events, oldest first. Empty without a history.</param>
-/// <param name="Begin">When the history begins; null without any.</param>
+/// <summary>The result of <c>kapell why</c>: an object's diagnosis and the writes that led to its state.</summary>
+/// <param name="Kind">The kind in lower case, as on the command line: <c>pod</c>.</param>
+/// <param name="Writes">The writes to the object, its dependents and its events, oldest first. Empty if no history is kept.</param>
+/// <param name="Begin">The start of the recorded history; null if nothing is recorded.</param>
 internal sealed record WhyAnswer(string Kind, string Namespace, string Name, Finding Finding, IReadOnlyList<ObjectWrite> Writes,
     DateTimeOffset? Begin);

@@ -6,7 +6,7 @@ using Kapell.Story.Texts;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>Explains one object: reads it and what belongs to it, with the rights of the client.</summary>
+/// <summary>Diagnoses one object by reading it and its related objects, with the client's permissions.</summary>
 internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
 {
     private const int PodsMax = 200;
@@ -48,7 +48,7 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
             : new Finding(Health.Well, texts.Exists);
         if (kind == KnownKind.Node)
         {
-            related.Add(name); // kubelets write their node's name where the uid belongs
+            related.Add(name); // kubelets put the node's name into an event's involvedObject.uid
         }
 
         HistoryAnswer history = await HistoryAsync(new HistoryQuestion { Related = related, Limit = WritesMax }, cancellation);
@@ -63,7 +63,7 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
         }
         catch (StatusException)
         {
-            return new HistoryAnswer([], null); // an upstream API server, or one without a history: the state alone is an answer too
+            return new HistoryAnswer([], null); // the API server keeps no history: diagnose the current state only
         }
     }
 
@@ -78,11 +78,11 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // Deleted, and the pod will follow.
+            // The node was deleted; the diagnosis reports a null node as unreachable.
         }
         catch (StatusException e) when (e.Status.Code == 403)
         {
-            node = Healthy; // who may not see nodes learns nothing about them
+            node = Healthy; // without permission to read nodes, assume that the node is healthy
         }
 
         return _pods.Of(pod, events, node);
@@ -125,7 +125,7 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
             : worst ?? new Finding(Health.Waiting, texts.PodsRun(ready, wanted));
     }
 
-    /// <summary>Why the owner's controller cannot create pods; empty when nothing keeps it from that.</summary>
+    /// <summary>Returns the error with which the owner's controller fails to create pods, or an empty string.</summary>
     private async Task<string> RefusalAsync(IReadOnlyList<KubeObject> owners, CancellationToken cancellation)
     {
         foreach (KubeObject owner in owners)

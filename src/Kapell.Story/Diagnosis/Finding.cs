@@ -1,17 +1,17 @@
 namespace Kapell.Story.Diagnosis;
 
-/// <summary>How an object is.</summary>
+/// <summary>The health of a diagnosed object, from best to worst.</summary>
 internal enum Health
 {
     Well,
 
-    /// <summary>It may become well by itself.</summary>
+    /// <summary>Not healthy yet, but may recover without intervention.</summary>
     Waiting,
     Ill,
 }
 
-/// <summary>What is known about an object's state.</summary>
-/// <param name="Text">Follows the object's name: "cannot get its image x".</param>
-/// <param name="Detail">The words of the component that refused or failed; may be empty.</param>
-/// <param name="Next">A command or a step that helps; may be empty.</param>
+/// <summary>The diagnosis of an object.</summary>
+/// <param name="Text">A predicate that is printed after the object's name: "cannot get its image x".</param>
+/// <param name="Detail">The error message of the component that refused or failed; may be empty.</param>
+/// <param name="Next">A suggested command or next step; may be empty.</param>
 internal sealed record Finding(Health Health, string Text, string Detail = "", string Next = "");

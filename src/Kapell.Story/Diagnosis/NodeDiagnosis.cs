@@ -4,12 +4,12 @@ using Kapell.Story.Texts;
 
 namespace Kapell.Story.Diagnosis;
 
-/// <summary>Finds whether a node works, and takes pods. Pure.</summary>
+/// <summary>Diagnoses whether a node is ready and schedulable. Pure.</summary>
 internal sealed class NodeDiagnosis(IDiagnosisTexts texts)
 {
     public static bool IsSilent(KubeObject node) => ReadyOf(node).Text("status") != "True";
 
-    /// <param name="node">Null: the node was deleted.</param>
+    /// <param name="node">The node, or null if it was deleted.</param>
     public static string Message(KubeObject? node) => node is null ? "" : ReadyOf(node).Text("message");
 
     public Finding Of(KubeObject node)

@@ -12,8 +12,8 @@ internal sealed class PodDiagnosis(IDiagnosisTexts texts)
 
     private static readonly string[] CommandReasons = ["RunContainerError", "CreateContainerError", "ContainerCannotRun", "StartError"];
 
-    /// <param name="events">About this pod.</param>
-    /// <param name="node">Null when the pod has none, or it is gone.</param>
+    /// <param name="events">The events about this pod.</param>
+    /// <param name="node">The pod's node; null if the pod is unscheduled or the node was deleted.</param>
     public Finding Of(KubeObject pod, IReadOnlyList<KubeObject> events, KubeObject? node)
     {
         string at = $"-n {pod.Namespace}";
@@ -118,7 +118,7 @@ internal sealed class PodDiagnosis(IDiagnosisTexts texts)
         Longest(events, "FailedMount", Longest(events, "FailedAttachVolume", "")) is { Length: > 0 } message
             ? new Finding(Health.Ill, texts.VolumeMissing, message, $"kubectl get pvc {at}") : null;
 
-    /// <summary>The message that says most of the events with a reason.</summary>
+    /// <summary>Returns the longest message among the events with a reason, which is usually the most detailed.</summary>
     private static string Longest(IReadOnlyList<KubeObject> events, string reason, string absent) =>
         events.Where(e => e.Root.Text("reason") == reason).Select(static e => e.Root.Text("message")).MaxBy(static m => m.Length) ?? absent;
 }

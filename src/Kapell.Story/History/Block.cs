@@ -7,30 +7,30 @@ using System.Text;
 namespace Kapell.Story.History;
 
 /// <summary>
-/// Many records as one compressed piece of a file. Its head names the objects by hashes, so that a reader who looks for one object opens
-/// few blocks. Layout, little-endian: <see cref="Mark"/>, bytes of the body when compressed, number of hashes (int32), first and last time
-/// (int64, milliseconds since 1970), CRC-32C of what follows (uint32), hashes (uint32 each), body (Brotli).
+/// The header of a compressed block of records in a history file. It lists hashes of the block's objects, so that a search for one object
+/// decompresses few blocks. Block layout, little-endian: <see cref="Mark"/>, compressed body size, number of hashes (int32), first and last
+/// time (int64, Unix milliseconds), CRC-32C of the rest (uint32), hashes (uint32 each), body (Brotli).
 /// </summary>
 internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset Last, uint Checksum, uint[] Hashes)
 {
     private const int FixedBytes = 32;
 
-    /// <summary>Begins each block. What follows a write that failed halfway is not taken for one.</summary>
+    /// <summary>The magic number that starts each block, so that data after a torn write is not mistaken for a block.</summary>
     private const int Mark = 0x4B42_4C31;
 
     private const int CompressionLevel = 3;
     private const int BufferBytes = 16 * 1024;
     private const int PlainBytesUsual = 512 * 1024;
 
-    /// <summary>Stands among the hashes of a block that holds a write of a person.</summary>
+    /// <summary>The marker among a block's hashes that says it contains a write by a human user.</summary>
     public static readonly uint PersonHash = ObjectPlace.HashOf("written by a person");
 
-    /// <summary>Whether a record about an object with this hash may be inside.</summary>
+    /// <summary>True if the block may contain a record about an object with this hash.</summary>
     public bool MayHold(uint hash) => Array.BinarySearch(Hashes, hash) >= 0;
 
     public static byte[] Write(IReadOnlyList<StoryRecord> records)
     {
-        // Compressed as a stream: a buffer for the plain records would lie on the large object heap, and cause full collections.
+        // Compress as a stream: a buffer for the uncompressed records would land on the large object heap and cause gen 2 collections.
         using MemoryStream body = new();
         using (BrotliStream packer = new(body, new BrotliCompressionOptions { Quality = CompressionLevel }, leaveOpen: true))
         using (BinaryWriter writer = new(new BufferedStream(packer, BufferBytes), Encoding.UTF8))
@@ -56,12 +56,12 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         return whole.ToArray();
     }
 
-    /// <summary>The hashes that the head of a block with these records has, in ascending order.</summary>
+    /// <summary>Returns the sorted hashes for the header of a block with these records.</summary>
     public static IEnumerable<uint> HashesOf(IReadOnlyList<StoryRecord> records) => records
         .SelectMany(static r => r.Related.Select(static u => ObjectPlace.HashOf(u)).Append(ObjectPlace.HashOf(r.Uid)).Append(r.Place.Hash))
         .Concat(records.Any(static r => r.Writer.IsPerson) ? [PersonHash] : []).Distinct().Order();
 
-    /// <summary>Null at the file's end, also at one that a crash has torn.</summary>
+    /// <summary>Reads the next block header. Returns null at the end of the file, or at a block that a crash has torn.</summary>
     public static BlockHead? Read(FileStream file)
     {
         Span<byte> head = stackalloc byte[FixedBytes];
@@ -104,8 +104,8 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         return checksum;
     }
 
-    /// <summary>The wanted records, with the file just behind the head. A damaged block has none.</summary>
-    /// <param name="wants">Must not keep the record that it is given: its document lies in a pooled buffer.</param>
+    /// <summary>Reads the matching records; the file must be positioned just after the header. A corrupt block yields no records.</summary>
+    /// <param name="wants">The filter. It must not keep the record, whose document is in a pooled buffer.</param>
     public List<StoryRecord> Records(FileStream file, Func<StoryRecord, bool> wants)
     {
         byte[] packed = new byte[Bytes];

@@ -3,17 +3,17 @@ using System.Globalization;
 namespace Kapell.Story.History;
 
 /// <summary>
-/// One file of the history. It holds every object that was there when it began, and all that changed until the next file, so that no reader
-/// needs an older one. Its name is the time of its beginning.
+/// One history file: a snapshot of all objects at its start, then all changes until the next file, so that readers need no older file. The
+/// file name is its start time in Unix milliseconds.
 /// </summary>
 internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
 {
-    /// <summary>The number belongs to the format of the blocks.</summary>
+    /// <summary>The file extension; its number is the version of the block format.</summary>
     private const string Ending = ".history1";
 
     private const string CompleteEnding = ".complete";
 
-    /// <summary>An empty file beside this one: every object that was there at the beginning is written down.</summary>
+    /// <summary>The path of the marker file that is created once the initial snapshot is complete.</summary>
     private string CompleteMark => Path + CompleteEnding;
 
     public long Bytes => new FileInfo(Path).Length;
@@ -24,11 +24,11 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
         return new HistoryFile(System.IO.Path.Combine(folder, name + Ending), now);
     }
 
-    /// <summary>Files of a format that this program does not read.</summary>
+    /// <summary>Lists history files of other format versions, which this program cannot read.</summary>
     public static IEnumerable<string> Foreign(string folder) => Directory.EnumerateFiles(folder, "*.history*")
         .Where(static f => !f.EndsWith(Ending, StringComparison.Ordinal) && !f.EndsWith(Ending + CompleteEnding, StringComparison.Ordinal));
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>Lists a folder's history files, oldest first.</summary>
     public static IReadOnlyList<HistoryFile> All(string folder) => !Directory.Exists(folder) ? [] :
     [
         .. Directory.EnumerateFiles(folder, "*" + Ending).Order(StringComparer.Ordinal)
@@ -36,7 +36,7 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
             .Where(static f => f.Begin is not null).Select(static f => new HistoryFile(f.File, f.Begin!.Value)),
     ];
 
-    /// <summary>When all objects of the beginning were written down; null while that is not so.</summary>
+    /// <summary>The time at which the initial snapshot was complete; null while it is incomplete.</summary>
     public DateTimeOffset? Complete => File.Exists(CompleteMark) ? TimeOf(File.ReadAllText(CompleteMark)) : null;
 
     public void MarkComplete(DateTimeOffset now) =>
@@ -50,7 +50,7 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
 
     public FileStream Open() => new(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
 
-    /// <param name="wants">Says by its head whether a block may hold something.</param>
+    /// <param name="wants">A filter on block headers that skips irrelevant blocks.</param>
     public IEnumerable<IBlock> Blocks(Func<BlockHead, bool> wants)
     {
         using FileStream file = Open();

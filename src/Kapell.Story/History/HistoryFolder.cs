@@ -1,18 +1,18 @@
 namespace Kapell.Story.History;
 
-/// <summary>How much history is kept.</summary>
-/// <param name="Age">Older files are deleted.</param>
-/// <param name="Bytes">Of all files together; the oldest go first.</param>
-/// <param name="FileBytes">A new file begins after so many bytes.</param>
-/// <param name="FileAge">A new file begins after this time.</param>
+/// <summary>The retention and rotation limits of the history.</summary>
+/// <param name="Age">The age after which files are deleted.</param>
+/// <param name="Bytes">The total size of all files, above which the oldest are deleted.</param>
+/// <param name="FileBytes">The size at which a new file is started.</param>
+/// <param name="FileAge">The age at which a new file is started.</param>
 internal sealed record HistoryLimits(TimeSpan Age, long Bytes, long FileBytes, TimeSpan FileAge)
 {
     public static readonly HistoryLimits Usual = new(TimeSpan.FromDays(7), 1L << 30, 64L << 20, TimeSpan.FromHours(6));
 }
 
 /// <summary>
-/// The history on disk, and what is not written yet. Records are written in blocks, a few seconds late: what the process has not written
-/// when it is killed is lost, and the next file begins with all objects again. Safe for concurrent use.
+/// The history files on disk and the buffer of unwritten records. Records are flushed in blocks, a few seconds late. A killed process loses
+/// its buffer; the next file starts with a full snapshot again. Safe for concurrent use.
 /// </summary>
 internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimeProvider time)
 {
@@ -24,10 +24,10 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     private readonly List<StoryRecord> _waiting = [];
     private long _waitingBytes;
     private HistoryFile? _file;
-    private Exception? _fault; // of the last write; Flush tells it
-    private bool _isBroken; // the file may end with half a block, behind which nobody reads
+    private Exception? _fault; // the last write error, which Flush throws
+    private bool _isBroken; // the file may end in a torn block, which hides anything appended
 
-    /// <summary>Begins a new file. The caller adds all objects that are there, and then says <see cref="CompleteFile"/>.</summary>
+    /// <summary>Starts a new file. The caller then adds all existing objects and calls <see cref="CompleteFile"/>.</summary>
     public void BeginFile()
     {
         lock (_lock)
@@ -47,11 +47,11 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         lock (_lock)
         {
             Write();
-            _file!.MarkComplete(time.GetUtcNow()); // after BeginFile
+            _file!.MarkComplete(time.GetUtcNow()); // set by BeginFile
         }
     }
 
-    /// <summary>True when it is time for <see cref="BeginFile"/>.</summary>
+    /// <summary>True if the current file is too large, too old or damaged, so that <see cref="BeginFile"/> is due.</summary>
     public bool IsFileFull
     {
         get
@@ -77,9 +77,9 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
     }
 
-    /// <summary>Writes what has waited long enough, or is enough for a block.</summary>
-    /// <param name="all">Everything, as before the end of the process.</param>
-    /// <exception cref="HistoryWriteException">Since the last call a write has failed.</exception>
+    /// <summary>Writes the buffered records if they are old enough or fill a block.</summary>
+    /// <param name="all">True writes all buffered records, as at shutdown.</param>
+    /// <exception cref="HistoryWriteException">A write has failed since the last call.</exception>
     public void Flush(bool all)
     {
         lock (_lock)
@@ -92,7 +92,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
 
             if (_waiting.Count > 0 && (all || _waitingBytes > BlockBytes || time.GetUtcNow() - _waiting[0].At > BlockAge))
             {
-                // A record that came after the last call of Name stays for the next one.
+                // Hold back recent records that lack a user, so that the next call of Name can still fill it in.
                 DateTimeOffset young = time.GetUtcNow() - NamedWithin;
                 int unnamed = all ? -1 : _waiting.FindIndex(r => r.Writer.User.Length == 0 && r.At > young);
                 Write(unnamed < 0 ? _waiting.Count : unnamed);
@@ -100,7 +100,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
     }
 
-    /// <summary>The lowest revision of the waiting writes without a writer that came after a moment; null without any.</summary>
+    /// <summary>Returns the lowest revision of the buffered writes after a time whose user is unknown, or null.</summary>
     public long? FirstUnnamed(DateTimeOffset after)
     {
         lock (_lock)
@@ -110,7 +110,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
     }
 
-    /// <summary>Fills in who wrote the records that are not on disk yet.</summary>
+    /// <summary>Fills in the writer of buffered records whose user is unknown.</summary>
     public void Name(Func<long, Writer?> writerOf)
     {
         lock (_lock)
@@ -125,14 +125,14 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
     }
 
-    /// <summary>The first moment of which all objects are known; null without any.</summary>
+    /// <summary>The earliest time with a complete snapshot; null if no file has one.</summary>
     public DateTimeOffset? Begin => HistoryFile.All(folder).Select(static f => f.Complete).FirstOrDefault(static c => c is not null);
 
     /// <summary>
-    /// The blocks from the newest file on that knew all objects at <paramref name="since"/>, until <paramref name="until"/>, oldest first.
-    /// The last ones may also hold later records.
+    /// Returns the blocks up to <paramref name="until"/>, oldest first, starting with the newest file whose snapshot was complete at
+    /// <paramref name="since"/>. The last blocks may also hold later records.
     /// </summary>
-    /// <param name="wants">Says by its head whether a block may hold something.</param>
+    /// <param name="wants">A filter on block headers that skips irrelevant blocks.</param>
     public IReadOnlyList<IBlock> Blocks(DateTimeOffset since, DateTimeOffset until, Func<BlockHead, bool> wants)
     {
         IReadOnlyList<HistoryFile> files;
@@ -169,7 +169,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            (_fault, _isBroken) = (e, true); // told by Flush: whoever adds a record cannot help it
+            (_fault, _isBroken) = (e, true); // Flush reports it: callers of Add cannot handle the error
         }
 
         _waiting.RemoveRange(0, count);
@@ -187,7 +187,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         long bytes = files.Sum(static f => f.Bytes);
         foreach (HistoryFile file in files.SkipLast(1))
         {
-            // The next file's beginning is this one's end.
+            // A file ends when the next file begins.
             DateTimeOffset end = files[files.ToList().IndexOf(file) + 1].Begin;
             if (bytes <= limits.Bytes && time.GetUtcNow() - end <= limits.Age)
             {

@@ -6,8 +6,8 @@ internal interface IBlock
     /// <summary>Time of the newest record.</summary>
     DateTimeOffset Last { get; }
 
-    /// <summary>The wanted records, in the order in which they came.</summary>
-    /// <param name="anyOf">Hashes of places: a block that holds none of them is not decompressed. Null: any block is.</param>
+    /// <summary>Returns the matching records in the order in which they were recorded.</summary>
+    /// <param name="anyOf">Object hashes; a block with no matching hash is not decompressed. Null reads every block.</param>
     IReadOnlyList<StoryRecord> Read(IReadOnlySet<uint>? anyOf, Func<StoryRecord, bool> wants);
 }
 

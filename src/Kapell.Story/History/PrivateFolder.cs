@@ -1,13 +1,13 @@
 namespace Kapell.Story.History;
 
-/// <summary>A folder that only its owner can open: the history shows ConfigMaps as they are.</summary>
+/// <summary>Creates a folder that only its owner can open, because the history holds ConfigMaps in plain text.</summary>
 internal static class PrivateFolder
 {
     public static void Create(string path)
     {
         if (OperatingSystem.IsWindows())
         {
-            Directory.CreateDirectory(path); // the user's profile is closed to others
+            Directory.CreateDirectory(path); // the user profile's ACL already keeps other users out
         }
         else
         {

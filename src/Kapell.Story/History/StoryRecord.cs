@@ -1,30 +1,30 @@
 namespace Kapell.Story.History;
 
-/// <summary>What a record says of its object.</summary>
+/// <summary>The type of change that a history record describes.</summary>
 internal enum RecordKind : byte
 {
-    /// <summary>The object was there when the history, or one of its files, began.</summary>
+    /// <summary>The object already existed: the record is part of a file's initial snapshot.</summary>
     Present,
     Added,
     Modified,
     Deleted,
 }
 
-/// <summary>The request that wrote an object, as the API server knew it.</summary>
-/// <param name="User">Empty when nobody knows.</param>
+/// <summary>The API request that wrote an object.</summary>
+/// <param name="User">The authenticated user; empty if unknown.</param>
 /// <param name="Agent">The first word of the program's User-Agent.</param>
 /// <param name="Reason">The authorizer's reason for letting the request pass.</param>
-/// <param name="Milliseconds">From the request's arrival until it was stored.</param>
+/// <param name="Milliseconds">The time from the request's arrival until the write was stored.</param>
 internal readonly record struct Writer(string User, string Agent, string Reason, int Milliseconds)
 {
     public static readonly Writer Unknown = new("", "", "", 0);
 
-    /// <summary>True for a user who is no part of the cluster and no service account.</summary>
+    /// <summary>True for a human user, as opposed to a cluster component or a service account.</summary>
     public bool IsPerson => User.Length > 0 && !User.StartsWith("system:", StringComparison.Ordinal)
         && Agent.Length > 0 && !Agent.StartsWith("kapell", StringComparison.Ordinal);
 }
 
-/// <summary>One state of one object.</summary>
+/// <summary>A history record: one state of one object.</summary>
 internal sealed record StoryRecord
 {
     public required RecordKind Kind { get; init; }
@@ -32,7 +32,7 @@ internal sealed record StoryRecord
     /// <summary>The store's revision that made this state.</summary>
     public required long Revision { get; init; }
 
-    /// <summary>When the history heard of it.</summary>
+    /// <summary>The time at which the recorder saw this state.</summary>
     public required DateTimeOffset At { get; init; }
 
     public required ObjectPlace Place { get; init; }
@@ -42,10 +42,10 @@ internal sealed record StoryRecord
     /// <summary>Uids of the object's owners, or of the object that an event is about.</summary>
     public IReadOnlyList<string> Related { get; init; } = [];
 
-    /// <summary>The object's metadata.generation, which a change of status leaves as it is; 0 for kinds without.</summary>
+    /// <summary>The object's metadata.generation, which status updates do not change; 0 for kinds that have no generation.</summary>
     public long Generation { get; init; }
 
-    /// <summary>False for a look at the store's members: its revision is that of some object's write, and may repeat.</summary>
+    /// <summary>False for records of the store's membership, whose revision is that of another object's write and may repeat.</summary>
     public bool OwnsRevision => Place.Group != ObjectPlace.HistoryGroup;
 
     public Writer Writer { get; init; } = Writer.Unknown;
@@ -54,16 +54,16 @@ internal sealed record StoryRecord
     public required ReadOnlyMemory<byte> Document { get; init; }
 }
 
-/// <summary>Where an object lies: the group's and resource's names, namespace and name.</summary>
+/// <summary>Identifies an object by API group, resource, namespace and name.</summary>
 /// <param name="Group">Empty for the core group.</param>
 /// <param name="Resource">The plural, as in URLs.</param>
 /// <param name="Namespace">Empty for cluster-wide resources.</param>
 internal readonly record struct ObjectPlace(string Group, string Resource, string Namespace, string Name)
 {
-    /// <summary>The group of objects that exist in the history alone.</summary>
+    /// <summary>The API group of pseudo-objects that exist only in the history.</summary>
     public const string HistoryGroup = "history.kapell.io";
 
-    /// <summary>The same in every process, unlike <see cref="GetHashCode"/> (FNV-1a).</summary>
+    /// <summary>An FNV-1a hash that is stable across processes, unlike <see cref="GetHashCode"/>.</summary>
     public uint Hash => HashOf(Group, Resource, Namespace, Name);
 
     public static uint HashOf(params ReadOnlySpan<string> words)

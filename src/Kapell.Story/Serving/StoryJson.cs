@@ -3,7 +3,7 @@ using Kapell.Story.Answers;
 
 namespace Kapell.Story.Serving;
 
-/// <summary>Answers as JSON, one object a line, without reflection.</summary>
+/// <summary>The source-generated JSON serializer for history responses, which have one object per line.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(ObjectWrite))]
 internal sealed partial class StoryJson : JsonSerializerContext;

@@ -12,15 +12,15 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Story.Serving;
 
 /// <summary>
-/// Answers the API server on a socket that only its user can open. The API server asks for its
-/// clients, and leaves out what they may not see.
+/// Serves history queries to the API server on a Unix socket that only its own user can open. The API server proxies its clients' queries,
+/// and filters out what they are not authorized to see.
 /// </summary>
 internal sealed class StoryServer : IAsyncDisposable
 {
     private const int QuestionsMax = 2;
     private const int BufferBytes = 64 * 1024;
     private readonly WebApplication _application;
-    private readonly SemaphoreSlim _turns = new(QuestionsMax); // a question about a long time takes a core for a while
+    private readonly SemaphoreSlim _turns = new(QuestionsMax); // a query over a long range is CPU-intensive
     private readonly Historian _historian;
     private readonly HistoryFolder _history;
     private readonly TimeProvider _time;
@@ -42,7 +42,7 @@ internal sealed class StoryServer : IAsyncDisposable
     public static async Task<StoryServer> StartAsync(string socket, HistoryFolder history, TimeProvider time,
         CancellationToken cancellation)
     {
-        PrivateFolder.Create(Path.GetDirectoryName(socket)!); // the flag's value is a file
+        PrivateFolder.Create(Path.GetDirectoryName(socket)!); // a socket path has a directory
         File.Delete(socket);
         StoryServer server = new(socket, history, time);
         await server._application.StartAsync(cancellation);
@@ -85,7 +85,7 @@ internal sealed class StoryServer : IAsyncDisposable
             context.Response.Headers["Kapell-History-Begin"] = begin.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture);
         }
 
-        BufferedStream body = new(context.Response.Body, BufferBytes); // the response ends the inner stream
+        BufferedStream body = new(context.Response.Body, BufferBytes); // not disposed: Kestrel owns the response stream
         switch (context.Request.Path.Value)
         {
             case "/writes":

@@ -1,8 +1,8 @@
 namespace Kapell.Story.Texts;
 
 /// <summary>
-/// What a diagnosis says, for one language. A language without one of these texts does not compile. Names and messages of the cluster are
-/// put in as they are.
+/// The texts of diagnoses in one language. As an interface, it makes a missing translation a compile error. Object names and cluster
+/// messages are inserted untranslated.
 /// </summary>
 internal interface IDiagnosisTexts
 {

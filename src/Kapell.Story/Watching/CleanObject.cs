@@ -7,8 +7,8 @@ using Kapell.Machinery;
 namespace Kapell.Story.Watching;
 
 /// <summary>
-/// An object without what only says that somebody is alive, and without copies of itself: managed fields, heartbeats, times of renewal. The
-/// annotation of <c>kubectl apply</c> goes too, because it repeats the values of secrets.
+/// Strips noise from an object before it is recorded: managed fields, node heartbeats and lease renewal times. The last-applied annotation
+/// of <c>kubectl apply</c> is removed too, because it repeats the values of secrets.
 /// </summary>
 internal static class CleanObject
 {
@@ -18,7 +18,7 @@ internal static class CleanObject
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true,
     };
 
-    /// <param name="kind">Replaces the object's own, when only its metadata was asked for.</param>
+    /// <param name="kind">The kind to write, because a metadata-only object has the kind PartialObjectMetadata.</param>
     public static ReadOnlyMemory<byte> Of(KubeObject value, string apiVersion, string kind)
     {
         ArrayBufferWriter<byte> buffer = new(value.Utf8.Length);
@@ -78,7 +78,7 @@ internal static class CleanObject
         writer.WriteEndObject();
     }
 
-    /// <summary>Copies the bytes of a field. An indented one is written anew, because a record's document is one line.</summary>
+    /// <summary>Copies a field's raw bytes. Indented JSON is rewritten, because a record's document must be one line.</summary>
     private static void Copy(Utf8JsonWriter writer, JsonProperty field)
     {
         ReadOnlySpan<byte> value = JsonMarshal.GetRawUtf8Value(field.Value);
@@ -92,7 +92,7 @@ internal static class CleanObject
         writer.WriteRawValue(value, skipInputValidation: true);
     }
 
-    /// <summary>Leaves a field out wherever it stands below this one.</summary>
+    /// <summary>Writes a field without the properties of a given name, at any depth.</summary>
     private static void WriteWithout(Utf8JsonWriter writer, JsonProperty field, string name)
     {
         writer.WritePropertyName(field.Name);

@@ -3,11 +3,11 @@ using Kapell.Story.History;
 
 namespace Kapell.Story.Watching;
 
-/// <summary>Makes records of objects. A write that changed nothing but heartbeats makes none. Safe for concurrent use.</summary>
+/// <summary>Turns objects into history records, and skips updates that changed only heartbeats. Safe for concurrent use.</summary>
 internal sealed class Recorder(HistoryFolder history, TimeProvider time)
 {
     private readonly Lock _lock = new(); // guards _known
-    private readonly Dictionary<string, int> _known = new(StringComparer.Ordinal); // by uid: a hash of the last state
+    private readonly Dictionary<string, int> _known = new(StringComparer.Ordinal); // uid to a hash of the last state
 
     public void Add(WatchedResource resource, KubeObject value, RecordKind kind)
     {

@@ -5,22 +5,22 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Story.Watching;
 
-/// <summary>Follows one resource, and lists it where a file of the history begins.</summary>
+/// <summary>Watches one resource for the history, and lists it for the snapshot at the start of each file.</summary>
 internal sealed class ResourceWatcher(WatchedResource resource, KubeClient client, Recorder recorder, TimeProvider time, ILogger log)
 {
-    private const int PageSize = 20; // a page is in memory several times, and should stay out of the large object heap
+    private const int PageSize = 20; // a page is copied several times, and should stay off the large object heap
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
 
     /// <summary>The plural of the resource.</summary>
     public string Name => resource.Resource.Resource;
 
     /// <summary>
-    /// True after a watch that could not resume. A list does not name the objects that were deleted meanwhile: only a new file of the
-    /// history ends them. Its owner resets it.
+    /// True after a watch could not resume (410 Gone). A relist does not report deletions, so the history needs a new file.
+    /// <see cref="Watchers"/> resets the flag.
     /// </summary>
     public bool HasMissedChanges { get; set; }
 
-    /// <summary>Records all objects that are there.</summary>
+    /// <summary>Records all existing objects of the resource.</summary>
     /// <returns>The revision of the list.</returns>
     public async Task<string> ListAsync(CancellationToken cancellation)
     {
@@ -42,8 +42,8 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
         }
     }
 
-    /// <summary>Records changes until the resource is gone.</summary>
-    /// <param name="version">Where to begin.</param>
+    /// <summary>Records changes until cancelled, or until the API server stops serving the resource.</summary>
+    /// <param name="version">The resourceVersion after which the watch starts.</param>
     public async Task FollowAsync(string version, CancellationToken cancellation)
     {
         while (!cancellation.IsCancellationRequested)
@@ -66,7 +66,7 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                return; // a definition that was deleted
+                return; // the CustomResourceDefinition was deleted
             }
             catch (StatusException e) when (e.IsGone)
             {
@@ -86,7 +86,7 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
         }
     }
 
-    /// <returns>The revision of the list; null when the resource is gone.</returns>
+    /// <returns>The revision of the list; null if the API server has stopped serving the resource.</returns>
     private async Task<string?> ListAgainAsync(CancellationToken cancellation)
     {
         while (true)

@@ -8,16 +8,16 @@ using Kapell.Story.History;
 namespace Kapell.Story.Watching;
 
 /// <summary>
-/// Records leader, term and members of the store as the object <c>store/members</c>, which no API serves. Terms only grow, so an election
-/// between two looks is not missed. Called by one thread.
+/// Records the store's leader, term and members as the pseudo-object <c>store/members</c>. Terms only increase, so an election between two
+/// polls still shows. Not safe for concurrent use.
 /// </summary>
 internal sealed class StoreWatcher(KubeClient client, Recorder recorder)
 {
     public const string Name = "members";
     public static readonly WatchedResource Resource = new(new GroupVersionResource(ObjectPlace.HistoryGroup, "v1", "stores"), "Store");
-    private bool _isSilent; // an upstream API server, or a user who may not see the store
+    private bool _isSilent; // /kapell/store is not served, or is forbidden for this user
 
-    /// <param name="kind">Present at the beginning of a file. Modified is recorded only if something has changed.</param>
+    /// <param name="kind">Present for a file's initial snapshot. Modified is recorded only if the state has changed.</param>
     public async Task LookAsync(RecordKind kind, CancellationToken cancellation)
     {
         if (_isSilent && kind != RecordKind.Present)

@@ -4,13 +4,13 @@ using Kapell.Machinery;
 
 namespace Kapell.Story.Watching;
 
-/// <summary>A resource whose changes are kept.</summary>
-/// <param name="Kind">Of its objects.</param>
-/// <param name="Namespace">Only this one; empty for all.</param>
+/// <summary>A resource whose changes are recorded in the history.</summary>
+/// <param name="Kind">The kind of the resource's objects.</param>
+/// <param name="Namespace">The only namespace to watch; empty for all.</param>
 internal sealed record WatchedResource(GroupVersionResource Resource, string Kind, string Namespace = "")
 {
     /// <summary>
-    /// Not kept: requests that nothing stores, the older form of EndpointSlices, and the same events under another name.
+    /// Resources that are not recorded: Endpoints and events.k8s.io duplicate others, and ComponentStatuses are not stored.
     /// </summary>
     private static readonly string[] Skipped = ["/endpoints", "/componentstatuses", "events.k8s.io/events"];
 
@@ -20,7 +20,7 @@ internal sealed record WatchedResource(GroupVersionResource Resource, string Kin
 
     public string ApiVersion => Resource.Group.Length == 0 ? Resource.Version : $"{Resource.Group}/{Resource.Version}";
 
-    /// <summary>Values of secrets are not even asked for.</summary>
+    /// <summary>True for Secrets, whose values the recorder never requests.</summary>
     public bool MetadataOnly => Resource is { Group: "", Resource: "secrets" };
 
     /// <summary>All resources that the API server serves and that can be watched, each in its preferred version.</summary>
@@ -37,7 +37,7 @@ internal sealed record WatchedResource(GroupVersionResource Resource, string Kin
             }
             catch (StatusException)
             {
-                // The group belongs to another server, which does not answer now; it is looked for again later.
+                // An aggregated API server is unavailable; the next discovery retries its group.
             }
         }
 
@@ -49,7 +49,7 @@ internal sealed record WatchedResource(GroupVersionResource Resource, string Kin
             .Where(r => !r.Text("name").Contains('/', StringComparison.Ordinal) && !Skipped.Contains($"{group}/{r.Text("name")}")
                 && r.Items("verbs").Count(static v => v.GetString() is "list" or "watch") == 2)
             .Select(r => new WatchedResource(new GroupVersionResource(group, version, r.Text("name")), r.Text("kind"),
-                // Those of nodes say every ten seconds that the node lives, and nothing else.
+                // Watch only the Leases in kube-system: node Leases are mere heartbeats, renewed every ten seconds.
                 r.Text("name") == "leases" ? "kube-system" : "")
             {
                 IsNamespaced = r.Bool("namespaced"), ShortNames = [.. r.Items("shortNames").Select(static n => n.ToString())],

@@ -5,9 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Story.Watching;
 
-/// <summary>
-/// Watches every resource of the cluster, also those of definitions that come later, and begins new files of the history.
-/// </summary>
+/// <summary>Watches all resources of the cluster, including custom resources defined later, and rotates the history files.</summary>
 internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterBooks writers, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan TurnEvery = TimeSpan.FromSeconds(1);
@@ -15,14 +13,17 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
     private static readonly TimeSpan LookForNewEvery = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan LookAtStoreEvery = TimeSpan.FromSeconds(15);
 
-    /// <summary>A watch can report a write before its API server has noted the writer. Some writes never get one.</summary>
+    /// <summary>
+    /// How long to keep asking for a write's user: a watch can deliver the write before the API server has noted its user. Some writes
+    /// never get one.
+    /// </summary>
     private static readonly TimeSpan WriterKnownWithin = TimeSpan.FromSeconds(2);
 
     private readonly Recorder _recorder = new(history, time);
     private readonly Dictionary<GroupVersionResource, (ResourceWatcher Watcher, Task Running)> _running = [];
     private DateTimeOffset _namedAt = time.GetUtcNow();
 
-    /// <summary>Runs until it is stopped.</summary>
+    /// <summary>Records the history until cancelled.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         history.BeginFile();
@@ -72,16 +73,16 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
             catch (HistoryWriteException e)
             {
                 Log.Gap(log, e.Message);
-                await time.DelayAsync(RestAfterFailure, stopping); // a new file begins with all objects, which takes a while
+                await time.DelayAsync(RestAfterFailure, stopping); // the retry relists all objects, which is expensive
             }
             catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
             {
-                Log.Gap(log, e.GetBaseException().Message); // and it is tried again at the next turn
+                Log.Gap(log, e.GetBaseException().Message); // retried in a later iteration
             }
         }
     }
 
-    /// <summary>A store that does not answer must not keep the objects from being recorded.</summary>
+    /// <summary>Records the store's membership. A failure is only logged, so that objects are still recorded.</summary>
     private async Task LookAtAsync(StoreWatcher store, RecordKind kind, CancellationToken stopping)
     {
         try
@@ -94,7 +95,7 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
         }
     }
 
-    /// <summary>Fills in who wrote what is not on disk yet.</summary>
+    /// <summary>Asks the API servers for the users of the buffered writes, and fills them in.</summary>
     private async Task NameAsync(CancellationToken cancellation)
     {
         DateTimeOffset now = time.GetUtcNow();
@@ -125,8 +126,10 @@ internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterB
         }
     }
 
-    /// <summary>A deleted definition or a broken conversion webhook must not keep the other resources from being recorded.</summary>
-    /// <returns>The revision of the list; null for such a resource.</returns>
+    /// <summary>
+    /// Lists a resource, and only logs a deleted CRD or a broken conversion webhook, so that other resources are still recorded.
+    /// </summary>
+    /// <returns>The revision of the list; null if the resource cannot be listed.</returns>
     private async Task<string?> TryListAsync(ResourceWatcher watcher, CancellationToken stopping)
     {
         try

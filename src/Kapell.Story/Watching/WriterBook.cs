@@ -6,19 +6,19 @@ using Kapell.Story.History;
 namespace Kapell.Story.Watching;
 
 /// <summary>
-/// Asks the API server who made its latest writes. An upstream API server does not tell; the writer is then the manager of the fields that
-/// changed last. Called by one thread.
+/// Asks an API server which users made its latest writes. Kubernetes' own API server has no such endpoint; the writer is then the most
+/// recent field manager. Not safe for concurrent use.
 /// </summary>
 internal sealed class WriterBook(KubeClient client)
 {
     private const int TextsMax = 1000;
-    private readonly Dictionary<string, string> _texts = new(StringComparer.Ordinal); // few users write most of all
+    private readonly Dictionary<string, string> _texts = new(StringComparer.Ordinal); // interns the few recurring strings
     private Dictionary<long, Writer> _writers = [];
-    private bool _isSilent; // the server has no such path
+    private bool _isSilent; // the server does not serve /kapell/writers
 
     public Writer? Find(long revision) => _writers.TryGetValue(revision, out Writer writer) ? writer : null;
 
-    /// <summary>Replaces the known writers by those from a revision on.</summary>
+    /// <summary>Reloads the writers of all revisions from <paramref name="first"/> on.</summary>
     public async Task ReadAsync(long first, CancellationToken cancellation)
     {
         if (_isSilent)
@@ -53,7 +53,7 @@ internal sealed class WriterBook(KubeClient client)
         return _texts.TryGetValue(text, out string? known) ? known : _texts[text] = text;
     }
 
-    /// <summary>The writer as the object itself tells it.</summary>
+    /// <summary>Derives the writer from the object's most recent <c>managedFields</c> entry.</summary>
     public static Writer Of(KubeObject value)
     {
         JsonElement newest = value.Metadata.Items("managedFields").OrderBy(static f => f.Text("time"), StringComparer.Ordinal)

@@ -5,11 +5,11 @@ using Kapell.Story.History;
 namespace Kapell.Story.Watching;
 
 /// <summary>
-/// Asks all API servers of a cluster who wrote what: each knows its own writes only. One that does not answer is left alone for a while.
-/// Called by one thread.
+/// Asks all API servers of a cluster for the users behind writes, because each knows only its own. A server that fails is skipped for 30
+/// seconds. Not safe for concurrent use.
 /// </summary>
 /// <param name="own">A client of this machine's API server.</param>
-/// <param name="serversFile">File with an address and port in each line; empty or missing: there is one server.</param>
+/// <param name="serversFile">A file with one ADDRESS:PORT per line. Empty or missing: there is only one server.</param>
 internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvider time) : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
