@@ -4,18 +4,18 @@ using Kapell.WebConsole.Quorum;
 
 namespace Kapell.WebConsole;
 
-/// <summary>What a console can show. Views without a source are left out of the page.</summary>
+/// <summary>The data sources of a console. The page hides views that have no source.</summary>
 internal sealed record ConsoleParts
 {
-    /// <summary>Null when there is neither a lab nor a store to ask.</summary>
+    /// <summary>The source of the Quorum view; null if there is neither a lab nor a store.</summary>
     public IQuorum? Quorum { get; init; }
 
-    /// <summary>Null without a cluster.</summary>
+    /// <summary>The source of the cluster views; null without a cluster.</summary>
     public ClusterQuestions? Questions { get; init; }
 
-    /// <summary>What the page shows: a lab's or a server's name.</summary>
+    /// <summary>The page's title: the name of a lab or a server.</summary>
     public string Title { get; init; } = "";
 
-    /// <summary>Sent to the browser whenever they change.</summary>
+    /// <summary>The views that are pushed to every browser whenever they change.</summary>
     public IReadOnlyList<ILiveView> Live { get; init; } = [];
 }

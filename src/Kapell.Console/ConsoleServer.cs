@@ -16,7 +16,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.WebConsole;
 
-/// <summary>The port of <c>kapell console</c>: the page, its live events, and the orders of its buttons.</summary>
+/// <summary>The HTTP server of <c>kapell console</c>: it serves the page, its server-sent events and its buttons' commands.</summary>
 internal sealed class ConsoleServer : IAsyncDisposable
 {
     private const int OrderBytesMax = 4096;
@@ -43,17 +43,17 @@ internal sealed class ConsoleServer : IAsyncDisposable
         _application.Run(AnswerAsync);
     }
 
-    /// <summary>The link that opens the page, once.</summary>
+    /// <summary>The URL of the page, with its one-time token.</summary>
     public string Link { get; private set; } = "";
 
-    /// <param name="port">0: any free one.</param>
-    /// <exception cref="IOException">The port is taken.</exception>
+    /// <param name="port">The loopback port; 0 picks a free one.</param>
+    /// <exception cref="IOException">The port is in use.</exception>
     public static async Task<ConsoleServer> StartAsync(ConsoleParts parts, int port, TimeProvider time, CancellationToken cancellation)
     {
         ConsoleServer server = new(parts, port, time);
         await server._application.StartAsync(cancellation);
         string address = server._application.Services.GetService(typeof(IServer)) is IServer kestrel
-            ? kestrel.Features.Get<IServerAddressesFeature>()!.Addresses.Single() : ""; // Kestrel always has both
+            ? kestrel.Features.Get<IServerAddressesFeature>()!.Addresses.Single() : ""; // Kestrel always provides both
         server.Link = $"{address}/?token={server._access.Token}";
         return server;
     }
@@ -135,14 +135,14 @@ internal sealed class ConsoleServer : IAsyncDisposable
         }
         catch (JsonException e)
         {
-            await SayAsync(context, StatusCodes.Status400BadRequest, $"The questions are no JSON: {e.Message}");
+            await SayAsync(context, StatusCodes.Status400BadRequest, $"The queries are not valid JSON: {e.Message}");
             return;
         }
 
         ILiveView[] answers = [.. (order?.Questions ?? []).OfType<string>().Select(questions.Follow).OfType<ILiveView>()];
         if (answers.Length != order?.Questions?.Count || !_streams.TryGetValue(order.Stream, out EventStream? stream))
         {
-            await SayAsync(context, StatusCodes.Status404NotFound, "There is no such question, or no such stream. Load the page again.");
+            await SayAsync(context, StatusCodes.Status404NotFound, "The query or the event stream is unknown. Load the page again.");
             return;
         }
 
@@ -181,7 +181,7 @@ internal sealed class ConsoleServer : IAsyncDisposable
                 context.RequestAborted);
             answer = order is { Members: not null } && QuorumVerbs.All.Contains(order.Verb)
                 ? new OrderAnswer(await quorum.DoAsync(order.Verb, order.Members, context.RequestAborted))
-                : new OrderAnswer("", "The page sent an order that this program does not know", "load the page again");
+                : new OrderAnswer("", "The page sent a command that this program does not know", "load the page again");
         }
         catch (RefusedException e)
         {
@@ -189,7 +189,7 @@ internal sealed class ConsoleServer : IAsyncDisposable
         }
         catch (JsonException e)
         {
-            answer = new OrderAnswer("", $"the order is no JSON: {e.Message}", "load the page again");
+            answer = new OrderAnswer("", $"the command is not valid JSON: {e.Message}", "load the page again");
         }
 
         context.Response.ContentType = "application/json";

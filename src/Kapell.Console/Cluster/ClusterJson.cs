@@ -3,40 +3,40 @@ using Kapell.Story.Diagnosis;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>Answer of the view Why.</summary>
+/// <summary>The data of the console's Why view.</summary>
 internal sealed record WhyView(string Kind, string Namespace, string Name, Finding Finding, IReadOnlyList<WriteView> Writes,
     DateTimeOffset? Begin);
 
-/// <summary>Answer of the view Changes, newest first.</summary>
-/// <param name="Quiet">Objects with nothing but another status.</param>
-/// <param name="IsCut">More objects have changed; these are the newest.</param>
+/// <summary>The data of the console's Changes view, newest write first.</summary>
+/// <param name="Quiet">The number of omitted objects, such as those with only status changes.</param>
+/// <param name="IsCut">True if more objects changed than the limit, and only the newest are included.</param>
 internal sealed record ChangesView(IReadOnlyList<WriteView> Writes, int Quiet, DateTimeOffset? Begin, bool IsCut);
 
-/// <summary>Nodes of which the scheduler says the same.</summary>
-/// <param name="Reason">Why it refuses them; empty when they fit.</param>
-/// <param name="Names">The first few.</param>
+/// <summary>A group of nodes with the same scheduling verdict for a pod.</summary>
+/// <param name="Reason">The reason why the scheduler rejects the nodes; empty if the pod fits.</param>
+/// <param name="Names">The names of the first few nodes.</param>
 internal sealed record VerdictView(string Reason, int Count, IReadOnlyList<string> Names);
 
-/// <summary>Answer of the view Path.</summary>
-/// <param name="Requests">Recent writes of people, newest first: each is the beginning of a path.</param>
+/// <summary>The data of the console's Path view: the causal chain of writes that followed one request.</summary>
+/// <param name="Requests">Recent writes by human users, newest first. Each can start a path.</param>
 /// <param name="Steps">The path, in the order of revisions.</param>
 /// <param name="More">How many later steps are left out.</param>
 internal sealed record PathView(IReadOnlyList<WriteView> Requests, IReadOnlyList<WriteView> Steps, int More);
 
-/// <summary>Something that does not work.</summary>
+/// <summary>An unhealthy node, deployment or pod in the overview.</summary>
 internal sealed record IllView(string Kind, string Namespace, string Name, string Reason, DateTimeOffset? Since);
 
-/// <summary>The cluster in a few numbers.</summary>
-/// <param name="Pods">By phase.</param>
-/// <param name="Ill">The newest ones.</param>
+/// <summary>The data of the cluster overview: node and pod counts, and the unhealthy objects.</summary>
+/// <param name="Pods">The number of pods in each phase.</param>
+/// <param name="Ill">The first 50 unhealthy objects: nodes, deployments, then the newest pods.</param>
 internal sealed record OverviewView(int Nodes, int NodesReady, IReadOnlyDictionary<string, int> Pods, int IllCount,
     IReadOnlyList<IllView> Ill);
 
-/// <summary>Who holds a lease.</summary>
-/// <param name="Renewed">When the holder last said that it lives.</param>
+/// <summary>A leader election Lease and its holder.</summary>
+/// <param name="Renewed">The time at which the holder last renewed the lease.</param>
 internal sealed record LeaderView(string Name, string Holder, DateTimeOffset? Since, DateTimeOffset? Renewed, long Seconds, long Changes);
 
-/// <summary>Written without reflection.</summary>
+/// <summary>The source-generated JSON serializer for the cluster views.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, UseStringEnumConverter = true)]
 [JsonSerializable(typeof(WhyView))]
 [JsonSerializable(typeof(ChangesView))]

@@ -12,7 +12,7 @@ using Microsoft.AspNetCore.WebUtilities;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>Answers what the page asks about a cluster, with the rights of the kubeconfig.</summary>
+/// <summary>Answers the page's queries about a cluster, with the kubeconfig user's permissions.</summary>
 internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, TimeProvider time)
 {
     private const int ObjectsMax = 200;
@@ -21,7 +21,7 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
     private static readonly TimeSpan RequestsAge = TimeSpan.FromHours(1);
     private static readonly TimeSpan Week = TimeSpan.FromDays(7);
 
-    /// <summary>Seconds until a question that a page follows is answered anew. A verdict needs all nodes and pods of the cluster.</summary>
+    /// <summary>The refresh interval of each live query, in seconds. Verdicts refresh rarely: they read all nodes and pods.</summary>
     private static readonly Dictionary<string, int> Lifetimes = new(StringComparer.Ordinal)
     {
         ["/why"] = 1, ["/path"] = 1, ["/changes"] = 3, ["/verdicts"] = 30,
@@ -30,19 +30,19 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
     private readonly HistoryClient _history = new(client);
     private readonly ConcurrentDictionary<string, KnownKind> _kinds = new(StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>A question as a view that changes by itself; null if there is no such question.</summary>
-    /// <param name="question">Path and query.</param>
+    /// <summary>Returns a periodically refreshed view for a query, or null if its path is unknown.</summary>
+    /// <param name="question">The query's path and query string.</param>
     public ILiveView? Follow(string question)
     {
         string[] parts = question.Split('?', 2);
         QueryCollection query = new(QueryHelpers.ParseQuery(parts.ElementAtOrDefault(1)));
         return !Lifetimes.TryGetValue(parts[0], out int seconds) ? null
             : new LiveAnswer(parts[0][1..], TimeSpan.FromSeconds(seconds), time,
-                async cancellation => (await AnswerAsync(parts[0], query, cancellation))!); // each path with a lifetime has an answer
+                async cancellation => (await AnswerAsync(parts[0], query, cancellation))!); // every path in Lifetimes has a handler
     }
 
-    /// <returns>Null if there is no such question.</returns>
-    /// <exception cref="RefusedException">The cluster refuses, or does not answer.</exception>
+    /// <returns>The result as JSON, or null if the path is unknown.</returns>
+    /// <exception cref="RefusedException">The API server refused a request or did not answer.</exception>
     public async Task<byte[]?> AnswerAsync(string path, IQueryCollection query, CancellationToken cancellation)
     {
         string Text(string name) => query[name] is [{ } value, ..] ? value : "";
@@ -85,7 +85,7 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
             [.. answer.Writes.Select(static w => WriteView.Of(w))], answer.Begin), ClusterJson.Default.WhyView);
     }
 
-    /// <summary>Finding a kind may take a request for each API group.</summary>
+    /// <summary>Resolves a kind and caches it, because discovery may take one request per API group.</summary>
     private async Task<KnownKind> KindAsync(string word, CancellationToken cancellation) =>
         _kinds.TryGetValue(word, out KnownKind? known) ? known
             : _kinds[word] = await KnownKind.FindAsync(client, word, cancellation)
@@ -124,8 +124,8 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
             ClusterJson.Default.ChangesView);
     }
 
-    /// <param name="revision">Of the first write; 0 for the newest request of a person.</param>
-    /// <param name="at">Time of that write. Without it, only recent writes are found.</param>
+    /// <param name="revision">The revision of the first write; 0 selects the newest request by a human user.</param>
+    /// <param name="at">The time of that write. If null, only the last hour is searched.</param>
     private async Task<byte[]> PathAsync(long revision, DateTimeOffset? at, CancellationToken cancellation)
     {
         PathFinder paths = new(_history);

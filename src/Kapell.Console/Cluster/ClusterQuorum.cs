@@ -6,7 +6,7 @@ using Kapell.WebConsole.Quorum;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>The store behind an API server. Nobody breaks it from the page.</summary>
+/// <summary>The quorum of the store behind an API server. Read-only: faults can be injected only in a lab.</summary>
 internal sealed class ClusterQuorum(KubeClient client) : IQuorum
 {
     public async Task<QuorumFacts> FactsAsync(CancellationToken cancellation)
@@ -23,9 +23,9 @@ internal sealed class ClusterQuorum(KubeClient client) : IQuorum
     }
 
     public Task<string> DoAsync(string verb, IReadOnlyList<string> members, CancellationToken cancellation) =>
-        throw new RefusedException("this store is no lab", "kapell lab up --members 5, then kapell console --lab lab");
+        throw new RefusedException("faults can be injected only in a lab", "kapell lab up --members 5, then kapell console --lab lab");
 
-    /// <summary>A leader leads only with a majority of voters that follow it.</summary>
+    /// <summary>Summarizes the members' statuses. A leader is reported only if a majority of voters follow it.</summary>
     internal static QuorumFacts FactsOf(IReadOnlyList<JsonElement> members, string name)
     {
         JsonElement[] voters = [.. members.Where(static m => !m.Bool("learner"))];

@@ -5,7 +5,7 @@ using Kapell.WebConsole.Live;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>Follows nodes, pods, deployments and leases while the console runs, and gives the page their live views.</summary>
+/// <summary>Watches nodes, pods and deployments, polls leases, and provides the page's live views of them.</summary>
 internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
 {
     private const int IllMax = 50;
@@ -16,7 +16,7 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
 
     public IReadOnlyList<ILiveView> Views =>
     [
-        // Apart from their states: names of thousands of nodes are long, and seldom change.
+        // Node names are a view separate from node states: with thousands of nodes they are large and rarely change.
         new LiveAnswer("names", TimeSpan.FromSeconds(2), time, WhenListed(Names)),
         new LiveAnswer("nodes", TimeSpan.FromSeconds(2), time, WhenListed(Nodes)),
         new LiveAnswer("overview", TimeSpan.FromSeconds(2), time, WhenListed(Overview)),
@@ -26,14 +26,16 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
     public Task RunAsync(CancellationToken stopping) =>
         Task.WhenAll(_nodes.RunAsync(stopping), _pods.RunAsync(stopping), _deployments.RunAsync(stopping));
 
-    /// <summary>A deployment whose pods are refused, by a quota or by admission, has no pod that would show it.</summary>
+    /// <summary>Reports a deployment whose pods are refused by a quota or by admission, since no pod exists to show the failure.</summary>
     private static IllView? WithoutPods(KubeObject deployment) => deployment.Status.Items("conditions")
         .Where(static c => c.Text("type") == "ReplicaFailure" && c.Text("status") == "True")
         .Select(c => new IllView("deployment", deployment.Namespace, deployment.Name, c.Text("reason"),
             PodSummary.TimeOf(c.Text("lastTransitionTime"))))
         .FirstOrDefault();
 
-    /// <summary>One letter for each node: ninths of its pods, rounded up, c cordoned, p under pressure, x silent.</summary>
+    /// <summary>
+    /// Encodes one character per node: 0 to 9 for pod capacity used (ninths, rounded up), c cordoned, p pressure, x not ready.
+    /// </summary>
     private byte[] Nodes()
     {
         Dictionary<string, int> pods = _pods.All.GroupBy(static p => p.Node).ToDictionary(static g => g.Key, static g => g.Count());

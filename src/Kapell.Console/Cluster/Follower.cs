@@ -3,8 +3,8 @@ using Kapell.Machinery;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>Keeps a small summary of each object of a resource: whole objects of a large cluster would need too much memory.</summary>
-/// <typeparam name="T">The summary.</typeparam>
+/// <summary>Lists and watches a resource, keeping only a summary of each object: a large cluster's objects need too much memory.</summary>
+/// <typeparam name="T">The type of the summary.</typeparam>
 internal sealed class Follower<T>(KubeClient client, GroupVersionResource resource, Func<KubeObject, T> summary, TimeProvider time)
 {
     private const int PageSize = 500;
@@ -13,10 +13,10 @@ internal sealed class Follower<T>(KubeClient client, GroupVersionResource resour
     private readonly Lock _lock = new(); // guards the fields below
     private SortedDictionary<string, T> _objects = new(StringComparer.Ordinal); // by namespace/name
 
-    /// <summary>Why nothing is known now; null when all is well.</summary>
+    /// <summary>The error of the last list or watch; null after a successful list.</summary>
     public string? Trouble { get; private set; }
 
-    /// <summary>Ends when the first list has come or failed. Until then an empty <see cref="All"/> says nothing.</summary>
+    /// <summary>Completes when the first list has succeeded or failed. Before that, <see cref="All"/> is empty and meaningless.</summary>
     public Task Tried => _tried.Task;
 
     public IReadOnlyList<T> All

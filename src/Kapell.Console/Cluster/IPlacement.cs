@@ -3,12 +3,12 @@ using Kapell.Machinery;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>What the scheduler says of a node for one pod.</summary>
-/// <param name="Reason">Why it refuses the node; empty when the node fits.</param>
-/// <param name="Points">Of a node that fits.</param>
+/// <summary>The scheduler's verdict on one node for a pod.</summary>
+/// <param name="Reason">The reason why the scheduler rejects the node; empty if the pod fits.</param>
+/// <param name="Points">The node's score, if the pod fits.</param>
 internal sealed record NodeAnswer(string Node, string Reason, long Points);
 
-/// <summary>Asks the scheduler's rules about every node for a pod that has none.</summary>
+/// <summary>Runs the scheduler's filters and scoring on every node for an unscheduled pod.</summary>
 internal interface IPlacement
 {
     Task<IReadOnlyList<NodeAnswer>> AskAsync(KubeClient client, KubeObject pod, CancellationToken cancellation);

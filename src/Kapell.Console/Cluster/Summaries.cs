@@ -4,9 +4,9 @@ using Kapell.Machinery;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>What the overview keeps of a node.</summary>
-/// <param name="State">x silent, p under pressure, c cordoned, or a blank.</param>
-/// <param name="Capacity">How many pods it takes.</param>
+/// <summary>The fields of a node that the overview needs.</summary>
+/// <param name="State">x not ready, p under pressure, c cordoned, or a space if healthy.</param>
+/// <param name="Capacity">The node's allocatable number of pods.</param>
 internal sealed record NodeSummary(string Name, char State, long Capacity)
 {
     public static NodeSummary Of(KubeObject node)
@@ -20,11 +20,11 @@ internal sealed record NodeSummary(string Name, char State, long Capacity)
     }
 }
 
-/// <summary>What the overview keeps of a pod.</summary>
-/// <param name="Reason">Why it is not ready; empty when it is, or is done.</param>
+/// <summary>The fields of a pod that the overview needs.</summary>
+/// <param name="Reason">The reason why the pod is not ready; empty if it is ready, has succeeded or is being deleted.</param>
 internal sealed record PodSummary(string Namespace, string Name, string Node, string Phase, string Reason, DateTimeOffset? Created)
 {
-    /// <summary>Every new pod goes through these states.</summary>
+    /// <summary>True if the reason is a normal part of a pod's startup.</summary>
     public bool IsStarting => Reason is "Pending" or "ContainerCreating" or "PodInitializing" or "NotReady";
 
     public static PodSummary Of(KubeObject pod)

@@ -3,10 +3,10 @@ using Kapell.Story.Asking;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>A write as the page shows it: only what tells something.</summary>
-/// <param name="Fields">The most telling changes first.</param>
+/// <summary>A write as the page shows it, reduced to its most informative fields.</summary>
+/// <param name="Fields">The changed fields, the most informative first.</param>
 /// <param name="More">How many changes are left out.</param>
-/// <param name="Cause">On a path: revision of the write that woke the writer.</param>
+/// <param name="Cause">In the Path view, the revision of the write that triggered this one.</param>
 internal sealed record WriteView(long Revision, DateTimeOffset At, string Author, string Kind, string Namespace, string Name, string Deed,
     string Message, string Reason, int Milliseconds, IReadOnlyList<FieldChange> Fields, int More, long Cause)
 {

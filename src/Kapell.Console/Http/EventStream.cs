@@ -7,12 +7,12 @@ using Kapell.WebConsole.Live;
 namespace Kapell.WebConsole.Http;
 
 /// <summary>
-/// The one stream of server-sent events that feeds a page: the views of all pages, and the answers to this page's current questions. Each
-/// view has a loop of its own, so that an API server that does not answer cannot hold up the quorum.
+/// A page's stream of server-sent events: the shared views, and the results of this page's current queries. Each view has its own loop, so
+/// that an unresponsive API server cannot block the quorum view.
 /// </summary>
 internal sealed class EventStream(Stream body, TimeProvider time) : IDisposable
 {
-    /// <summary>After its first state, a view pauses for as long as its last event takes at this rate.</summary>
+    /// <summary>The bandwidth limit per view. After each event but the first, the view pauses in proportion to the event's size.</summary>
     private const double ViewBytesPerSecond = 8000;
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
@@ -21,8 +21,10 @@ internal sealed class EventStream(Stream body, TimeProvider time) : IDisposable
     private readonly Channel<(long Number, IReadOnlyList<ILiveView> Answers)> _questions =
         Channel.CreateUnbounded<(long, IReadOnlyList<ILiveView>)>();
 
-    /// <summary>Replaces the page's questions.</summary>
-    /// <param name="number">Grows with each question, and is the id of its events. A question that was overtaken is dropped.</param>
+    /// <summary>Replaces the queries whose results the stream sends.</summary>
+    /// <param name="number">
+    /// The request's sequence number, used as the id of its events. A request that arrives after a newer one is dropped.
+    /// </param>
     public void Follow(long number, IReadOnlyList<ILiveView> answers) => _questions.Writer.TryWrite((number, answers));
 
     /// <summary>Runs until the browser closes the page, or a view fails.</summary>
@@ -64,7 +66,7 @@ internal sealed class EventStream(Stream body, TimeProvider time) : IDisposable
         }
     }
 
-    /// <param name="id">The line with the id of the events; may be empty.</param>
+    /// <param name="id">The <c>id:</c> line of the events; may be empty.</param>
     private async Task SendAsync(ILiveView view, string id, CancellationToken ended)
     {
         RowDelta delta = new();
@@ -100,7 +102,7 @@ internal sealed class EventStream(Stream body, TimeProvider time) : IDisposable
         await _turn.WaitAsync(ended);
         try
         {
-            // A cancelled write would abort the connection. A closed connection ends the write by itself.
+            // Do not cancel the write, which would abort the connection. The write ends anyway if the connection closes.
             await body.WriteAsync(message, CancellationToken.None);
             await body.FlushAsync(CancellationToken.None);
         }

@@ -6,13 +6,13 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.WebConsole.Http;
 
 /// <summary>
-/// Admits the browser that opens the link with the one-time token, and nobody else. The token becomes a cookie that other sites cannot use.
+/// Admits only the browser that opens the link with the one-time token. The token is exchanged for a SameSite session cookie.
 /// </summary>
 internal sealed class PageAccess
 {
     private const int SecretBytes = 16;
     private readonly byte[] _session = Encoding.ASCII.GetBytes(RandomNumberGenerator.GetHexString(2 * SecretBytes, lowercase: true));
-    private byte[]? _token; // null after its use
+    private byte[]? _token; // null once redeemed
 
     public PageAccess()
     {
@@ -20,23 +20,23 @@ internal sealed class PageAccess
         _token = Encoding.ASCII.GetBytes(Token);
     }
 
-    /// <summary>Good for one request.</summary>
+    /// <summary>The one-time token for the page's link.</summary>
     public string Token { get; }
 
     /// <summary>
-    /// False for a request that names another host than this machine's loopback: a name that somebody else's DNS leads here (rebinding).
-    /// The port is free, because an SSH tunnel may have another one.
+    /// True if the Host header names loopback, which defeats DNS rebinding. Any port is accepted, because an SSH tunnel may use a different
+    /// one.
     /// </summary>
     public static bool IsLoopback(HostString host) =>
         host.Host == "localhost" || (IPAddress.TryParse(host.Host.Trim('[', ']'), out IPAddress? address) && IPAddress.IsLoopback(address));
 
-    /// <summary>False for a request that another site's page sent.</summary>
+    /// <summary>The CSRF check: true if the Origin header matches the host, or for a GET without an Origin.</summary>
     public static bool IsSameSite(HttpRequest request) =>
         request.Headers.Origin.Count == 0
             ? HttpMethods.IsGet(request.Method)
             : Uri.TryCreate(request.Headers.Origin[0], UriKind.Absolute, out Uri? origin) && origin.Authority == request.Host.Value;
 
-    /// <summary>Takes the token from a link. The second use fails.</summary>
+    /// <summary>Checks and consumes the one-time token. Returns false if it is wrong or already used.</summary>
     public bool Redeem(string token)
     {
         byte[]? expected = Volatile.Read(ref _token);
@@ -51,6 +51,6 @@ internal sealed class PageAccess
     public void StartSession(HttpContext context) => context.Response.Cookies.Append(CookieName(context.Request),
         Encoding.ASCII.GetString(_session), new CookieOptions { HttpOnly = true, SameSite = SameSiteMode.Strict, Path = "/" });
 
-    /// <summary>Browsers share cookies between the ports of a host; each console needs a name of its own.</summary>
+    /// <summary>Names the cookie after the port, because browsers share cookies between all ports of a host.</summary>
     private static string CookieName(HttpRequest request) => $"kapell-{request.HttpContext.Connection.LocalPort}";
 }

@@ -2,14 +2,14 @@ using System.IO.Compression;
 
 namespace Kapell.WebConsole.Http;
 
-/// <summary>The files of the page, out of the archive that the build embeds.</summary>
+/// <summary>The page's static files, loaded from the zip archive that the build embeds.</summary>
 internal sealed class PageFiles
 {
     private readonly Dictionary<string, (string Type, byte[] Body)> _files = new(StringComparer.Ordinal);
 
     public PageFiles()
     {
-        using Stream archive = typeof(PageFiles).Assembly.GetManifestResourceStream("page.zip")!; // the build fails without it
+        using Stream archive = typeof(PageFiles).Assembly.GetManifestResourceStream("page.zip")!; // the build always embeds page.zip
         using ZipArchive zip = new(archive);
         foreach (ZipArchiveEntry entry in zip.Entries)
         {

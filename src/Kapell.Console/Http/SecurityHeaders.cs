@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.WebConsole.Http;
 
-/// <summary>What the browser may do with the page: load its own files, and talk to this port.</summary>
+/// <summary>Sets the Content-Security-Policy and related headers, which restrict the page to its own origin.</summary>
 internal static class SecurityHeaders
 {
     private const string Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -12,7 +12,7 @@ internal static class SecurityHeaders
     {
         response.Headers.ContentSecurityPolicy = Policy;
         response.Headers.XContentTypeOptions = "nosniff";
-        response.Headers["Referrer-Policy"] = "no-referrer"; // the link has a token
+        response.Headers["Referrer-Policy"] = "no-referrer"; // the page's URL contains the token
         response.Headers["Cross-Origin-Resource-Policy"] = "same-origin";
         response.Headers["Cross-Origin-Opener-Policy"] = "same-origin";
         response.Headers.CacheControl = "no-store";

@@ -1,10 +1,10 @@
 namespace Kapell.WebConsole.Live;
 
-/// <summary>A part of the page that changes by itself. The browser gets it as events of this name.</summary>
+/// <summary>A live-updating part of the page. The browser receives it as server-sent events with the view's name.</summary>
 internal interface ILiveView
 {
     string Name { get; }
 
-    /// <summary>The present state as one line of JSON. Called several times a second while a browser looks.</summary>
+    /// <summary>Returns the current state as one line of JSON. Called several times a second while a browser is connected.</summary>
     ValueTask<byte[]> ReadAsync(CancellationToken cancellation);
 }

@@ -1,12 +1,12 @@
 namespace Kapell.WebConsole.Live;
 
-/// <summary>A live view that is made anew after a time at the earliest, for all browsers together.</summary>
+/// <summary>A live view that caches its result, or its error, for a lifetime. All browsers share the cache.</summary>
 internal sealed class LiveAnswer(string name, TimeSpan lifetime, TimeProvider time, Func<CancellationToken, ValueTask<byte[]>> make)
     : ILiveView
 {
     private readonly SemaphoreSlim _turn = new(1); // guards the fields below
     private byte[]? _answer;
-    private RefusedException? _refusal; // the last question failed
+    private RefusedException? _refusal; // set if the last refresh failed
     private long _madeAt;
 
     public string Name => name;
@@ -25,11 +25,11 @@ internal sealed class LiveAnswer(string name, TimeSpan lifetime, TimeProvider ti
                 }
                 finally
                 {
-                    _madeAt = time.GetTimestamp(); // the lifetime is a rest, also after an answer that took long
+                    _madeAt = time.GetTimestamp(); // the lifetime starts after the refresh, so slow ones do not run back to back
                 }
             }
 
-            return _answer ?? throw _refusal!; // one of them is there
+            return _answer ?? throw _refusal!; // either _answer or _refusal is set
         }
         catch (RefusedException e)
         {

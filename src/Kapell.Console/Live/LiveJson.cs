@@ -2,24 +2,26 @@ using System.Text.Json.Serialization;
 
 namespace Kapell.WebConsole.Live;
 
-/// <summary>The answer to a press of a button: a sentence, or why it was refused and what to do.</summary>
+/// <summary>The response to a button's command: a result text, or the reason for a refusal and a next step.</summary>
 internal sealed record OrderAnswer(string Text, string Refusal = "", string NextStep = "");
 
-/// <summary>Sent in place of a live view that cannot be read now.</summary>
+/// <summary>The error event that replaces a live view's state while it cannot be read.</summary>
 internal sealed record Trouble(string View, string Refusal, string NextStep);
 
-/// <summary>What the page is about; sent first.</summary>
-/// <param name="HasQuorum">There are members to show.</param>
-/// <param name="HasCluster">There is an API server to ask.</param>
-/// <param name="Stream">Number of this stream, which the page names in its questions.</param>
+/// <summary>The first event of a stream: the page's title and available data sources.</summary>
+/// <param name="HasQuorum">True if there is a store whose members can be shown.</param>
+/// <param name="HasCluster">True if there is an API server to query.</param>
+/// <param name="Stream">The stream's id, which the page sends with its queries.</param>
 internal sealed record About(string Title, bool HasQuorum, bool HasCluster, long Stream);
 
-/// <summary>What the open view of a page wants to know. The answers come as events of the page's stream, until it asks again.</summary>
-/// <param name="Number">Grows with each request of the page.</param>
+/// <summary>
+/// The body of <c>POST /follow</c>: the open view's queries. Results arrive on the page's event stream until the next request.
+/// </summary>
+/// <param name="Number">A sequence number that increases with each request of the page.</param>
 /// <param name="Questions">Paths with their queries, such as <c>/why?kind=pod</c>.</param>
 internal sealed record FollowOrder(long Stream, long Number, IReadOnlyList<string> Questions);
 
-/// <summary>Written without reflection.</summary>
+/// <summary>The source-generated JSON serializer for the page's control messages.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(OrderAnswer))]
 [JsonSerializable(typeof(Trouble))]

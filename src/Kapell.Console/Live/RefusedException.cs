@@ -1,6 +1,6 @@
 namespace Kapell.WebConsole.Live;
 
-/// <summary>A request of the page was refused. The message says why and what to do.</summary>
+/// <summary>Thrown when a request from the page is refused. Carries the reason and a suggested next step.</summary>
 internal sealed class RefusedException(string why, string nextStep) : Exception(why)
 {
     public string NextStep => nextStep;

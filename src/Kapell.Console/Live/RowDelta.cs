@@ -4,14 +4,15 @@ using System.Text.Json;
 namespace Kapell.WebConsole.Live;
 
 /// <summary>
-/// Shortens successive states of one view: in a list, rows that the previous state had become <c>[FIRST, COUNT]</c>, their place there.
-/// The lists are the state itself and its top-level properties; their rows must not be arrays. <c>Page/live.ts</c> undoes it.
+/// Delta-encodes successive states of a view: a run of list rows that the previous state also had becomes <c>[FIRST, COUNT]</c>, their
+/// position there. This applies to the state itself and its top-level properties, whose rows must not be arrays. <c>Page/live.ts</c>
+/// decodes it.
 /// </summary>
 internal sealed class RowDelta
 {
     private Dictionary<(string List, string Row), int> _sent = [];
 
-    /// <param name="state">One line of JSON.</param>
+    /// <param name="state">The view's new state, as one line of JSON.</param>
     public byte[] Next(byte[] state)
     {
         using JsonDocument document = JsonDocument.Parse(state);

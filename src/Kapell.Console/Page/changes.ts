@@ -5,15 +5,15 @@ import type { Changes } from "./model.js";
 import { ago, deed, revision } from "./parts.js";
 
 const [second, week, steps] = [1000, 7 * 86400 * 1000, 1000];
-/** The sliders are finer for the near past: from a second to a week, each step a little longer than the one before. */
+/** Converts a slider step to milliseconds ago, on a logarithmic scale from one second to one week. */
 const toAgo = (step: number): number => step === 0 ? 0 : second * Math.pow(week / second, step / steps);
 const toStep = (ago: number): number => ago <= second ? 0 : Math.round(steps * Math.log(ago / second) / Math.log(week / second));
 
 const marks = [["week", 604800], ["day", 86400], ["hour", 3600], ["minute", 60], ["now", 0]] as const;
-/** A question is sent when slider or keys have rested for so many milliseconds. */
+/** The debounce delay, in milliseconds, between the last slider or key input and the query. */
 const rest = 150;
 
-/** The difference between two moments, for the cluster, a namespace, a kind or an object. */
+/** The Changes view: the diff between two points in time for the cluster, a namespace, a kind or an object. */
 export class ChangesView extends View {
   private from = toStep(10 * 60 * 1000);
   private to = 0;
@@ -32,7 +32,7 @@ export class ChangesView extends View {
 
   protected override content(): Child {
     const texts = t().changes;
-    // A span that ends now moves with the time. Any other stays where it was chosen.
+    // A range that ends now moves with the clock. Any other range stays fixed at the time it was chosen.
     const now = this.to === 0 ? Date.now() : this.askedAt;
     const moment = (step: number) => step === 0 ? texts.now : ago(new Date(now - toAgo(step)).toISOString());
     const slider = (name: "from" | "to") =>
@@ -67,7 +67,7 @@ export class ChangesView extends View {
   }
 
   protected override drawn(): void {
-    // The thumbs cannot pass each other.
+    // Write the clamped values back, so that the two slider thumbs cannot cross.
     for (const name of ["from", "to"] as const) this.querySelector<HTMLInputElement>(`[name=${name}]`)!.valueAsNumber = steps - this[name];
   }
 

@@ -5,7 +5,7 @@ import { asking, refused, whyLink } from "./parts.js";
 
 /** All nodes on one screen, a cell for each, and the pods in numbers. */
 export class ClusterView extends View {
-  /** Index of the node under the pointer, or of the one chosen with the arrow keys; -1 for none. */
+  /** Index of the node under the pointer or selected with the arrow keys; -1 if no node is selected. */
   private pointed = -1;
 
   private get names(): readonly string[] {
@@ -54,7 +54,7 @@ export class ClusterView extends View {
     this.paint();
   }
 
-  /** Cells as large as the space allows, from 5 to about 56 pixels. */
+  /** Computes the largest cell size that fits, from 5 to about 56 pixels, and the number of columns. */
   private grid(): { readonly size: number; readonly columns: number } {
     const width = this.clientWidth, count = Math.max(1, this.nodes?.length ?? 0);
     const size = Math.max(5, Math.min(56, Math.floor(Math.sqrt(width * 460 / count))));

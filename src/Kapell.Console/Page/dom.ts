@@ -1,4 +1,4 @@
-// Elements without a framework. Text is always a text node: markup in a user's names and messages stays text.
+// DOM helpers without a framework. Strings always become text nodes, so markup in names and messages cannot inject HTML.
 
 export type Child = Node | string | number | null | undefined | false | readonly Child[];
 export type Attributes = { readonly [name: string]: string | number | boolean | null | undefined | { readonly [property: string]: string } };
@@ -28,7 +28,7 @@ function add(parent: Element, children: readonly Child[]): void {
   }
 }
 
-/** Makes `now` look like `next`, and keeps its elements: focus, selection and animations go on. Elements are matched by id, then by place. */
+/** Patches `now` in place to match `next`, which preserves focus, selection and animations. Children match by id, then by position. */
 export function patch(now: Element, next: Element): void {
   for (const { name } of [...now.attributes]) {
     if (name !== "style" && !next.hasAttribute(name)) now.removeAttribute(name);
@@ -70,7 +70,7 @@ export function patchChildren(now: Element, next: Element): void {
   }
 }
 
-/** A part of the page that draws itself anew when something has changed. */
+/** The base class of the page's custom elements, which re-render when their state changes. */
 export abstract class View extends HTMLElement {
   static readonly observedAttributes = ["lang"];
 
@@ -80,7 +80,7 @@ export abstract class View extends HTMLElement {
       if (pressed !== null && !pressed.hasAttribute("aria-disabled")) this.act(pressed.dataset["do"] ?? "", pressed.dataset["on"] ?? "");
     });
     this.addEventListener("keydown", event => {
-      // What is no button by itself: SVG elements with that role.
+      // SVG elements with role=button get no native keyboard activation, so handle Enter and Space here.
       if ((event.key === "Enter" || event.key === " ") && event.target instanceof SVGElement && event.target.dataset["do"] !== undefined) {
         event.preventDefault();
         this.act(event.target.dataset["do"], event.target.dataset["on"] ?? "");
@@ -105,7 +105,7 @@ export abstract class View extends HTMLElement {
     if (before !== null && this.isConnected) this.translated();
   }
 
-  /** Draws soon, once for all changes until then. */
+  /** Schedules a render in a microtask; several calls are coalesced into one. */
   draw(): void {
     if (this.isWaiting) return;
     this.isWaiting = true;
@@ -117,29 +117,29 @@ export abstract class View extends HTMLElement {
     });
   }
 
-  /** What the address names behind the view: kind, namespace and name. */
+  /** The segments of the URL fragment after the view's name, such as kind, namespace and name. */
   protected get place(): readonly string[] {
     return (this.dataset["place"] ?? "").split("/").filter(p => p !== "").map(decodeURIComponent);
   }
 
   protected abstract content(): Child;
 
-  /** The view is on the page now. */
+  /** Called when the view is attached to the page. */
   protected start(): void { }
 
-  /** Called when the view leaves the page. */
+  /** Registers a clean-up function to run when the view is removed from the page. */
   protected until(end: () => void): void {
     this.ends.push(end);
   }
 
-  /** The page has another language now. */
+  /** Called when the page's language has changed. */
   protected translated(): void {
     this.draw();
   }
 
   protected drawn(): void { }
 
-  /** Somebody pressed an element with `data-do`. */
+  /** Called when the user activates an element with `data-do`. */
   protected act(_verb: string, _on: string): void { }
 
   protected submit(_form: FormData): void { }

@@ -11,7 +11,7 @@ export function switchLanguage(): void {
   localStorage.setItem(key, chosen);
 }
 
-/** The time of day; before today, with the day. */
+/** Formats a time of day, with the date unless it is today. */
 export function clock(at: string): string {
   const moment = new Date(at), time = moment.toLocaleTimeString("en-GB");
   return moment.toDateString() === new Date().toDateString() ? time : `${moment.toLocaleDateString(t().tag, { month: "short", day: "numeric" })} ${time}`;

@@ -3,7 +3,7 @@ import { t } from "./language.js";
 import { listen, stateOf, troubleOf } from "./live.js";
 import { ago, asking, refused } from "./parts.js";
 
-/** Leases: who holds one leads, until it runs out. */
+/** The Leaders view: each leader election Lease, its holder and its remaining time. */
 export class LeadersView extends View {
   protected override start(): void {
     this.until(listen(["leaders"], () => this.draw()));

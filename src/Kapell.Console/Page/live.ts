@@ -1,17 +1,17 @@
 import type { About, Changes, Leader, OrderAnswer, Overview, Path, Quorum, Refusal, Trouble, Verdict, Why } from "./model.js";
 
-/** Views that every page gets. */
+/** The views that the server streams to every page. */
 interface Shared {
   about: About;
   quorum: Quorum;
   overview: Overview;
   names: readonly string[];
-  /** One letter for each node: 0 to 9 for how full it is, c cordoned, p under pressure, x silent. */
+  /** One character per node: 0 to 9 for pod capacity used, c cordoned, p under pressure, x not ready. */
   nodes: string;
   leaders: readonly Leader[];
 }
 
-/** Answers to the questions of the open view. */
+/** The results of the open view's queries. */
 interface Answers {
   why: Why;
   verdicts: readonly Verdict[];
@@ -19,7 +19,7 @@ interface Answers {
   path: Path;
 }
 
-/** `lost`: the stream broke (true) or is back. */
+/** All states that views can listen to. `lost` is true while the event stream is disconnected. */
 type Events = Shared & Answers & { lost: boolean };
 type Questions = { readonly [K in keyof Answers]?: { readonly [name: string]: string } };
 
@@ -34,10 +34,10 @@ let asked = 0;
 /** The newest state of a view; null before the first one. */
 export const stateOf = <K extends keyof Events>(name: K): Events[K] | null => states.get(name) as Events[K] | undefined ?? null;
 
-/** Why a view cannot be read now; null when it can. */
+/** The error that keeps a view from being read; null if there is no error. */
 export const troubleOf = (name: keyof Events): Refusal | null => troubles.get(name) ?? null;
 
-/** Calls the listener with each new state or trouble of the views, until the returned function is called. */
+/** Calls the listener on each new state or error of the named views. Returns a function that unsubscribes. */
 export function listen(names: readonly (keyof Events)[], listener: () => void): () => void {
   for (const name of names) listeners.set(name, (listeners.get(name) ?? new Set()).add(listener));
   return () => names.forEach(name => listeners.get(name)?.delete(listener));
@@ -50,7 +50,7 @@ function tell(name: string, state: unknown, trouble?: Refusal): void {
   for (const listener of listeners.get(name) ?? []) listener();
 }
 
-/** Undoes RowDelta.cs: `[first, count]` in a list stands for rows of the previous state. */
+/** Decodes RowDelta.cs: `[first, count]` in a list refers to rows of the previous state. */
 function whole(delta: unknown, before: unknown): unknown {
   const rows = (list: unknown, old: unknown): unknown => !Array.isArray(list) ? list
     : list.flatMap(row => Array.isArray(row) ? (old as unknown[]).slice(row[0], row[0] + row[1]) : [row]);
@@ -58,7 +58,7 @@ function whole(delta: unknown, before: unknown): unknown {
     : Object.fromEntries(Object.entries(delta).map(([name, list]) => [name, rows(list, (before as Record<string, unknown> | undefined)?.[name])]));
 }
 
-/** Opens the stream of events. The browser itself connects again after a break. */
+/** Opens the server-sent event stream. The browser reconnects automatically. */
 export function connect(): void {
   const stream = new EventSource("/events");
   stream.onopen = () => tell("lost", false);
@@ -68,7 +68,7 @@ export function connect(): void {
     stream.addEventListener(name, event => {
       if (isStale(name, event)) return;
       tell(name, whole(JSON.parse(event.data), states.get(name)));
-      if (name === "about") send(); // a new stream knows no questions
+      if (name === "about") send(); // a new stream has no queries yet: send them again
     });
   }
   stream.addEventListener("trouble", event => {
@@ -79,8 +79,8 @@ export function connect(): void {
 }
 
 /**
- * Replaces the questions whose answers the stream brings.
- * @param keeps The former answers stay until there are new ones, so that the page does not flicker while a slider moves.
+ * Replaces the queries whose results the stream delivers. With `keeps`, the old results stay until new ones arrive, so that the page does
+ * not flicker while a slider moves.
  */
 export function follow(next: Questions, keeps = false): void {
   for (const name of keeps ? [] : answers) {
@@ -99,7 +99,7 @@ function send(): void {
     .then(answer => tell("lost", !answer.ok), () => tell("lost", true));
 }
 
-/** Sends an order of a button. */
+/** Posts a button's command to the server. */
 export async function order(path: string, body: object): Promise<OrderAnswer> {
   const answer = await fetch(path, { method: "POST", body: JSON.stringify(body) });
   return await answer.json() as OrderAnswer;

@@ -11,7 +11,7 @@ import { WhyView } from "./why.js";
 const views = { why: WhyView, changes: ChangesView, path: PathView, cluster: ClusterView, leaders: LeadersView, quorum: QuorumBoard };
 type ViewName = keyof typeof views;
 
-/** The frame of the page: names of the views, the view that is open, and what is wrong with the connection. */
+/** The page's shell: the navigation, the open view and the connection error banner. */
 class Console extends View {
   private address: string | null = null;
 
@@ -20,7 +20,7 @@ class Console extends View {
     addEventListener("hashchange", () => {
       this.draw();
       scrollTo(0, 0);
-      // The link that was pressed may be gone. Keyboard and screen reader go on at the new view.
+      // The clicked link may no longer exist. Move the focus to the new view, for keyboard and screen reader users.
       this.querySelector("main")?.focus({ preventScroll: true });
     });
     connect();
@@ -28,7 +28,7 @@ class Console extends View {
 
   protected override content(): Child {
     document.documentElement.lang = t().tag;
-    if (this.address !== location.hash) follow({}); // before the next view asks
+    if (this.address !== location.hash) follow({}); // clear the old queries before the next view sends its own
     this.address = location.hash;
     const about = stateOf("about");
     const known = (Object.keys(views) as ViewName[]).filter(v => v === "quorum" ? about?.hasQuorum : about?.hasCluster);
@@ -43,7 +43,7 @@ class Console extends View {
         h("button", { class: "plain", "data-do": "language", lang: t().tag === "en" ? "ko" : "en" }, t().otherLanguage)),
       h("p", { id: "lost", class: "trouble", role: "alert", hidden: stateOf("lost") !== true }, t().lost),
       h("main", { id: "main", tabindex: -1, "aria-label": open && t().views[open] },
-        // Another id makes a new view, which asks anew.
+        // The id contains the URL fragment, so navigation creates a new view, which sends its queries.
         open !== undefined && h(`${open}-view`, { id: `view${location.hash}`, "data-place": place.join("/"), lang: t().tag })),
     ];
   }

@@ -1,4 +1,4 @@
-// The messages of the program, as Kapell.Console writes them.
+// The JSON messages that Kapell.Console sends to the page.
 
 export interface Member {
   readonly name: string;
@@ -75,7 +75,7 @@ export interface Write {
   readonly name: string;
   readonly deed: "created" | "changed" | "deleted" | "there";
   readonly message: string;
-  /** Why the request was allowed. */
+  /** The authorizer's reason for allowing the request. */
   readonly reason: string;
   readonly milliseconds: number;
   readonly fields: readonly Field[];
@@ -93,7 +93,7 @@ export interface Why {
 }
 
 export interface Verdict {
-  /** Why the scheduler refuses the nodes; empty when they fit. */
+  /** The reason why the scheduler rejects the nodes; empty if the pod fits. */
   readonly reason: string;
   readonly count: number;
   readonly names: readonly string[];
@@ -137,7 +137,7 @@ export interface Leader {
   readonly changes: number;
 }
 
-/** In place of an answer. */
+/** An error that the server sends instead of a result. */
 export interface Refusal {
   readonly refusal: string;
   readonly nextStep: string;

@@ -2,14 +2,14 @@ import { h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
 import type { Field, Refusal, Write } from "./model.js";
 
-/** A value with more characters is not set in bold. */
+/** Field values longer than this many characters are not shown in bold. */
 const longValue = 48;
 
-/** The address of the story of an object. */
+/** The link to an object's Why view. */
 export const whyLink = (kind: string, namespace: string, name: string): string =>
   "#why/" + [kind.toLowerCase(), namespace || "-", name].map(encodeURIComponent).join("/");
 
-/** The address of what followed from a write. Its time lets the history find it without a search. */
+/** The link to a write's Path view. It includes the write's time, so that the history need not be searched. */
 export const pathLink = (write: Write): string => `#path/${write.revision}/${Date.parse(write.at)}`;
 
 export const asking = (): Child => h("p", { class: "lead asking", role: "status" }, t().connecting);
@@ -17,12 +17,12 @@ export const asking = (): Child => h("p", { class: "lead asking", role: "status"
 export const refused = ({ refusal, nextStep }: Refusal): Child =>
   h("div", { id: "refusal", role: "alert" }, h("h1", {}, refusal), h("p", { class: "lead" }, t().next(""), h("code", {}, nextStep)));
 
-/** A field and its two values: `spec.replicas 2 → 3`. */
+/** Renders a field with its old and new value: `spec.replicas 2 → 3`. */
 export const field = ({ path, from, to }: Field): Child =>
   h("span", { class: "field" }, h("span", { class: "path" }, path), " ",
     from !== null && [h("del", {}, from), to !== null && " → "], to !== null && h("ins", { class: to.length > longValue ? "long" : null }, to));
 
-/** What a write did, in one line. */
+/** Renders a one-line summary of a write. */
 export function deed(write: Write, withObject: boolean, withNamespace = false): Child {
   if (write.message !== "") return h("span", { class: "said" }, write.message);
   const what = `${write.kind.toLowerCase()}/${write.name}`;
@@ -37,11 +37,11 @@ export const writesTable = (writes: readonly Write[], own: string): Child =>
     h("li", { id: `w${w.revision}-${Date.parse(w.at)}` }, h("time", { datetime: w.at }, clock(w.at)), h("span", { class: "author" }, w.author),
       h("span", { class: "deed" }, deed(w, `${w.kind.toLowerCase()}/${w.name}` !== own)), revision(w))));
 
-/** The revision of a write, as a link to what followed from it. */
+/** Renders a write's revision as a link to its Path view. */
 export const revision = (write: Write): Child =>
   h("a", { class: "revision", href: pathLink(write), title: t().changes.follow }, `r${write.revision}`);
 
-/** "3 minutes ago", in the page's language. */
+/** Formats a relative time, such as "3 minutes ago", in the page's language. */
 export function ago(at: string | null): string {
   if (at === null) return "";
   const seconds = (Date.now() - Date.parse(at)) / 1000;

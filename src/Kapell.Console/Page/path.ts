@@ -5,10 +5,10 @@ import type { Write } from "./model.js";
 import { asking, deed, pathLink, refused } from "./parts.js";
 
 const [row, lane] = [40, 16];
-/** Fields that say how far the work is. Other changes of a status are bookkeeping. */
+/** Matches the field paths that show a workload's progress. Other status changes are hidden by default. */
 const progress = /^(spec\.|endpoints|status\.(phase|readyReplicas|numberReady|succeeded)$)|\.state\.(waiting|terminated)\.reason$/;
 
-/** What followed from one request: each component hears of a write through its watch, and writes next. */
+/** The Path view: the causal chain after one request, in which each component sees a write in its watch and makes the next. */
 export class PathView extends View {
   private showsAll = false;
 
@@ -27,7 +27,7 @@ export class PathView extends View {
     if (first === undefined || last === undefined) return [h("h1", {}, this.place.length > 0 ? texts.unknown : texts.none), h("p", { class: "lead" }, h("code", {}, "kubectl create deployment web --image=nginx"))];
     const main = mainSteps(steps), shown = this.showsAll ? steps : main;
     const role = /Role "([^"]+)" to /.exec(first.reason)?.[1];
-    // Watches of different resources tell of writes a little late, and not in their order.
+    // Watches of different resources deliver writes slightly late and out of order, so force the displayed times to be monotonic.
     let latest = 0;
     const after = shown.map(s => latest = Math.max(latest, (Date.parse(s.at) - Date.parse(first.at)) / 1000));
     const others = requests.filter(r => r.revision !== first.revision);
@@ -57,7 +57,7 @@ export class PathView extends View {
   }
 }
 
-/** The steps without events and bookkeeping. Each leads back to the nearest one that is left. */
+/** Drops events and minor status updates, and links each remaining step to its nearest remaining cause. */
 function mainSteps(steps: readonly Write[]): Write[] {
   const nearest = new Map<number, number>();
   return steps.flatMap((step, i) => {
@@ -68,7 +68,7 @@ function mainSteps(steps: readonly Write[]): Write[] {
   });
 }
 
-/** One column for each writer, and a line from each write to the one that woke its writer. */
+/** Draws the causal graph: one column per writer, and a line from each write to the write that triggered it. */
 function graph(steps: readonly Write[]): Child {
   const lanes = [...new Set(steps.map(s => s.author))];
   const at = (s: Write, i: number): readonly [number, number] => [lane * (lanes.indexOf(s.author) + 0.5), row * (i + 0.5)];

@@ -5,10 +5,10 @@ import { asking, refused } from "./parts.js";
 import type { Member, Moment, Quorum, Side } from "./model.js";
 
 const momentsShown = 8;
-/** A log bar is full at the newest position, and empty this many entries before it, or at the member that is farthest behind. */
+/** The minimum number of Raft log entries that a member's progress bar spans. It grows to fit the member that lags most. */
 const windowMin = 20;
 
-/** The members of a store: who leads, who writes, how many may still fail; in a lab with buttons that break and mend it. */
+/** The Quorum view: the store's members, leader and failure tolerance. In a lab it has buttons to inject and heal faults. */
 export class QuorumBoard extends View {
   private answer: { readonly text: string; readonly isRefusal: boolean } | null = null;
   private readonly chosen = new Set<string>();
@@ -76,7 +76,7 @@ export class QuorumBoard extends View {
   }
 
   private side(side: Side): Child {
-    const { facts, sides } = this.quorum!; // drawn only with one
+    const { facts, sides } = this.quorum!; // content() calls this only if quorum is set
     const members = facts.members.filter(m => side.members.includes(m.name));
     const alive = members.filter(m => m.answers).length;
     const verdict = side.writes ? t().quorum.writes : alive >= facts.majority ? t().quorum.waits : t().quorum.refuses(alive, facts.majority);
@@ -137,7 +137,7 @@ function sentence({ kind, members, term, milliseconds }: Moment): string {
     : kind === "healed" ? texts.healed : texts[kind](name);
 }
 
-/** The members on a ring. Sides that cannot reach each other move apart. */
+/** Draws the members on a ring, with the sides of a network partition moved apart. */
 function picture({ facts, sides }: Quorum, chosen: ReadonlySet<string>): Child {
   const [ring, apart, size] = [132, 28, 26];
   const radius = facts.members.length === 1 ? 0 : ring;

@@ -4,7 +4,7 @@ import { follow, listen, stateOf, troubleOf } from "./live.js";
 import type { Overview, Verdict, Why } from "./model.js";
 import { ago, asking, refused, whyLink, writesTable } from "./parts.js";
 
-/** Without an object: all that does not run. With one: where it stands, why, and who wrote what on the way. */
+/** The Why view: lists all unhealthy objects, or shows one object's diagnosis and write history. */
 export class WhyView extends View {
   protected override start(): void {
     this.until(listen(this.place.length >= 3 ? ["why", "verdicts"] : ["overview"], () => this.draw()));

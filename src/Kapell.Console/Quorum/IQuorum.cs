@@ -2,20 +2,20 @@ using Kapell.WebConsole.Live;
 
 namespace Kapell.WebConsole.Quorum;
 
-/// <summary>A store whose members can be watched, and in a lab also broken.</summary>
+/// <summary>A store whose members can be observed and, in a lab, subjected to faults.</summary>
 internal interface IQuorum
 {
     Task<QuorumFacts> FactsAsync(CancellationToken cancellation);
 
-    /// <summary>Breaks or mends something.</summary>
+    /// <summary>Injects or heals a fault.</summary>
     /// <param name="verb">One of <see cref="QuorumVerbs"/>.</param>
-    /// <param name="members">Names of members; none for <c>heal</c>.</param>
-    /// <returns>A sentence that says what is different now.</returns>
-    /// <exception cref="RefusedException">The member's state does not allow it.</exception>
+    /// <param name="members">The names of the affected members; empty for <c>heal</c>.</param>
+    /// <returns>A sentence that describes the result.</returns>
+    /// <exception cref="RefusedException">The member's state does not allow the action.</exception>
     Task<string> DoAsync(string verb, IReadOnlyList<string> members, CancellationToken cancellation);
 }
 
-/// <summary>What the page's buttons can do with a lab.</summary>
+/// <summary>The fault commands that the page's buttons can send to a lab.</summary>
 internal static class QuorumVerbs
 {
     public static IReadOnlyList<string> All { get; } = ["kill", "start", "freeze", "wake", "cut", "heal"];

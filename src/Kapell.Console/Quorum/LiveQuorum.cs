@@ -3,13 +3,13 @@ using Kapell.WebConsole.Live;
 
 namespace Kapell.WebConsole.Quorum;
 
-/// <summary>The members of a store, asked again a few times a second while somebody looks.</summary>
+/// <summary>Creates the live view of a store's members, which polls them while a browser is connected.</summary>
 internal static class LiveQuorum
 {
-    /// <param name="lifetime">Of an answer: the members are not asked more often.</param>
+    /// <param name="lifetime">How long a result is cached, which limits the polling rate.</param>
     public static ILiveView Of(IQuorum quorum, TimeSpan lifetime, TimeProvider time)
     {
-        QuorumDiary diary = new(); // LiveAnswer makes one answer at a time
+        QuorumDiary diary = new(); // needs no lock: LiveAnswer serializes refreshes
         return new LiveAnswer("quorum", lifetime, time, async cancellation =>
         {
             QuorumFacts facts = await quorum.FactsAsync(cancellation);

@@ -1,14 +1,14 @@
 namespace Kapell.WebConsole.Quorum;
 
-/// <summary>Something that happened to the store.</summary>
-/// <param name="At">When it was first seen.</param>
+/// <summary>An entry in the store's timeline: an election, a member failure or recovery, or a partition.</summary>
+/// <param name="At">The time at which the change was first observed.</param>
 /// <param name="Kind"><c>leader</c>, <c>leaderless</c>, <c>gone</c>, <c>back</c>, <c>cut</c> or <c>healed</c>.</param>
-/// <param name="Members">The members that it happened to.</param>
-/// <param name="Term">With <c>leader</c>: the new term.</param>
-/// <param name="Milliseconds">With <c>leader</c>: how long there was none.</param>
+/// <param name="Members">The names of the affected members.</param>
+/// <param name="Term">For <c>leader</c>: the new Raft term.</param>
+/// <param name="Milliseconds">For <c>leader</c>: how long the store had no leader.</param>
 internal sealed record Moment(DateTimeOffset At, string Kind, IReadOnlyList<string> Members, ulong Term = 0, long Milliseconds = 0);
 
-/// <summary>Compares successive facts and notes what happened between them. Not safe for concurrent use.</summary>
+/// <summary>Builds the store's timeline by comparing successive <see cref="QuorumFacts"/>. Not safe for concurrent use.</summary>
 internal sealed class QuorumDiary
 {
     private const int MomentsMax = 50;

@@ -17,16 +17,16 @@ internal sealed record QuorumFacts
     /// <summary>How many members must agree on a write.</summary>
     public int Majority { get; init; }
 
-    /// <summary>How many of the members that reach the leader may still fail.</summary>
+    /// <summary>How many more of the members connected to the leader can fail without losing the quorum.</summary>
     public int MayFail { get; init; }
 
-    /// <summary>Groups of members that are cut off from all others.</summary>
+    /// <summary>The network partitions: each group of members is cut off from all other members.</summary>
     public IReadOnlyList<IReadOnlyList<string>> Cuts { get; init; } = [];
 
-    /// <summary>Other faults that somebody made on purpose, as sentences.</summary>
+    /// <summary>Descriptions of other injected faults.</summary>
     public IReadOnlyList<string> OtherFaults { get; init; } = [];
 
-    /// <summary>True if <see cref="IQuorum.DoAsync"/> can break and mend this store.</summary>
+    /// <summary>True if <see cref="IQuorum.DoAsync"/> can inject faults into this store.</summary>
     public bool CanBreak { get; init; }
 }
 
@@ -38,7 +38,7 @@ internal sealed record Member
     /// <summary><c>running</c>, <c>frozen</c>, <c>killed</c> or <c>ended</c>.</summary>
     public required string State { get; init; }
 
-    /// <summary>False: the member does not answer, and the numbers below are zero.</summary>
+    /// <summary>False if the member does not answer; the numbers below are then zero.</summary>
     public bool Answers { get; init; }
 
     /// <summary>Name of the member that this one follows, or its own. Empty without a leader.</summary>

@@ -2,10 +2,10 @@ using System.Text.Json.Serialization;
 
 namespace Kapell.WebConsole.Quorum;
 
-/// <summary>A press of a button that breaks or mends something in a lab.</summary>
+/// <summary>A button's command to inject or heal a fault in a lab.</summary>
 internal sealed record QuorumOrder(string Verb, IReadOnlyList<string> Members);
 
-/// <summary>Read and written without reflection.</summary>
+/// <summary>The source-generated JSON serializer for the Quorum view.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(QuorumView))]
 [JsonSerializable(typeof(QuorumOrder))]

@@ -2,12 +2,12 @@ namespace Kapell.WebConsole.Quorum;
 
 /// <summary>The quorum as the page shows it.</summary>
 /// <param name="Facts">The members.</param>
-/// <param name="Sides">Members that reach each other; more than one when cables are cut.</param>
-/// <param name="Moments">Elections, failures and cuts, oldest first.</param>
+/// <param name="Sides">The groups of members that can reach each other; more than one during a network partition.</param>
+/// <param name="Moments">The timeline of elections, failures and partitions, oldest first.</param>
 internal sealed record QuorumView(QuorumFacts Facts, IReadOnlyList<Side> Sides, IReadOnlyList<Moment> Moments);
 
-/// <summary>Members that reach each other.</summary>
-/// <param name="Members">Their names.</param>
+/// <summary>One side of a network partition: members that can reach each other.</summary>
+/// <param name="Members">The members' names.</param>
 /// <param name="Writes">True if this side has a leader and a majority, and so accepts writes.</param>
 internal sealed record Side(IReadOnlyList<string> Members, bool Writes)
 {

@@ -1,4 +1,4 @@
-// All texts of the page in English. texts/ko.ts must have the same ones, or the build fails.
+// The page's English texts. texts/ko.ts must have the same keys, or the build fails.
 
 const names = (all: readonly string[]): string => all.length < 2 ? all.join("") : `${all.slice(0, -1).join(", ")} and ${all.at(-1)}`;
 const count = (n: number, one: string, many: string): string => `${n.toLocaleString("en")} ${n === 1 ? one : many}`;
