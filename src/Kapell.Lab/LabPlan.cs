@@ -1,31 +1,32 @@
 namespace Kapell.Lab;
 
-/// <summary>What <c>kapell lab up</c> asks for.</summary>
+/// <summary>The settings of a new lab, from the flags of <c>kapell lab up</c>.</summary>
 public sealed record LabPlan
 {
+    /// <summary>The lab's name.</summary>
     public required string Name { get; init; }
 
-    /// <summary>The lab's own folder; everything that it writes lies below it.</summary>
+    /// <summary>The folder that holds all of the lab's files.</summary>
     public required string Folder { get; init; }
 
-    /// <summary>The executable <c>kapell</c>.</summary>
+    /// <summary>The path of the <c>kapell</c> executable.</summary>
     public required string Executable { get; init; }
 
-    /// <summary>Members of a store lab; 0 for a cluster lab.</summary>
+    /// <summary>The number of members of a store lab; 0 for a cluster lab.</summary>
     public int Members { get; init; }
 
-    /// <summary>Machines of a cluster lab with the control plane.</summary>
+    /// <summary>The number of control plane machines of a cluster lab.</summary>
     public int Servers { get; init; }
 
-    /// <summary>Machines of a cluster lab without it.</summary>
+    /// <summary>The number of worker machines of a cluster lab.</summary>
     public int Nodes { get; init; }
 
-    /// <summary>What all processes of a machine may use together; 0: no limit.</summary>
+    /// <summary>The memory limit of each machine, in bytes; 0 for no limit.</summary>
     public long MemoryBytes { get; init; }
 
-    /// <summary>Size of a machine's disk. It takes the room that is used, not more.</summary>
+    /// <summary>The size of each machine's disk, in bytes. The image is a sparse file.</summary>
     public long DiskBytes { get; init; } = 8L << 30;
 
-    /// <summary>Folder of archives with the images that machines can run.</summary>
+    /// <summary>The folder of container image archives that the machines can run.</summary>
     public string Images { get; init; } = "";
 }

@@ -1,10 +1,10 @@
 namespace Kapell.Lab.Faults;
 
-/// <summary>One <c>cut</c>: a group of machines is separated from all others.</summary>
-/// <param name="Names">The group.</param>
-/// <param name="OneWay">Only what the group sends is lost.</param>
+/// <summary>A network partition that separates a group of machines from all other machines.</summary>
+/// <param name="Names">The machines in the group.</param>
+/// <param name="OneWay">True drops only the traffic that the group sends.</param>
 public sealed record Cut(IReadOnlyList<string> Names, bool OneWay)
 {
-    /// <summary>Whether something sent from one machine to another is lost.</summary>
+    /// <summary>True if this partition drops traffic from one machine to another.</summary>
     public bool Stops(string from, string to) => Names.Contains(from) != Names.Contains(to) && (!OneWay || Names.Contains(from));
 }

@@ -3,14 +3,14 @@ using Kapell.Lab.Facts;
 
 namespace Kapell.Lab.Faults;
 
-/// <summary>What is broken on purpose in one machine.</summary>
+/// <summary>Describes the faults injected into one machine.</summary>
 internal static class FaultTexts
 {
-    /// <summary>Null when the clock is right.</summary>
+    /// <summary>Describes a clock offset, or returns null if it is zero.</summary>
     public static string? Clock(string name, TimeSpan offset) => offset == TimeSpan.Zero ? null
         : $"the clock of {name} is {GoDuration.Format(offset.Duration())} {(offset > TimeSpan.Zero ? "ahead" : "behind")}";
 
-    /// <param name="state">As in <see cref="MachineFacts.State"/>.</param>
+    /// <param name="state">The machine's state, as in <see cref="MachineFacts.State"/>.</param>
     public static IEnumerable<FaultFacts> Of(string name, string state, TimeSpan clock)
     {
         if (state is "killed" or "frozen")

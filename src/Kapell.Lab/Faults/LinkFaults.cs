@@ -3,13 +3,14 @@ using Kapell.Lab.Facts;
 
 namespace Kapell.Lab.Faults;
 
-/// <summary>What is wrong between the machines of a lab. Safe for concurrent use.</summary>
+/// <summary>The network faults (partitions and delays) between a lab's machines. Safe for concurrent use.</summary>
 public sealed class LinkFaults
 {
-    private readonly Lock _lock = new(); // Guards both lists.
+    private readonly Lock _lock = new(); // Guards _cuts and _delays.
     private readonly List<Cut> _cuts = [];
     private readonly SortedDictionary<string, TimeSpan> _delays = new(StringComparer.Ordinal);
 
+    /// <summary>Adds a network partition.</summary>
     public void Add(Cut cut)
     {
         lock (_lock)
@@ -18,8 +19,9 @@ public sealed class LinkFaults
         }
     }
 
-    /// <param name="name">The machine.</param>
-    /// <param name="delay">Zero: none.</param>
+    /// <summary>Sets the latency added to all traffic from and to a machine.</summary>
+    /// <param name="name">The machine's name.</param>
+    /// <param name="delay">The delay; zero removes it.</param>
     public void SetDelay(string name, TimeSpan delay)
     {
         lock (_lock)
@@ -32,6 +34,7 @@ public sealed class LinkFaults
         }
     }
 
+    /// <summary>Removes all partitions and delays.</summary>
     public void Clear()
     {
         lock (_lock)
@@ -41,7 +44,7 @@ public sealed class LinkFaults
         }
     }
 
-    /// <summary>Whether something sent from one machine to another is lost.</summary>
+    /// <summary>True if any partition drops traffic from one machine to another.</summary>
     public bool Stops(string from, string to)
     {
         lock (_lock)
@@ -50,7 +53,7 @@ public sealed class LinkFaults
         }
     }
 
-    /// <summary>How much later something arrives: the delays of both ends add up.</summary>
+    /// <summary>Returns the added latency between two machines: the sum of their delays.</summary>
     public TimeSpan DelayBetween(string from, string to)
     {
         lock (_lock)
@@ -59,6 +62,7 @@ public sealed class LinkFaults
         }
     }
 
+    /// <summary>Returns a machine's delay; zero if no delay is set.</summary>
     public TimeSpan DelayOf(string name)
     {
         lock (_lock)
@@ -67,6 +71,7 @@ public sealed class LinkFaults
         }
     }
 
+    /// <summary>Describes the active partitions and delays.</summary>
     public IReadOnlyList<FaultFacts> Describe()
     {
         lock (_lock)
@@ -77,7 +82,7 @@ public sealed class LinkFaults
                     + (c.OneWay ? c.Names.Count > 1 ? " hear the others, but are not heard" : " hears the others, but is not heard"
                         : c.Names.Count > 1 ? " are cut off from the others" : " is cut off from the others"))),
                 .. _delays.Select(static d => new FaultFacts("delay", [d.Key],
-                    $"all from and to {d.Key} takes {GoDuration.Format(d.Value)} longer")),
+                    $"traffic from and to {d.Key} takes {GoDuration.Format(d.Value)} longer")),
             ];
         }
     }

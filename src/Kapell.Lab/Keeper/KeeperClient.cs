@@ -7,8 +7,8 @@ using Kapell.Lab.Processes;
 
 namespace Kapell.Lab.Keeper;
 
-/// <summary>Speaks to a lab that is up. Each call is a connection of its own.</summary>
-/// <param name="name">Of the lab.</param>
+/// <summary>A client of a running lab's keeper process. Each call opens its own connection to the keeper's Unix socket.</summary>
+/// <param name="name">The lab's name.</param>
 public sealed class KeeperClient(string name)
 {
     internal const string KeeperName = "keeper";
@@ -16,13 +16,14 @@ public sealed class KeeperClient(string name)
 
     internal static string SocketOf(string folder) => Path.Combine(folder, "socket");
 
+    /// <summary>Returns the current state of the lab's machines, store and faults.</summary>
     public async Task<LabFacts> FactsAsync(CancellationToken cancellation) =>
-        (await AskAsync(new LabRequest { Verb = "status" }, cancellation)).Facts!; // always with this verb
+        (await AskAsync(new LabRequest { Verb = "status" }, cancellation)).Facts!; // a status reply has Facts
 
-    /// <summary>How a command is run on a machine of the lab; without a name, beside all of them.</summary>
+    /// <summary>Returns the prefix and environment for running a command on a machine, or on the host if the name is null.</summary>
     public async Task<LabShell> ShellAsync(string? machine, CancellationToken cancellation)
     {
-        // Always with this verb.
+        // A reply to "shell" always has Shell.
         LabShell shell = (await AskAsync(new LabRequest { Verb = "shell", Names = machine is null ? [] : [machine] }, cancellation)).Shell!;
         using Process? outer = shell.Prefix.Count > 0 ? ProcessRecord.Find(_folder, KeeperName) : null;
         if (outer is null)
@@ -30,20 +31,20 @@ public sealed class KeeperClient(string name)
             return shell;
         }
 
-        // The prefix holds in the keeper's namespaces. Their process 1 is the only child of the process that is known here.
+        // The prefix is valid only in the keeper's namespaces. Their PID 1 is the only child of the recorded unshare process.
         string keeper = (await File.ReadAllTextAsync($"/proc/{outer.Id}/task/{outer.Id}/children", cancellation)).Split(' ')[0];
         return shell with { Prefix = ["nsenter", "--target", keeper, "--mount", "--pid", "--", .. shell.Prefix] };
     }
 
-    /// <summary>One of the commands that change something.</summary>
-    /// <param name="verb">As on the command line.</param>
-    /// <returns>What is different now.</returns>
+    /// <summary>Sends a command that changes the lab, such as <c>kill</c>, <c>cut</c> or <c>heal</c>.</summary>
+    /// <param name="verb">The subcommand of <c>kapell lab</c>.</param>
+    /// <returns>A sentence that describes the result.</returns>
     public async Task<string> DoAsync(string verb, IReadOnlyList<string> machines, TimeSpan time, bool oneWay,
         CancellationToken cancellation) =>
         (await AskAsync(new LabRequest { Verb = verb, Names = machines, Time = time, OneWay = oneWay }, cancellation)).Text;
 
-    /// <summary>Ends the lab and removes all that is left of it, also after its keeper was killed.</summary>
-    /// <returns>False when there was nothing.</returns>
+    /// <summary>Stops the lab and removes its processes and files, even if its keeper was killed.</summary>
+    /// <returns>False if the lab does not exist.</returns>
     public async Task<bool> DownAsync(TimeProvider time, CancellationToken cancellation)
     {
         if (!Directory.Exists(_folder))
@@ -62,7 +63,7 @@ public sealed class KeeperClient(string name)
         return true;
     }
 
-    /// <summary>Whether the lab's keeper lives, and so also one that is starting or stopping.</summary>
+    /// <summary>True if the lab's keeper process exists, including while it is starting or stopping.</summary>
     public bool HasKeeper
     {
         get
@@ -72,10 +73,10 @@ public sealed class KeeperClient(string name)
         }
     }
 
-    /// <summary>Whether a keeper that was killed left something.</summary>
+    /// <summary>True if the lab's folder exists without a keeper, as after the keeper was killed.</summary>
     public bool HasRest => Directory.Exists(_folder) && !HasKeeper;
 
-    /// <summary>Removes what a killed keeper left.</summary>
+    /// <summary>Removes the processes, cgroups and files that a killed keeper left behind.</summary>
     public async Task RemoveRestAsync(TimeProvider time, CancellationToken cancellation)
     {
         if (Directory.Exists(_folder))
@@ -105,19 +106,19 @@ public sealed class KeeperClient(string name)
                 $"kapell lab up{Flag} --members 3");
     }
 
-    /// <summary>For sentences; a lab that was given no name needs none there.</summary>
+    /// <summary>The lab's name for messages: "the lab NAME", or "the lab" for the default one.</summary>
     public string Title => Flag.Length == 0 ? "the lab" : "the lab " + name;
 
-    /// <summary>What leads a command to this lab.</summary>
+    /// <summary>The <c>--name</c> flag, with a leading space, that selects this lab in a command; empty for the default lab.</summary>
     public string Flag => name == UsualName ? "" : $" --name {name}";
 
-    /// <summary>Of a lab that was given no name.</summary>
+    /// <summary>The name of a lab if neither <c>--name</c> nor <see cref="Variable"/> is set.</summary>
     public const string DefaultName = "lab";
 
-    /// <summary>The environment variable with the name of the lab that commands mean.</summary>
+    /// <summary>The environment variable that selects the default lab.</summary>
     public const string Variable = "KAPELL_LAB";
 
-    /// <summary>The lab that a command without <c>--name</c> means.</summary>
+    /// <summary>The name of the lab that commands use without <c>--name</c>.</summary>
     public static string UsualName => Environment.GetEnvironmentVariable(Variable) is { Length: > 0 } name ? name : DefaultName;
 
     private async Task<LabReply> AskAsync(Socket socket, LabRequest request, CancellationToken cancellation)
@@ -133,10 +134,10 @@ public sealed class KeeperClient(string name)
         }
         catch (IOException)
         {
-            // As when it ends without an answer.
+            // A broken connection is reported below, like a missing reply: the keeper was killed.
         }
 
-        // Never null on this side.
+        // The keeper never sends JSON null.
         LabReply reply = answer is null ? throw Killed() : JsonSerializer.Deserialize(answer, LabJson.Default.LabReply)!;
         return reply.Error is { } error ? throw new LabException(error, reply.NextStep) : reply;
     }

@@ -9,12 +9,13 @@ using Kapell.Lab.Processes;
 namespace Kapell.Lab.Keeper;
 
 /// <summary>
-/// The process that holds a lab: its relays, and its machines as children. It reads the plan from its standard input, reports its steps on
-/// standard output, and then serves commands on a socket until <c>lab down</c>. When the one who started
-/// it goes before the lab is up, all is removed again.
+/// The keeper: the background process that runs a lab's relays and is the parent of its machines. It reads the plan from standard input,
+/// reports progress on standard output, and then serves commands on a socket until <c>lab down</c>. If its parent exits before the lab is
+/// up, it removes the lab.
 /// </summary>
 public static class KeeperMain
 {
+    /// <summary>Runs the keeper until the lab is taken down. Returns the exit code: 1 if the start failed or was abandoned.</summary>
     public static async Task<int> RunAsync(TextReader input, TextWriter output, TimeProvider time)
     {
         if (!OperatingSystem.IsWindows())
@@ -23,7 +24,7 @@ public static class KeeperMain
         }
 
         LabPlan plan = JsonSerializer.Deserialize(await input.ReadLineAsync() ?? "", LabJson.Default.LabPlan)
-            ?? throw new InvalidDataException("no plan for the lab came");
+            ?? throw new InvalidDataException("no lab plan was sent on standard input");
         using CancellationTokenSource abandoned = new();
         Task<string?> confirmed = ConfirmedAsync(input, abandoned);
         ILab lab = plan.Members == 0 && OperatingSystem.IsLinux()
@@ -79,7 +80,7 @@ public static class KeeperMain
         }
         catch (IOException)
         {
-            // Nobody listens any more: the end of the input says the same.
+            // The parent has exited. ConfirmedAsync detects that from the end of standard input.
         }
     }
 

@@ -4,7 +4,7 @@ using System.Text.Json;
 
 namespace Kapell.Lab.Keeper;
 
-/// <summary>Carries out the commands that come on a lab's socket.</summary>
+/// <summary>Executes the commands that arrive on a lab's socket.</summary>
 internal sealed class KeeperServer(ILab lab)
 {
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _turns = new(StringComparer.Ordinal);
@@ -18,7 +18,7 @@ internal sealed class KeeperServer(ILab lab)
         return listener;
     }
 
-    /// <summary>Returns after <c>down</c>, whose caller waits for the end of this process.</summary>
+    /// <summary>Serves commands until <c>down</c>. The client that sent it waits for this process to exit.</summary>
     public async Task ServeAsync(Socket listener)
     {
         while (true)
@@ -54,11 +54,11 @@ internal sealed class KeeperServer(ILab lab)
         }
         catch (Exception e) when (e is IOException or JsonException)
         {
-            // The caller is gone, or is no kapell.
+            // The client disconnected or sent invalid JSON.
         }
     }
 
-    // One command at a time for each machine. A machine that starts may have to wait for another one that is started only then.
+    // Serialize commands per machine, not globally: a starting machine may have to wait for another that is started later.
     private async Task<LabReply> InTurnAsync(LabRequest request)
     {
         SemaphoreSlim? turn = request.Names.Count == 1 && request.Verb != "shell"
@@ -78,7 +78,7 @@ internal sealed class KeeperServer(ILab lab)
     {
         try
         {
-            // Not the caller's: a command that was begun is finished.
+            // Commands are not cancellable: once begun, they finish even if the client disconnects.
             CancellationToken whole = CancellationToken.None;
             string name = request.Names.Count > 0 ? request.Names[0] : "";
             return request.Verb switch

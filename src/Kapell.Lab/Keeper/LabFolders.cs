@@ -1,33 +1,36 @@
 namespace Kapell.Lab.Keeper;
 
-/// <summary>Where labs keep their data: a folder of the user's own, and one below it for each lab.</summary>
+/// <summary>The folders where labs keep their data: one root per user, with a subfolder for each lab.</summary>
 public static class LabFolders
 {
     private const int NameMax = 20;
 
-    /// <summary>Short, because a socket below it has a name of at most 104 bytes on macOS.</summary>
+    /// <summary>The folder that holds all labs. The path is short, because macOS limits Unix socket paths to 104 bytes.</summary>
     public static string Root =>
         Environment.GetEnvironmentVariable("XDG_STATE_HOME") is { Length: > 0 } state ? Path.Combine(state, "kapell-lab")
         : OperatingSystem.IsLinux() && Environment.IsPrivilegedProcess ? "/var/lib/kapell-lab"
         : Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.LocalApplicationData,
             Environment.SpecialFolderOption.DoNotVerify), "kapell-lab");
 
-    /// <exception cref="LabException">It is no name for a folder and a host.</exception>
+    /// <summary>Returns the folder of the lab with this name.</summary>
+    /// <exception cref="LabException">The name is not valid as a folder and host name.</exception>
     public static string Of(string name) =>
         name.Length is > 0 and <= NameMax && name.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-')
             && char.IsAsciiLetterOrDigit(name[0])
             ? Path.Combine(Root, name)
-            : throw new LabException($"\"{name}\" is no name for a lab", $"use lower case letters, digits and '-', at most {NameMax}");
+            : throw new LabException($"\"{name}\" is not a valid lab name", $"use lower case letters, digits and '-', at most {NameMax}");
 
+    /// <summary>Returns the sorted names of all labs that have a folder.</summary>
     public static IReadOnlyList<string> Names() =>
         Directory.Exists(Root) ? [.. Directory.EnumerateDirectories(Root).Select(d => Path.GetFileName(d)).Order(StringComparer.Ordinal)]
             : [];
 
+    /// <summary>Creates a lab's folder, accessible only to the current user.</summary>
     public static void Create(string folder)
     {
         if (OperatingSystem.IsWindows())
         {
-            Directory.CreateDirectory(folder); // the user's profile is closed to others
+            Directory.CreateDirectory(folder); // the user profile's ACL already keeps other users out
         }
         else
         {
@@ -35,7 +38,7 @@ public static class LabFolders
         }
     }
 
-    /// <summary>Removes the folder of a lab, and the one above it with the last lab.</summary>
+    /// <summary>Deletes a lab's folder, and the root folder too if this was the last lab.</summary>
     public static void Delete(string folder)
     {
         if (Directory.Exists(folder))
@@ -49,7 +52,7 @@ public static class LabFolders
         }
         catch (IOException)
         {
-            // Other labs are there, or another one that ended at the same time has removed it.
+            // The root folder still holds other labs, or a concurrent "lab down" has already removed it.
         }
     }
 }

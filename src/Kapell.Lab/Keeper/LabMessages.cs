@@ -12,11 +12,11 @@ internal sealed record LabRequest
 
     public bool OneWay { get; init; }
 
-    /// <summary>A delay or an offset.</summary>
+    /// <summary>The duration for <c>delay</c>, or the offset for <c>clock</c>.</summary>
     public TimeSpan Time { get; init; }
 }
 
-/// <summary>The keeper's answer, and each of its steps while a lab starts; one line of JSON.</summary>
+/// <summary>The keeper's reply, or a progress message while a lab starts; one line of JSON.</summary>
 internal sealed record LabReply
 {
     public string Text { get; init; } = "";
@@ -24,10 +24,10 @@ internal sealed record LabReply
     /// <summary>Why the command was refused; null when it was carried out.</summary>
     public string? Error { get; init; }
 
-    /// <summary>With an error: what to do.</summary>
+    /// <summary>The suggested next step, if there is an error.</summary>
     public string NextStep { get; init; } = "";
 
-    /// <summary>False for a step on the way.</summary>
+    /// <summary>False for a progress message, which more replies follow.</summary>
     public bool IsLast { get; init; } = true;
 
     public LabFacts? Facts { get; init; }
@@ -35,7 +35,7 @@ internal sealed record LabReply
     public LabShell? Shell { get; init; }
 }
 
-/// <summary>Written and read without reflection.</summary>
+/// <summary>The source-generated JSON serializer for the keeper's protocol.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(LabPlan))]

@@ -8,11 +8,11 @@ namespace Kapell.Lab.Keeper;
 /// <summary>Starts the keeper of a lab in the background and follows its steps until the lab is up.</summary>
 public static class LabStart
 {
-    /// <summary>The hidden command of <c>kapell</c> that is the keeper: <c>kapell lab keep</c>.</summary>
+    /// <summary>The hidden subcommand that runs the keeper: <c>kapell lab keep</c>.</summary>
     public const string KeepVerb = "keep";
 
-    /// <summary>Cancelled, all that was made is removed before this returns.</summary>
-    /// <exception cref="LabException">A lab of this name is up, or this one does not start.</exception>
+    /// <summary>Starts a lab and returns its state once it is up. If cancelled, it removes the partial lab before it returns.</summary>
+    /// <exception cref="LabException">A lab of this name is already up, or the lab fails to start.</exception>
     public static async Task<LabFacts> RunAsync(LabPlan plan, TimeProvider time, TextWriter output, CancellationToken cancellation)
     {
         KeeperClient before = new(plan.Name);
@@ -30,7 +30,7 @@ public static class LabStart
             output.WriteLine($"{before.Title} had been killed; what was left of it is removed");
         }
 
-        // Process 1 of a namespace, with mounts of its own: whatever ends it ends all of a cluster lab.
+        // A cluster lab's keeper runs as PID 1 in its own PID and mount namespaces, so its exit ends the whole lab.
         string[] alone = plan.Members > 0 ? []
             : ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private"];
         string[] command = [.. alone, plan.Executable, "lab", KeepVerb, plan.Name];
@@ -39,9 +39,9 @@ public static class LabStart
             RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true, CreateNoWindow = true,
             WorkingDirectory = Path.GetTempPath(),
         };
-        start.Environment["DOTNET_EnableDiagnostics"] = "0"; // Its sockets in the temporary folder would outlive a killed keeper.
+        start.Environment["DOTNET_EnableDiagnostics"] = "0"; // The diagnostic sockets in /tmp would outlive a killed keeper.
         LabFolders.Create(plan.Folder);
-        using Process keeper = Process.Start(start)!; // a new process, always
+        using Process keeper = Process.Start(start)!; // never null without UseShellExecute
         ProcessRecord.Write(plan.Folder, KeeperClient.KeeperName, keeper);
         Task<string> errors = keeper.StandardError.ReadToEndAsync(CancellationToken.None);
         await keeper.StandardInput.WriteLineAsync(JsonSerializer.Serialize(plan, LabJson.Default.LabPlan));
@@ -49,7 +49,7 @@ public static class LabStart
         using CancellationTokenRegistration leaving = cancellation.Register(keeper.StandardInput.Close);
         while (await keeper.StandardOutput.ReadLineAsync(CancellationToken.None) is { } line)
         {
-            LabReply reply = JsonSerializer.Deserialize(line, LabJson.Default.LabReply)!; // never null on that side
+            LabReply reply = JsonSerializer.Deserialize(line, LabJson.Default.LabReply)!; // the keeper never sends JSON null
             if (!reply.IsLast)
             {
                 output.WriteLine(reply.Text);

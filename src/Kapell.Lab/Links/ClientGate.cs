@@ -4,8 +4,8 @@ using System.Runtime.Versioning;
 
 namespace Kapell.Lab.Links;
 
-/// <summary>A port on loopback outside that leads to a port in a namespace. Connections go in only.</summary>
-/// <param name="space">From where the target is called.</param>
+/// <summary>Forwards TCP connections from a loopback port on the host to a port in a network namespace.</summary>
+/// <param name="space">The network namespace from which the target is dialed.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class ClientGate(NetworkSpace space) : IAsyncDisposable
 {
@@ -13,7 +13,7 @@ internal sealed class ClientGate(NetworkSpace space) : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private Task _accepting = Task.CompletedTask;
 
-    /// <summary>May change: new connections go there.</summary>
+    /// <summary>The address to forward to. Changing it affects only new connections.</summary>
     public required IPEndPoint Target { get; set; }
 
     public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
@@ -68,7 +68,7 @@ internal sealed class ClientGate(NetworkSpace space) : IAsyncDisposable
         }
         catch (Exception e) when (e is IOException or SocketException or OperationCanceledException or LabException)
         {
-            // Either end is gone. The other one sees its connection end.
+            // One side disconnected; the other side's connection is closed too.
         }
     }
 }

@@ -7,8 +7,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Lab.Links;
 
 /// <summary>
-/// Delays every frame between a machine and the switch. The machine's end of the cable is taken off the bridge, a TAP interface takes its
-/// place, and each frame waits between the two. Stands in for a netem qdisc, which not every kernel has.
+/// Delays every frame between a machine and the switch. The machine's veth is taken off the bridge, a TAP interface replaces it, and frames
+/// are queued between the two. This substitutes for a netem qdisc, which some kernels lack.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class FrameDelay : IDisposable
@@ -34,7 +34,7 @@ internal sealed class FrameDelay : IDisposable
         _tap.Dispose();
     }
 
-    // Jitter never lets one frame overtake another: TCP would take that for loss.
+    // Jitter never reorders frames, because TCP would treat reordering as loss.
     private void Carry(SafeFileHandle from, SafeFileHandle to, TimeSpan delay, Prng prng)
     {
         BlockingCollection<(long Due, byte[] Frame)> waiting = new(4096);

@@ -6,7 +6,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Lab.Links;
 
 /// <summary>
-/// TAP interfaces, packet sockets and network namespaces, which the runtime does not offer. Numbers are those of Linux on x86-64 and arm64.
+/// P/Invoke calls for TAP interfaces, packet sockets and network namespaces. The constants are for Linux on x86-64 and arm64.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static partial class LinkNative
@@ -28,7 +28,9 @@ internal static partial class LinkNative
     private const short PollIn = 1;
     private const int NetworkNamespace = 0x40000000; // CLONE_NEWNET
 
-    /// <summary>A new TAP interface; frames carry the kernel's header of 10 bytes about checksums and segments.</summary>
+    /// <summary>
+    /// Creates a TAP interface. Each frame starts with the 10-byte virtio-net header for checksum and segmentation offload.
+    /// </summary>
     public static SafeFileHandle OpenTap(string name)
     {
         int file = Demand(Open("/dev/net/tun", OpenReadWrite | OpenCloseOnExec), "open /dev/net/tun");
@@ -40,7 +42,7 @@ internal static partial class LinkNative
         return handle;
     }
 
-    /// <summary>All frames that come in at an interface, with the same header.</summary>
+    /// <summary>Opens a packet socket that receives all incoming frames of an interface, each with the virtio-net header.</summary>
     public static SafeFileHandle OpenPackets(int interfaceIndex)
     {
         ushort protocol = (ushort)((AllProtocols << 8) | (AllProtocols >> 8));
@@ -56,7 +58,7 @@ internal static partial class LinkNative
 
     public static int InterfaceIndex(string name) => Demand((int)NameToIndex(name) - 1, name) + 1;
 
-    /// <summary>Waits a tenth of a second at most for something to read.</summary>
+    /// <summary>Polls a handle for up to 100 ms, and returns true if it is readable.</summary>
     public static bool CanRead(SafeFileHandle handle)
     {
         PollRequest request = new() { File = (int)handle.DangerousGetHandle(), Events = PollIn };
@@ -67,10 +69,10 @@ internal static partial class LinkNative
         (int)Read((int)handle.DangerousGetHandle(), ref buffer[0], buffer.Length);
 
     public static void WriteFrame(SafeFileHandle handle, byte[] frame) =>
-        _ = Write((int)handle.DangerousGetHandle(), ref frame[0], frame.Length); // A frame that does not get through is a lost frame.
+        _ = Write((int)handle.DangerousGetHandle(), ref frame[0], frame.Length); // A failed write is treated as packet loss.
 
-    /// <summary>The calling thread, and no other, is in another network namespace from now on.</summary>
-    /// <param name="file">Names the namespace.</param>
+    /// <summary>Moves the calling thread, and only that thread, into another network namespace.</summary>
+    /// <param name="file">The namespace's file, such as <c>/run/netns/NAME</c>.</param>
     public static void EnterNetwork(string file)
     {
         int opened = Demand(Open(file, OpenReadOnly | OpenCloseOnExec), "open " + file);

@@ -3,32 +3,37 @@ using Kapell.Lab.Processes;
 
 namespace Kapell.Lab.Links;
 
-/// <summary>A network namespace that has a name, as <c>ip netns</c> knows them.</summary>
-/// <param name="name">Null: the namespace of this process.</param>
+/// <summary>A named network namespace, as managed by <c>ip netns</c>.</summary>
+/// <param name="name">The namespace's name, or null for this process's own namespace.</param>
 [SupportedOSPlatform("linux")]
 public sealed class NetworkSpace(string? name)
 {
     private const string Folder = "/run/netns";
 
+    /// <summary>The namespace's name, or null for this process's own namespace.</summary>
     public string? Name => name;
 
+    /// <summary>The path of the namespace's file, for <c>nsenter</c> and <c>setns</c>.</summary>
     public string File => name is null ? "/proc/self/ns/net" : Path.Combine(Folder, name);
 
-    /// <summary>Names of namespaces are files. These are seen by this process and its children only, and end with them.</summary>
+    /// <summary>
+    /// Mounts a tmpfs on <c>/run/netns</c>. In a private mount namespace, this hides namespace names from the host, and they disappear with
+    /// this process and its children.
+    /// </summary>
     public static void HideNames()
     {
         Directory.CreateDirectory(Folder);
         Tool.Run($"mount -t tmpfs none {Folder}");
     }
 
-    /// <summary>Runs several <c>ip</c> commands in the namespace, at the cost of one process.</summary>
+    /// <summary>Runs <c>ip</c> commands in the namespace as one batch.</summary>
     public void Ip(params IEnumerable<string> commands) =>
         Tool.Run(name is null ? ["ip", "-batch", "-"] : ["ip", "-n", name, "-batch", "-"], string.Join('\n', commands) + "\n");
 
-    /// <summary>Rules of nftables, all in one step.</summary>
+    /// <summary>Applies an nftables script in the namespace as one transaction.</summary>
     public void Nft(string rules) => Tool.Run(name is null ? ["nft", "-f", "-"] : ["nsenter", "--net=" + File, "nft", "-f", "-"], rules);
 
-    /// <summary>What is opened stays in the namespace: sockets, TAP interfaces.</summary>
+    /// <summary>Runs a function inside the namespace. The sockets and TAP interfaces that it opens stay in the namespace.</summary>
     public T Run<T>(Func<T> open)
     {
         if (name is null)
@@ -36,7 +41,7 @@ public sealed class NetworkSpace(string? name)
             return open();
         }
 
-        // A thread of its own: the namespace belongs to the thread.
+        // Use a dedicated thread, because setns changes the namespace of the calling thread.
         TaskCompletionSource<T> done = new();
         Thread thread = new(() =>
         {

@@ -6,27 +6,28 @@ using Kapell.Lab.Processes;
 namespace Kapell.Lab.Links;
 
 /// <summary>
-/// A bridge, and a network namespace for each machine with a cable to it. Cuts are rules of nftables between the ports of the bridge.
-/// Clients sit on the bridge itself, so they reach every machine always. Safe for concurrent use.
+/// A virtual switch: a bridge, and for each machine a network namespace connected to it by a veth pair. Partitions are nftables rules
+/// between bridge ports. Clients connect from the bridge itself, so they always reach every machine. Safe for concurrent use.
 /// </summary>
-/// <param name="space">Where the bridge is; the namespace holds nothing else.</param>
+/// <param name="space">The network namespace that holds only the bridge.</param>
 [SupportedOSPlatform("linux")]
 public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
 {
     private const string Bridge = "br0";
     private const string Network = "10.9.0.";
     private const int Clients = 254;
-    private readonly Lock _lock = new(); // Guards the two below and the rules.
+    private readonly Lock _lock = new(); // Guards _machines, _delays and the nftables rules.
     private readonly SortedSet<string> _machines = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (TimeSpan Delay, FrameDelay Frames)> _delays = new(StringComparer.Ordinal);
 
-    /// <summary>Of the machines that are attached with this number, from 1 on.</summary>
+    /// <summary>Returns the IP address on the switch's subnet for a machine number, starting at 1.</summary>
     public static string AddressOf(int number) => Network + number.ToString(System.Globalization.CultureInfo.InvariantCulture);
 
+    /// <summary>Creates the bridge, and gives it the address that clients and default routes use.</summary>
     public void Make() => space.Ip(
         "link set lo up", $"link add {Bridge} type bridge", $"addr add {Network}{Clients}/24 dev {Bridge}", $"link set {Bridge} up");
 
-    /// <summary>Gives a machine a network namespace of its name, empty but for a cable to the switch.</summary>
+    /// <summary>Creates a network namespace named after the machine, and connects it to the switch.</summary>
     public NetworkSpace Attach(string machine, string address)
     {
         lock (_lock)
@@ -41,21 +42,21 @@ public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
         }
     }
 
-    /// <summary>Removes the machine's namespace and all that is in it.</summary>
+    /// <summary>Disconnects a machine and deletes its network namespace.</summary>
     public void Detach(string machine)
     {
         lock (_lock)
         {
             EndDelay(machine);
             _machines.Remove(machine);
-            space.Ip($"link del {PortOf(machine)}"); // the other end goes too, at once
+            space.Ip($"link del {PortOf(machine)}"); // deletes both ends of the veth pair at once
             Tool.Run($"ip netns del {machine}");
         }
     }
 
-    /// <summary>Puts all faults between machines into force in one step.</summary>
-    /// <param name="stops">Whether frames from one machine to another are lost.</param>
-    /// <param name="moreRules">Rules of the caller's for a machine and its port of the bridge.</param>
+    /// <summary>Replaces the partition rules between all machines in one nftables transaction.</summary>
+    /// <param name="stops">Returns true if frames from the first machine to the second are to be dropped.</param>
+    /// <param name="moreRules">Returns additional nftables rules for a machine and its bridge port.</param>
     public void Apply(Func<string, string, bool> stops, Func<string, string, IEnumerable<string>>? moreRules = null)
     {
         lock (_lock)
@@ -79,8 +80,8 @@ public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
     }
 
     /// <summary>
-    /// Every frame from and to the machine takes longer by this time, give or take a quarter.
-    /// Zero ends it. The next <see cref="Apply"/> knows.
+    /// Delays all frames from and to a machine, with 25% jitter. Zero removes the delay. Call <see cref="Apply"/> afterwards, because the
+    /// machine's bridge port changes.
     /// </summary>
     public void Delay(string machine, TimeSpan delay, Prng prng)
     {
@@ -101,6 +102,7 @@ public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
         }
     }
 
+    /// <summary>Stops the threads and TAP interfaces that delay frames.</summary>
     public void Dispose()
     {
         foreach ((_, FrameDelay frames) in _delays.Values)

@@ -1,23 +1,24 @@
 namespace Kapell.Lab.Machines;
 
 /// <summary>
-/// Scripts for /bin/sh. <see cref="Boot"/> is process 1 of a machine: it turns the namespaces that it is started in into a machine.
-/// Programs are those of the machine outside, which nothing in here can write to; what a machine writes lies on its own disk. <see
-/// cref="Enter"/> runs a command in it.
+/// Shell scripts for lab machines. <see cref="Boot"/> is a machine's PID 1 and sets up its namespaces: the host's file systems are
+/// read-only, and the machine's writes go to its own disk. <see cref="Enter"/> runs a command in a machine.
 /// </summary>
 internal static class BootScript
 {
     /// <summary>The last line that <see cref="Boot"/> prints.</summary>
     public const string Ready = "machine is up";
 
-    /// <summary>Where the folder of the executable is, inside.</summary>
+    /// <summary>The path inside a machine at which the executable's folder is mounted.</summary>
     public const string Programs = "/run/lab/program";
 
     public const string Images = "/run/lab/images";
 
     public const string ClockFile = "/run/lab/clock";
 
-    /// <summary>Variables: NAME, ADDRESS, DISK, PROGRAM, IMAGES, LABS (the folder of all labs), CGROUPS (of control groups).</summary>
+    /// <summary>
+    /// The boot script. Its variables: NAME, ADDRESS, DISK, PROGRAM, IMAGES, LABS (the root of all labs), CGROUPS (cgroup folders).
+    /// </summary>
     public const string Boot = """
         set -e
         if [ "${1:-}" != grouped ]; then
@@ -26,14 +27,14 @@ internal static class BootScript
         fi
         hostname "$NAME"
 
-        # Control groups as this machine sees them: its own group is the root.
+        # Mount the cgroup hierarchies with this machine's own cgroup as their root.
         hierarchies=
         for group in $CGROUPS; do group=${group#/sys/fs/cgroup}; group=${group%%/kapell-lab-*}; hierarchies="$hierarchies ${group#/}"; done
         mount -t sysfs sysfs /sys
         if [ -z "$(echo $hierarchies)" ]; then
           if [ -n "$CGROUPS" ]; then
             mount -t cgroup2 cgroup2 /sys/fs/cgroup
-            # Groups of version 2 that pass controllers on hold no processes themselves.
+            # A cgroup v2 that enables controllers for its children must hold no processes itself.
             mkdir -p /sys/fs/cgroup/init; echo 0 >/sys/fs/cgroup/init/cgroup.procs
             for controller in $(cat /sys/fs/cgroup/cgroup.controllers); do echo "+$controller" >/sys/fs/cgroup/cgroup.subtree_control; done
           fi
@@ -45,7 +46,7 @@ internal static class BootScript
           done
         fi
 
-        # All that is mounted outside can only be read.
+        # Remount the host's file systems read-only.
         while read -r _ place type _; do
           case $place in /proc|/proc/*|/sys|/sys/*|/dev|/dev/*|/run|/run/*|"$DISK") continue;; esac
           mount -o remount,bind,ro "$place" 2>/dev/null || [ ! -d "$place" ] || mount -t tmpfs -o ro,size=0 none "$place"
@@ -53,11 +54,11 @@ internal static class BootScript
         $(cat /proc/mounts)
         MOUNTS
 
-        # Its own folders.
+        # Mount the machine's writable folders.
         mount -t tmpfs -o mode=755 tmpfs /run
         mkdir -p /run/lab/disk /run/lab/program /run/lab/images /run/lab/.written /run/lab/.work /run/lock
         mount --bind "$DISK" /run/lab/disk
-        # kapell upgrade exchanges the program on this machine's disk.
+        # An overlay lets kapell upgrade replace the program on this machine's disk.
         mkdir -p /run/lab/disk/program /run/lab/disk/.program
         mount -t overlay -o "lowerdir=$PROGRAM,upperdir=/run/lab/disk/program,workdir=/run/lab/disk/.program" overlay /run/lab/program
         mount -t overlay -o "lowerdir=$IMAGES,upperdir=/run/lab/.written,workdir=/run/lab/.work" overlay /run/lab/images
@@ -74,14 +75,16 @@ internal static class BootScript
         cp /run/lab/disk/machine-id /etc/machine-id
         printf '127.0.0.1 localhost\n%s %s\n' "$ADDRESS" "$NAME" >/etc/hosts
         : >/etc/resolv.conf
-        # Volumes of containers need mounts that are passed on.
+        # Container volumes need shared mount propagation.
         mount --make-rshared /
         echo "machine is up"
-        # Process 1 asks for the exit code of every process that has lost its parent.
+        # As PID 1, reap orphaned processes.
         while :; do sleep 1000000 & wait; done
         """;
 
-    /// <summary>Arguments: process 1 of the machine, then the command. Variables: CGROUPS.</summary>
+    /// <summary>
+    /// The script that enters a machine. Arguments: the PID of the machine's init process, then the command. Variable: CGROUPS.
+    /// </summary>
     public const string Enter = """
         for group in $CGROUPS; do [ ! -d "$group/init" ] || group=$group/init; echo 0 >"$group/cgroup.procs"; done
         init=$1; shift

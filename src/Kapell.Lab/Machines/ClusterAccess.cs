@@ -11,7 +11,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Lab.Machines;
 
-/// <summary>How clients outside reach a cluster lab: ports on loopback, and the files that let them in, in the lab's folder.</summary>
+/// <summary>Gives clients on the host access to a cluster lab: forwarded loopback ports, and credentials in the lab's folder.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed partial class ClusterAccess(string folder, string executable, TimeProvider time) : IAsyncDisposable
 {
@@ -24,7 +24,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     private ClientGate? _api;
     private LabProcess? _balancer;
 
-    /// <summary>Leads <c>kubectl</c> and <c>etcdctl</c> outside to the cluster.</summary>
+    /// <summary>The environment that points <c>kubectl</c> and <c>etcdctl</c> on the host at the cluster.</summary>
     public IReadOnlyDictionary<string, string> Environment => new Dictionary<string, string>
     {
         ["KUBECONFIG"] = PathOf("kubeconfig"),
@@ -32,7 +32,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         ["ETCDCTL_CACERT"] = PathOf(StoreFiles[0]), ["ETCDCTL_CERT"] = PathOf(StoreFiles[1]), ["ETCDCTL_KEY"] = PathOf(StoreFiles[2]),
     };
 
-    /// <summary>The same on a machine. Only servers have the files.</summary>
+    /// <summary>The environment for commands inside a machine. Only servers have the admin and store credentials.</summary>
     public IReadOnlyDictionary<string, string> EnvironmentInside(bool isServer)
     {
         Dictionary<string, string> all = new()
@@ -50,7 +50,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
 
         else
         {
-            // kubectl speaks as the node there. The store is closed to it.
+            // On a worker, kubectl uses the kubelet's credentials, and etcdctl has no access to the store.
             all["KUBECONFIG"] = Inside + "conf/kubelet.kubeconfig";
             (all["ETCDCTL_ENDPOINTS"], all["ETCDCTL_CACERT"], all["ETCDCTL_CERT"], all["ETCDCTL_KEY"]) = ("", "", "", "");
         }
@@ -58,13 +58,15 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         return all;
     }
 
-    /// <summary>After each start of a server. The ports outside stay the same.</summary>
-    /// <param name="servers">All that there are to be: with more than one, clients are led to one that serves.</param>
+    /// <summary>
+    /// Forwards ports to a server and copies its credentials. Called after each server start; the host ports stay the same.
+    /// </summary>
+    /// <param name="servers">All planned servers. With more than one, clients go through an API server balancer.</param>
     public async Task OpenAsync(NetworkSpace clients, Machine server, IReadOnlyList<Machine> servers, CancellationToken cancellation)
     {
         if (!_stores.ContainsKey(server.Name))
         {
-            // Each store listens on its machine's own loopback too, which no cut reaches.
+            // Connect through the machine's own loopback, where the store also listens, so that partitions do not affect clients.
             ClientGate store = new(server.Network) { Target = new IPEndPoint(IPAddress.Loopback, StorePort) };
             store.Open();
             _stores[server.Name] = store;
@@ -91,7 +93,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         CopyFiles(server);
     }
 
-    /// <summary>Takes what lets clients in from a server: the cluster may have exchanged its keys.</summary>
+    /// <summary>Copies the kubeconfig and store credentials from a server's disk, because the cluster may have rotated them.</summary>
     public void CopyFiles(Machine server)
     {
         string data = Path.Combine(server.Disk.Path, "data");
@@ -101,10 +103,10 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         }
 
         string inside = File.ReadAllText(Path.Combine(data, "kubeconfig"));
-        File.WriteAllText(PathOf("kubeconfig"), ServerLine().Replace(inside, $"server: https://127.0.0.1:{_api!.Port}")); // OpenAsync
+        File.WriteAllText(PathOf("kubeconfig"), ServerLine().Replace(inside, $"server: https://127.0.0.1:{_api!.Port}")); // see OpenAsync
     }
 
-    /// <summary>Asks the store's member on a machine; null when it does not answer.</summary>
+    /// <summary>Reads the status of a machine's store member; null if it does not answer.</summary>
     public async Task<EtcdStatus?> MemberAsync(string machine, CancellationToken cancellation) =>
         !_stores.TryGetValue(machine, out ClientGate? store) ? null
         : await EtcdStatus.ReadAsync(new EtcdClientOptions
@@ -113,7 +115,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
             KeyFile = PathOf(StoreFiles[2]),
         }, time, cancellation);
 
-    /// <summary>Forgets a node whose machine has lost its disk, as an operator does before the machine joins again.</summary>
+    /// <summary>Deletes the Node of a machine whose disk was wiped, as an operator would before the machine rejoins.</summary>
     public async Task ForgetNodeAsync(string name, CancellationToken cancellation)
     {
         using KubeClient api = new(Kubeconfig.LoadRestConfig(PathOf("kubeconfig")), time);
@@ -123,11 +125,11 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            // It never joined.
+            // The machine never joined, so it has no Node.
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException)
         {
-            throw new LabException($"the cluster did not forget the old node {name}: {e.GetBaseException().Message}", "kapell lab status");
+            throw new LabException($"the old node {name} could not be deleted: {e.GetBaseException().Message}", "kapell lab status");
         }
     }
 
@@ -148,7 +150,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         (_api, _balancer) = (null, null);
     }
 
-    /// <summary>The nodes that the cluster knows, and which of them are Ready; none when no API server answers.</summary>
+    /// <summary>Returns each Node's name and whether it is Ready; empty if no API server answers.</summary>
     public async Task<Dictionary<string, bool>> NodesAsync(CancellationToken cancellation)
     {
         if (_api is null)

@@ -10,8 +10,8 @@ using Kapell.Lab.Processes;
 namespace Kapell.Lab.Machines;
 
 /// <summary>
-/// A whole cluster: machines in namespaces, made with <c>kapell up</c>, <c>invite</c> and <c>join</c> as people do it. The process that
-/// holds the lab is process 1 of a namespace of its own, with mounts of its own, so that nothing can outlive it.
+/// A lab with a whole cluster: machines in Linux namespaces, set up with the real <c>kapell up</c>, <c>invite</c> and <c>join</c>. The
+/// keeper is PID 1 in its own PID and mount namespaces, so no process or mount outlives it.
 /// </summary>
 [SupportedOSPlatform("linux")]
 public sealed class ClusterLab : ILab
@@ -25,9 +25,10 @@ public sealed class ClusterLab : ILab
     private readonly Machine[] _nodes;
     private readonly ClusterAccess _access;
     private readonly Prng _prng;
-    private readonly SemaphoreSlim _opening = new(1, 1); // Several servers start at once, and share the files for clients.
+    private readonly SemaphoreSlim _opening = new(1, 1); // Servers start in parallel and share the client credential files.
     private int _lastAddress;
 
+    /// <summary>Plans the machines without starting them. <paramref name="prng"/> supplies the jitter of network delays.</summary>
     public ClusterLab(LabPlan plan, Prng prng, TimeProvider time)
     {
         (_plan, _time, _switch) = (plan, time, new NetworkSwitch(_space));
@@ -39,6 +40,7 @@ public sealed class ClusterLab : ILab
 
     private IEnumerable<Machine> All => _servers.Concat(_nodes);
 
+    /// <inheritdoc/>
     public async Task StartAsync(IProgress<string> progress, CancellationToken cancellation)
     {
         NetworkSpace.HideNames();
@@ -75,6 +77,7 @@ public sealed class ClusterLab : ILab
         }
     }
 
+    /// <inheritdoc/>
     public async Task<LabFacts> FactsAsync(CancellationToken cancellation)
     {
         Task<Dictionary<string, bool>> nodes = _access.NodesAsync(cancellation);
@@ -99,15 +102,17 @@ public sealed class ClusterLab : ILab
         };
     }
 
-    /// <summary>As <c>kapell up</c> keeps them: one, or three from the third server on.</summary>
+    /// <summary>The number of voters that <c>kapell up</c> maintains: one, or three once there are three servers.</summary>
     private int Voters => _servers.Length < 3 ? 1 : 3;
 
+    /// <inheritdoc/>
     public async Task<string> KillAsync(string name, CancellationToken cancellation)
     {
         await Find(name, "running", "frozen", "ended").KillAsync(cancellation);
         return $"{name} is killed";
     }
 
+    /// <inheritdoc/>
     public async Task<string> StartAsync(string name, CancellationToken cancellation)
     {
         Machine machine = Find(name, "killed", "ended");
@@ -131,18 +136,21 @@ public sealed class ClusterLab : ILab
         return $"{name} is back";
     }
 
+    /// <inheritdoc/>
     public async Task<string> FreezeAsync(string name, CancellationToken cancellation)
     {
         await Find(name, "running").FreezeAsync(true, cancellation);
-        return $"{name} is frozen: it holds its connections and answers nobody";
+        return $"{name} is frozen: its connections stay open, but it does not respond";
     }
 
+    /// <inheritdoc/>
     public async Task<string> WakeAsync(string name, CancellationToken cancellation)
     {
         await Find(name, "frozen").FreezeAsync(false, cancellation);
         return $"{name} goes on";
     }
 
+    /// <inheritdoc/>
     public Task<string> CutAsync(IReadOnlyList<string> names, bool oneWay, CancellationToken cancellation)
     {
         foreach (string name in names)
@@ -155,15 +163,17 @@ public sealed class ClusterLab : ILab
         return Task.FromResult(_links.Describe().Last(static f => f.Kind == "cut").Text);
     }
 
+    /// <inheritdoc/>
     public Task<string> DelayAsync(string name, TimeSpan delay, CancellationToken cancellation)
     {
         Find(name, "running", "frozen");
         _links.SetDelay(name, delay);
         ApplyLinks();
         return Task.FromResult(_links.Describe().FirstOrDefault(f => f.Kind == "delay" && f.Machines[0] == name)?.Text
-            ?? $"{name} is as near as the others again");
+            ?? $"{name} has no delay any more");
     }
 
+    /// <inheritdoc/>
     public Task<string> HealAsync(CancellationToken cancellation)
     {
         _links.Clear();
@@ -179,6 +189,7 @@ public sealed class ClusterLab : ILab
             + (killed.Length == 0 ? "" : $"; {Names.Join(killed)} must be started: kapell lab start {killed[0]}"));
     }
 
+    /// <inheritdoc/>
     public Task<string> WipeAsync(string name, CancellationToken cancellation)
     {
         Machine machine = Find(name, "killed");
@@ -189,6 +200,7 @@ public sealed class ClusterLab : ILab
                 ? $"; kapell lab start {name} lets it join the others again" : $"; kapell lab start {name} begins an empty cluster"));
     }
 
+    /// <inheritdoc/>
     public async Task<string> ReaddressAsync(string name, CancellationToken cancellation)
     {
         Machine machine = Find(name, "running", "killed");
@@ -203,6 +215,7 @@ public sealed class ClusterLab : ILab
         return $"{name} has the address {machine.Address}";
     }
 
+    /// <inheritdoc/>
     public Task<string> SetClockAsync(string name, TimeSpan offset, CancellationToken cancellation)
     {
         Machine machine = Find(name);
@@ -210,6 +223,7 @@ public sealed class ClusterLab : ILab
         return Task.FromResult(FaultTexts.Clock(name, offset) ?? $"the clock of {name} is right again");
     }
 
+    /// <inheritdoc/>
     public Task<string> FillAsync(string name, CancellationToken cancellation)
     {
         Machine machine = Find(name, "running");
@@ -217,6 +231,7 @@ public sealed class ClusterLab : ILab
         return Task.FromResult($"the disk of {name} is full");
     }
 
+    /// <inheritdoc/>
     public LabShell ShellOf(string? name)
     {
         if (name is null && _servers.FirstOrDefault(static s => s.State == "running" && s.HasStore) is { } server)
@@ -228,6 +243,7 @@ public sealed class ClusterLab : ILab
             : new LabShell(Find(name, "running").Prefix, _access.EnvironmentInside(_servers.Any(s => s.Name == name)));
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _access.DisposeAsync();
@@ -251,7 +267,7 @@ public sealed class ClusterLab : ILab
     private string NextAddress() => NetworkSwitch.AddressOf(++_lastAddress);
 
     /// <summary>
-    /// Starts a server on its disk. With an empty disk it joins the others again; where there are none, it begins a cluster.
+    /// Starts a server from its disk. With an empty disk it joins a running server, or starts a new cluster if no server runs.
     /// </summary>
     private async Task BeginServerAsync(Machine server, CancellationToken cancellation)
     {
@@ -269,16 +285,16 @@ public sealed class ClusterLab : ILab
         }
     }
 
-    /// <summary>The words after <c>kapell join</c> that make a machine part of this cluster.</summary>
+    /// <summary>Runs <c>kapell invite</c> on a server, and returns the arguments for <c>kapell join</c>.</summary>
     private static string[] Invite(Machine server, params string[] flags) =>
         [.. Kapell(server, ["invite", .. flags]).Split('\n').First(static l => l.Contains(" --token ", StringComparison.Ordinal)).Split(' ')
             .SkipWhile(static w => w != "join").Skip(1)];
 
-    /// <summary>Good for any number of nodes.</summary>
+    /// <summary>Returns join arguments from a running server. They are valid for any number of worker nodes.</summary>
     private string[] Invite() => Invite(_servers.FirstOrDefault(static s => s.State == "running")
         ?? throw new LabException("no server runs, so none can invite a node", $"kapell lab start {_servers[0].Name}"));
 
-    /// <param name="invitation">Null: the machine has been a node before.</param>
+    /// <param name="invitation">The join arguments, or null if the machine has joined before.</param>
     private static void Join(Machine node, string[]? invitation) => Kapell(node, ["join", .. invitation ?? [], .. Flags(node)]);
 
     private static string[] Flags(Machine machine) =>

@@ -3,10 +3,10 @@ using System.Runtime.Versioning;
 namespace Kapell.Lab.Machines;
 
 /// <summary>
-/// The control group of one machine, in every hierarchy of version 1, or in the one of version 2. Its processes and their children stay in
-/// it, so it limits their memory and stops them together.
+/// A machine's cgroup, in every v1 hierarchy or in the unified v2 hierarchy. It holds all the machine's processes, limits their memory and
+/// freezes them together.
 /// </summary>
-/// <param name="path">Below the root of each hierarchy, such as <c>kapell-lab-NAME/node1</c>.</param>
+/// <param name="path">The path below each hierarchy's root, such as <c>kapell-lab-NAME/node1</c>.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class ControlGroup(string path)
 {
@@ -16,7 +16,7 @@ internal sealed class ControlGroup(string path)
 
     public static bool IsVersion2 { get; } = File.Exists(Path.Combine(Mount, "cgroup.controllers"));
 
-    /// <summary>Roots of the hierarchies. Links such as <c>cpu</c> to <c>cpu,cpuacct</c> count once.</summary>
+    /// <summary>The roots of the cgroup hierarchies, without symbolic links such as <c>cpu</c> to <c>cpu,cpuacct</c>.</summary>
     private static IReadOnlyList<string> Hierarchies { get; } = IsVersion2 ? [Mount]
         : !Directory.Exists(Mount) ? []
         : [.. Directory.EnumerateDirectories(Mount)
@@ -25,7 +25,7 @@ internal sealed class ControlGroup(string path)
 
     public IReadOnlyList<string> Folders => [.. Hierarchies.Select(h => Path.Combine(h, path))];
 
-    /// <param name="memoryBytes">0: no limit.</param>
+    /// <param name="memoryBytes">The memory limit in bytes; 0 for no limit.</param>
     public void Make(long memoryBytes)
     {
         foreach (string root in Hierarchies)
@@ -35,7 +35,7 @@ internal sealed class ControlGroup(string path)
             {
                 if (IsVersion2)
                 {
-                    // What the machine's containers are to be limited by must be passed on from above.
+                    // Enable the controllers in each parent cgroup, so that the machine can limit its containers.
                     string controllers = File.ReadAllText(Path.Combine(folder, "cgroup.controllers")).Trim();
                     File.WriteAllText(Path.Combine(folder, "cgroup.subtree_control"),
                         string.Join(' ', controllers.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(static c => "+" + c)));
@@ -47,7 +47,7 @@ internal sealed class ControlGroup(string path)
                 foreach (string set in new[] { "cpuset.cpus", "cpuset.mems" }.Where(
                     s => !IsVersion2 && File.Exists(Path.Combine(folder, s))))
                 {
-                    // Version 1 begins with empty sets, in which no process can run.
+                    // A new cgroup v1 cpuset is empty, and no process can run in it: copy the parent's.
                     File.WriteAllText(Path.Combine(folder, set), File.ReadAllText(Path.Combine(parent, set)));
                 }
             }
@@ -77,7 +77,7 @@ internal sealed class ControlGroup(string path)
         }
     }
 
-    /// <summary>After the last process has ended. Containers leave groups below it.</summary>
+    /// <summary>Deletes the cgroup and the child cgroups that containers left. All processes must have exited.</summary>
     public void Delete()
     {
         foreach (string folder in Folders.Where(Directory.Exists))
@@ -86,13 +86,13 @@ internal sealed class ControlGroup(string path)
         }
     }
 
-    /// <summary>Of the group that holds the machines of a lab. Labs share none: one may end while another starts.</summary>
+    /// <summary>The name of a lab's parent cgroup. Labs share no parent, because one may be removed while another starts.</summary>
     public static string NameOf(string lab) => "kapell-lab-" + lab;
 
-    /// <summary>Removes all groups of a lab.</summary>
+    /// <summary>Deletes all cgroups of a lab.</summary>
     public static async Task DeleteLabAsync(string lab, TimeProvider time, CancellationToken cancellation)
     {
-        // Processes that were killed with their lab may need a moment.
+        // Processes that were killed with their lab may take a moment to exit.
         string[] left = [.. Hierarchies.Select(h => Path.Combine(h, NameOf(lab))).Where(Directory.Exists)];
         for (long began = time.GetTimestamp(); left.Any(HasProcesses) && time.GetElapsedTime(began) < Patience;)
         {
@@ -115,13 +115,13 @@ internal sealed class ControlGroup(string path)
             DeleteTree(child);
         }
 
-        // Its files are the kernel's and go with it.
+        // A cgroup is removed with a plain rmdir; the kernel removes its control files.
         Directory.Delete(folder);
     }
 
     private string FileOf(string controller, string file)
     {
-        // A folder of version 1 may be named after several: cpu,cpuacct.
+        // A cgroup v1 hierarchy may be named after several controllers: cpu,cpuacct.
         string? folder = IsVersion2 ? Folders[0]
             : Folders.FirstOrDefault(f => f[(Mount.Length + 1)..].Split('/')[0].Split(',').Contains(controller));
         return folder is not null && File.Exists(Path.Combine(folder, file)) ? Path.Combine(folder, file)

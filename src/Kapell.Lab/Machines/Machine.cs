@@ -8,7 +8,7 @@ using Kapell.Lab.Processes;
 
 namespace Kapell.Lab.Machines;
 
-/// <summary>One machine of a cluster lab: a process 1 with namespaces, a disk, a control group and a cable of its own.</summary>
+/// <summary>One machine of a cluster lab: an init process with its own namespaces, disk, cgroup and link to the switch.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class Machine : IDisposable
 {
@@ -18,7 +18,7 @@ internal sealed class Machine : IDisposable
     private readonly NetworkSwitch _cables;
     private readonly ControlGroup _group;
     private readonly TimeProvider _time;
-    private LabProcess? _outer; // Waits for process 1, which ends with it.
+    private LabProcess? _outer; // The unshare process, parent of the machine's init, which dies with it.
     private int _init;
 
     public Machine(string name, string address, LabPlan plan, NetworkSwitch cables, TimeProvider time)
@@ -36,10 +36,10 @@ internal sealed class Machine : IDisposable
 
     public bool IsFrozen { get; private set; }
 
-    /// <summary>False on an empty disk.</summary>
+    /// <summary>True if the machine's disk shows that it has joined a cluster.</summary>
     public bool HasJoined => File.Exists(Path.Combine(Disk.Path, "data", "conf", "joined.json"));
 
-    /// <summary>Its disk holds a member of the store. False on an empty disk.</summary>
+    /// <summary>True if the machine's disk holds the data of a store member.</summary>
     public bool HasStore => Directory.Exists(Path.Combine(Disk.Path, "data", "etcd", "member"));
 
     public TimeSpan ClockOffset { get; private set; }
@@ -48,14 +48,14 @@ internal sealed class Machine : IDisposable
 
     public string LastWords => _outer?.LastWords ?? "";
 
-    /// <summary>The machine's namespace of the network, from outside.</summary>
+    /// <summary>The machine's network namespace.</summary>
     public NetworkSpace Network => new(Name);
 
     private string Groups => string.Join(' ', _group.Folders);
 
     private string Script(string name) => Path.Combine(_plan.Folder, name + ".sh");
 
-    /// <summary>Power on. Its disk has been made; no part of Kapell runs in it yet.</summary>
+    /// <summary>Boots the machine without starting any Kapell component. Its disk must already exist.</summary>
     public async Task BootAsync(CancellationToken cancellation)
     {
         _group.Make(_plan.MemoryBytes);
@@ -97,8 +97,7 @@ internal sealed class Machine : IDisposable
     }
 
     /// <summary>
-    /// All machines share the scripts, and boot at the same time. A shell reads its script bit by
-    /// bit, so the file is replaced, never changed.
+    /// Writes a script by atomic rename: machines share the scripts and boot in parallel, and a shell reads its script incrementally.
     /// </summary>
     private async Task WriteScriptAsync(string name, string text, CancellationToken cancellation)
     {
@@ -107,7 +106,7 @@ internal sealed class Machine : IDisposable
         File.Move(mine, Script(name), overwrite: true);
     }
 
-    /// <summary>Power off: every process ends at once.</summary>
+    /// <summary>Kills all of the machine's processes at once, like a power failure.</summary>
     public async Task KillAsync(CancellationToken cancellation)
     {
         if (_outer is not { } outer)
@@ -117,10 +116,10 @@ internal sealed class Machine : IDisposable
 
         if (IsFrozen)
         {
-            await FreezeAsync(false, cancellation); // Signals wait while a group of version 1 is frozen.
+            await FreezeAsync(false, cancellation); // A frozen cgroup v1 delays signals, including SIGKILL.
         }
 
-        // Its process 1, not the one that waits for it: that one ends when all others have.
+        // Kill the machine's init, not its unshare parent: the parent then exits only after all the machine's processes have.
         if (!outer.HasEnded)
         {
             Tool.Try(["kill", "-9", _init.ToString(CultureInfo.InvariantCulture)]);
@@ -148,11 +147,11 @@ internal sealed class Machine : IDisposable
         }
     }
 
-    /// <summary>What runs a command on the machine, for a caller in the namespaces of this process.</summary>
+    /// <summary>The command prefix that runs a command on the machine, valid in this process's namespaces.</summary>
     public IReadOnlyList<string> Prefix =>
         ["env", "CGROUPS=" + Groups, "sh", Script("enter"), _init.ToString(CultureInfo.InvariantCulture)];
 
-    /// <summary>Runs a command of <c>kapell</c> there.</summary>
+    /// <summary>Runs a <c>kapell</c> command on the machine, and returns its exit code and output.</summary>
     public (int Code, string Said) Kapell(params IEnumerable<string> arguments) => Tool.Try(
     [
         .. Prefix, "env", $"{MachineClock.Variable}={BootScript.ClockFile}", $"{BootScript.Programs}/{Path.GetFileName(_plan.Executable)}",

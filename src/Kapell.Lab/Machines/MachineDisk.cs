@@ -3,9 +3,9 @@ using Kapell.Lab.Processes;
 
 namespace Kapell.Lab.Machines;
 
-/// <summary>The disk of one machine: ext4 on a loop device over a file that takes only the room that is used.</summary>
-/// <param name="image">The file.</param>
-/// <param name="mountPoint">Seen by this process and its children only.</param>
+/// <summary>A machine's disk: ext4 on a loop device over a sparse file.</summary>
+/// <param name="image">The path of the image file.</param>
+/// <param name="mountPoint">The mount point, visible only to this process and its children.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class MachineDisk(string image, string mountPoint, long bytes)
 {
@@ -17,7 +17,7 @@ internal sealed class MachineDisk(string image, string mountPoint, long bytes)
 
     private string Ballast => System.IO.Path.Combine(mountPoint, BallastName);
 
-    /// <summary>Makes an empty disk, also in the place of an old one, and mounts it.</summary>
+    /// <summary>Creates and mounts an empty disk, replacing any old image.</summary>
     public void Make()
     {
         File.Delete(image);
@@ -33,12 +33,12 @@ internal sealed class MachineDisk(string image, string mountPoint, long bytes)
 
     public void Unmount() => Tool.Run(["umount", mountPoint]);
 
-    /// <summary>Takes all free room. Nothing is written, so the file on the machine outside stays small.</summary>
+    /// <summary>Allocates all free space with fallocate. No data is written, so the image on the host stays small.</summary>
     public void Fill()
     {
         long free = new DriveInfo(mountPoint).AvailableFreeSpace;
 
-        // The file's own index needs some blocks too: halves until nothing more fits.
+        // The file's extent tree needs blocks too, so allocate in halving sizes until nothing more fits.
         for (long next = free; next >= 4096; next /= 2)
         {
             Tool.Try(["fallocate", "--offset", $"{(IsFull ? new FileInfo(Ballast).Length : 0)}", "--length", $"{next}", Ballast]);

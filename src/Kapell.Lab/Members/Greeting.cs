@@ -3,8 +3,8 @@ using System.Text;
 namespace Kapell.Lab.Members;
 
 /// <summary>
-/// The head of the first HTTP request on a connection between members. All of them know one address for a member, and on loopback all call
-/// from one address; but each request names the caller's own URLs, as etcd's peer protocol wants it.
+/// Identifies the caller of a peer connection from its first HTTP request. On loopback all members have the same source address, but etcd's
+/// peer protocol sends the caller's URLs in the X-PeerURLs header.
 /// </summary>
 internal static class Greeting
 {
@@ -12,8 +12,8 @@ internal static class Greeting
     private const int BytesMax = 16 << 10;
     private static readonly byte[] End = "\r\n\r\n"u8.ToArray();
 
-    /// <summary>Reads until the head is complete. What was read may go on behind it.</summary>
-    /// <returns>Null when the connection ended before, or the head is too long.</returns>
+    /// <summary>Reads until the HTTP headers are complete. The result may include bytes after the headers.</summary>
+    /// <returns>The bytes read, or null if the connection closed early or the headers are too long.</returns>
     public static async Task<byte[]?> ReadAsync(Stream stream, CancellationToken cancellation)
     {
         byte[] buffer = new byte[BytesMax];
@@ -30,7 +30,7 @@ internal static class Greeting
         return null;
     }
 
-    /// <summary>The URLs of the caller; none when it does not say.</summary>
+    /// <summary>Returns the caller's peer URLs; empty if the header is missing.</summary>
     public static IReadOnlyList<string> CallerUrls(ReadOnlySpan<byte> head)
     {
         string text = Encoding.Latin1.GetString(head[..(head.IndexOf(End) + 2)]);

@@ -3,15 +3,15 @@ using System.Net.Sockets;
 
 namespace Kapell.Lab.Members;
 
-/// <summary>Ports on loopback for the members of one lab, all in one range.</summary>
+/// <summary>Finds a range of free loopback ports for the members of one lab.</summary>
 internal static class MemberPorts
 {
-    // Below the ranges from which Linux, macOS and Windows take ports for outgoing connections.
+    // The range is below the ephemeral port ranges of Linux, macOS and Windows.
     private const int First = 20_000;
     private const int Last = 32_000;
 
-    /// <summary>The first of so many free ports in a row.</summary>
-    /// <exception cref="LabException">There is no such range.</exception>
+    /// <summary>Returns the first of <paramref name="count"/> consecutive free ports.</summary>
+    /// <exception cref="LabException">No range of that many free ports exists.</exception>
     public static int FindRange(int count)
     {
         HashSet<int> taken = [.. System.Net.NetworkInformation.IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners()

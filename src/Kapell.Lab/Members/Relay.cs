@@ -6,30 +6,30 @@ using Kapell.Lab.Faults;
 namespace Kapell.Lab.Members;
 
 /// <summary>
-/// Stands before the peer port of one member. The other members know this address only, so each connection between two members can be
-/// refused, broken and slowed down. Clients use the member's other port, which has no relay.
+/// A TCP proxy in front of one member's peer port. The other members know only its address, so it can refuse, break or delay each
+/// connection between two members. Client traffic does not pass through it.
 /// </summary>
-/// <param name="name">The member behind it.</param>
-/// <param name="port">Where the relay listens on loopback.</param>
-/// <param name="target">Where the member listens.</param>
-/// <param name="nameOf">Which member has a peer URL; null: none.</param>
+/// <param name="name">The name of the member behind the relay.</param>
+/// <param name="port">The loopback port on which the relay listens.</param>
+/// <param name="target">The loopback port on which the member listens for peers.</param>
+/// <param name="nameOf">Returns the name of the member with a peer URL, or null if the URL is unknown.</param>
 internal sealed class Relay(string name, int port, int target, LinkFaults faults, Func<string, string?> nameOf, TimeProvider time)
     : IAsyncDisposable
 {
     private readonly TcpListener _listener = new(IPAddress.Loopback, port);
     private readonly CancellationTokenSource _stopping = new();
-    private readonly ConcurrentDictionary<CancellationTokenSource, string> _open = new(); // The caller of each connection.
+    private readonly ConcurrentDictionary<CancellationTokenSource, string> _open = new(); // Value: the calling member's name.
     private readonly ConcurrentDictionary<Task, bool> _serving = new();
     private Task _accepting = Task.CompletedTask;
 
-    /// <exception cref="SocketException">The port is taken.</exception>
+    /// <exception cref="SocketException">The port is in use.</exception>
     public void Start()
     {
         _listener.Start();
         _accepting = AcceptAsync();
     }
 
-    /// <summary>Breaks the connections that are cut now.</summary>
+    /// <summary>Closes the open connections that a partition now blocks.</summary>
     public void BreakStopped()
     {
         foreach ((CancellationTokenSource connection, string caller) in _open)
@@ -64,7 +64,7 @@ internal sealed class Relay(string name, int port, int target, LinkFaults faults
         }
         catch (OperationCanceledException)
         {
-            // The relay stops.
+            // The relay is being disposed.
         }
     }
 
@@ -101,7 +101,7 @@ internal sealed class Relay(string name, int port, int target, LinkFaults faults
             }
             catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
             {
-                // Either end is gone, or the connection is cut. Both members see it end.
+                // One side disconnected, or a partition cut the connection. Both sockets are closed.
             }
             finally
             {

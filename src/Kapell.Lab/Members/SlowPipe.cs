@@ -2,14 +2,14 @@ using System.Threading.Channels;
 
 namespace Kapell.Lab.Members;
 
-/// <summary>Carries bytes from one stream to another, each piece later by a delay that may change at any time.</summary>
+/// <summary>Copies bytes from one stream to another, delaying each chunk. The delay may change at any time.</summary>
 internal static class SlowPipe
 {
     private const int PieceBytes = 32 << 10;
-    private const int PiecesMax = 256; // Together 8 MB; then the sender has to wait, as on a long line.
+    private const int PiecesMax = 256; // At most 8 MB in flight; beyond that the sender gets back-pressure.
 
-    /// <summary>Until the source ends, and all that it sent is delivered.</summary>
-    /// <param name="first">Bytes that were read from the source before.</param>
+    /// <summary>Copies until the source ends and all its bytes are delivered.</summary>
+    /// <param name="first">Bytes already read from the source, which are sent first.</param>
     public static async Task CarryAsync(Stream from, Stream to, byte[] first, Func<TimeSpan> delay, TimeProvider time,
         CancellationToken cancellation)
     {
@@ -41,7 +41,7 @@ internal static class SlowPipe
     {
         await foreach ((long read, TimeSpan delay, byte[] bytes) in waiting.ReadAllAsync(cancellation))
         {
-            // In order: a shorter delay later on does not let a piece overtake.
+            // Chunks stay in order, even if a later chunk has a shorter delay.
             if (delay > TimeSpan.Zero && delay - time.GetElapsedTime(read) is var rest && rest > TimeSpan.Zero)
             {
                 await Task.Delay(rest, time, cancellation);

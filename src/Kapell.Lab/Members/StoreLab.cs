@@ -8,14 +8,15 @@ using Kapell.Lab.Faults;
 namespace Kapell.Lab.Members;
 
 /// <summary>
-/// A store alone: members as processes on loopback, with a relay before each. Needs no rights, and works on every system.
+/// A lab with only a store: member processes on loopback, each behind a relay. Needs no privileges, and runs on every OS.
 /// </summary>
 public sealed class StoreLab : ILab
 {
+    /// <summary>The maximum number of members in a store lab.</summary>
     public const int MembersMax = 7;
     private const string OwnDiskHint = "kapell lab up --nodes 2 makes machines with disks of their own (Linux, root)";
 
-    // A member that ends is noticed at once, so this only bounds the wait on a machine that is busy with other work.
+    // A member's exit is detected at once, so this timeout matters only on an overloaded host.
     private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
@@ -25,6 +26,7 @@ public sealed class StoreLab : ILab
     private readonly StoreMember[] _members;
     private readonly ConcurrentDictionary<string, Relay> _relays = new(StringComparer.Ordinal);
 
+    /// <summary>Plans the members, named a, b, c and so on, without starting them.</summary>
     public StoreLab(LabPlan plan, TimeProvider time)
     {
         (_plan, _time) = (plan, time);
@@ -32,9 +34,10 @@ public sealed class StoreLab : ILab
             .Select(i => new StoreMember(((char)('a' + i)).ToString(), plan.Folder, plan.Executable, plan.Name))];
     }
 
+    /// <inheritdoc/>
     public async Task StartAsync(IProgress<string> progress, CancellationToken cancellation)
     {
-        // Clients' ports first, so that they are in a row.
+        // The client ports come first, so that they are consecutive.
         int first = MemberPorts.FindRange(3 * _members.Length);
         for (int i = 0; i < _members.Length; i++)
         {
@@ -68,6 +71,7 @@ public sealed class StoreLab : ILab
         }
     }
 
+    /// <inheritdoc/>
     public async Task<LabFacts> FactsAsync(CancellationToken cancellation)
     {
         (StoreMember Member, EtcdStatus? Status)[] all =
@@ -75,6 +79,7 @@ public sealed class StoreLab : ILab
         return StoreView.Of(_plan.Name, all, _links);
     }
 
+    /// <inheritdoc/>
     public async Task<string> KillAsync(string name, CancellationToken cancellation)
     {
         StoreMember member = Find(name, "running", "frozen", "ended");
@@ -82,6 +87,7 @@ public sealed class StoreLab : ILab
         return $"{name} is killed";
     }
 
+    /// <inheritdoc/>
     public async Task<string> StartAsync(string name, CancellationToken cancellation)
     {
         StoreMember member = Find(name, "killed", "ended");
@@ -92,7 +98,7 @@ public sealed class StoreLab : ILab
             if (member.State == "ended")
             {
                 throw new LabException($"{name} ended while it started: {member.LastWords}",
-                    $"mend what it says, then: kapell lab start {name}");
+                    $"fix that error, then: kapell lab start {name}");
             }
 
             if (_time.GetElapsedTime(began) > StartTimeout)
@@ -107,18 +113,21 @@ public sealed class StoreLab : ILab
         return $"{name} is back";
     }
 
+    /// <inheritdoc/>
     public Task<string> FreezeAsync(string name, CancellationToken cancellation)
     {
         Find(name, "running").Freeze(true);
-        return Task.FromResult($"{name} is frozen: it holds its connections and answers nobody");
+        return Task.FromResult($"{name} is frozen: its connections stay open, but it does not respond");
     }
 
+    /// <inheritdoc/>
     public Task<string> WakeAsync(string name, CancellationToken cancellation)
     {
         Find(name, "frozen").Freeze(false);
         return Task.FromResult($"{name} goes on");
     }
 
+    /// <inheritdoc/>
     public Task<string> CutAsync(IReadOnlyList<string> names, bool oneWay, CancellationToken cancellation)
     {
         foreach (string name in names)
@@ -135,14 +144,16 @@ public sealed class StoreLab : ILab
         return Task.FromResult(_links.Describe().Last(static f => f.Kind == "cut").Text);
     }
 
+    /// <inheritdoc/>
     public Task<string> DelayAsync(string name, TimeSpan delay, CancellationToken cancellation)
     {
         Find(name);
         _links.SetDelay(name, delay);
         return Task.FromResult(_links.Describe().FirstOrDefault(f => f.Kind == "delay" && f.Machines[0] == name)?.Text
-            ?? $"{name} is as near as the others again");
+            ?? $"{name} has no delay any more");
     }
 
+    /// <inheritdoc/>
     public Task<string> HealAsync(CancellationToken cancellation)
     {
         _links.Clear();
@@ -156,6 +167,7 @@ public sealed class StoreLab : ILab
             + (killed.Length == 0 ? "" : $"; {Names.Join(killed)} must be started: kapell lab start {killed[0]}"));
     }
 
+    /// <inheritdoc/>
     public Task<string> WipeAsync(string name, CancellationToken cancellation)
     {
         StoreMember member = Find(name, "killed", "ended");
@@ -164,6 +176,7 @@ public sealed class StoreLab : ILab
             + $"  etcdctl member remove {member.Id}\n  etcdctl member add {name} --peer-urls={member.PeerUrl}\n  kapell lab start {name}");
     }
 
+    /// <inheritdoc/>
     public async Task<string> ReaddressAsync(string name, CancellationToken cancellation)
     {
         StoreMember member = Find(name, "running", "killed", "ended");
@@ -183,18 +196,21 @@ public sealed class StoreLab : ILab
             + $"  etcdctl member update {member.Id} --peer-urls={member.PeerUrl}";
     }
 
+    /// <inheritdoc/>
     public Task<string> SetClockAsync(string name, TimeSpan offset, CancellationToken cancellation)
     {
         Find(name).SetClock(offset);
         return Task.FromResult(FaultTexts.Clock(name, offset) ?? $"the clock of {name} is right again");
     }
 
+    /// <inheritdoc/>
     public Task<string> FillAsync(string name, CancellationToken cancellation)
     {
         Find(name);
         throw new LabException($"{name} has no disk of its own: members of a store lab share this machine's", OwnDiskHint);
     }
 
+    /// <inheritdoc/>
     public LabShell ShellOf(string? name)
     {
         IEnumerable<StoreMember> wanted = name is null ? _members : [Find(name)];
@@ -202,6 +218,7 @@ public sealed class StoreLab : ILab
             ["ETCDCTL_ENDPOINTS"] = string.Join(',', wanted.Select(static m => m.ClientUrl)) });
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_members.Select(static m => m.KillAsync()));

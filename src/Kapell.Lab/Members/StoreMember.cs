@@ -11,16 +11,16 @@ internal sealed class StoreMember(string name, string folder, string program, st
 
     public string Name => name;
 
-    /// <summary>As <c>etcdctl member list</c> shows it; empty before the member has answered.</summary>
+    /// <summary>The member's id as <c>etcdctl member list</c> shows it; empty until the member has answered.</summary>
     public string Id { get; set; } = "";
 
-    /// <summary>For clients, without a relay.</summary>
+    /// <summary>The port that clients connect to directly, without a relay.</summary>
     public int ClientPort { get; set; }
 
-    /// <summary>Of the relay: where the other members call.</summary>
+    /// <summary>The relay's port, which the member advertises to its peers.</summary>
     public int PeerPort { get; set; }
 
-    /// <summary>Where the member listens for the relay.</summary>
+    /// <summary>The port on which the member accepts peer connections from its relay.</summary>
     public int ListenPort { get; set; }
 
     public string ClientUrl => $"http://127.0.0.1:{ClientPort}";
@@ -49,12 +49,12 @@ internal sealed class StoreMember(string name, string folder, string program, st
             "etcd", "--name", name, "--data-dir", Data, "--listen-client-urls", ClientUrl, "--advertise-client-urls", ClientUrl,
             "--listen-peer-urls", $"http://127.0.0.1:{ListenPort}", "--initial-advertise-peer-urls", PeerUrl, "--initial-cluster",
             initialCluster,
-            // One that lost its data may only come back as a new member. It says so itself when it was not added again.
+            // A wiped member may only return as a new member. With "existing" it reports an error unless it was added again.
             "--initial-cluster-state", _wiped ? "existing" : "new", "--initial-cluster-token", clusterToken,
         ]);
         start.Environment[EndWithParent.Variable] = "1";
         start.Environment[MachineClock.Variable] = ClockFile;
-        // Its sockets in the temporary folder would stay there after a kill.
+        // The runtime's diagnostic sockets would stay in the temporary folder after a kill.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         _process?.Dispose();
         (_process, IsFrozen) = (new LabProcess(folder, name, start), false);
@@ -77,7 +77,7 @@ internal sealed class StoreMember(string name, string folder, string program, st
             throw new LabException($"{name} cannot be frozen: Windows has no signal that stops a process", $"kapell lab kill {name}");
         }
 
-        if (!Signals.Send(_process!.Process, freeze ? Signals.Stop : Signals.Continue)) // the caller has looked at its state
+        if (!Signals.Send(_process!.Process, freeze ? Signals.Stop : Signals.Continue)) // the caller has checked that it runs
         {
             throw new LabException($"the process of {name} ended just now", "kapell lab status");
         }

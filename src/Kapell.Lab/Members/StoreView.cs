@@ -4,7 +4,7 @@ using Kapell.Lab.Faults;
 
 namespace Kapell.Lab.Members;
 
-/// <summary>Puts together what members say and what is broken between them.</summary>
+/// <summary>Builds a lab's state from the members' statuses and the network faults.</summary>
 internal static class StoreView
 {
     public static LabFacts Of(string lab, IReadOnlyList<(StoreMember Member, EtcdStatus? Status)> all, LinkFaults links)
@@ -33,9 +33,11 @@ internal static class StoreView
         status.Member.ToString("x"), alive.FirstOrDefault(m => m.Value.Member == status.Leader).Key ?? "", status.Term, status.LogIndex,
         status.AppliedIndex, status.Revision);
 
-    /// <summary>Counts from the leader's side: a leader that was cut off may not know it yet, and leads nobody.</summary>
+    /// <summary>
+    /// Computes the quorum from the members that the leader can reach, because a partitioned leader may not have stepped down yet.
+    /// </summary>
     /// <param name="alive">Members that answer.</param>
-    /// <param name="members">How many there are in all.</param>
+    /// <param name="members">The total number of voting members.</param>
     public static StoreFacts? QuorumOf(IReadOnlyList<(string Name, EtcdStatus Status)> alive, int members, LinkFaults links)
     {
         if (alive.Count == 0)

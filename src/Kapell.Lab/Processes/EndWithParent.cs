@@ -3,15 +3,16 @@ using System.Diagnostics;
 namespace Kapell.Lab.Processes;
 
 /// <summary>
-/// Lets a process end with the one that started it, on every system: it holds the reading end of a pipe, which ends with whoever holds the
-/// writing end.
+/// Kills a process when its parent exits, on every OS: standard input is a pipe from the parent, which closes when the parent dies.
 /// </summary>
 public static class EndWithParent
 {
-    /// <summary>Set to 1 for a process whose standard input is such a pipe.</summary>
+    /// <summary>The environment variable that a parent sets to 1 to enable this for a child.</summary>
     public const string Variable = "KAPELL_END_WITH_PARENT";
 
-    /// <summary>Does nothing unless <see cref="Variable"/> is set. The end comes at once, as by kill -9.</summary>
+    /// <summary>
+    /// Starts a thread that kills this process when standard input closes. Does nothing unless <see cref="Variable"/> is 1.
+    /// </summary>
     public static void Watch()
     {
         if (Environment.GetEnvironmentVariable(Variable) != "1")
@@ -19,7 +20,7 @@ public static class EndWithParent
             return;
         }
 
-        // Not for the processes that this one starts.
+        // Clear the variable, so that child processes do not inherit it.
         Environment.SetEnvironmentVariable(Variable, null);
         Thread thread = new(static () =>
         {

@@ -3,24 +3,25 @@ using System.Diagnostics;
 namespace Kapell.Lab.Processes;
 
 /// <summary>
-/// One running process of a lab: its output goes to a file, and it ends when the process that started it does, however that ends
-/// (<see cref="EndWithParent"/>).
+/// A child process of a lab. Its output goes to a log file, and its standard input is a pipe that closes when the parent exits (see
+/// <see cref="EndWithParent"/>).
 /// </summary>
 public sealed class LabProcess : IDisposable
 {
-    // Process 1 has a namespace of its own: ids are others outside, and all processes end with it.
+    // A keeper that is PID 1 of its own namespace records no PIDs: they differ outside, and all its processes die with it.
     private readonly bool _isRecorded = Environment.ProcessId != 1;
     private const int TailLines = 5;
     private readonly Process _process;
     private readonly string _folder;
     private readonly string _name;
     private readonly StreamWriter _log;
-    private readonly Lock _lock = new(); // Guards the two below: output and errors come on threads of their own.
+    private readonly Lock _lock = new(); // Guards the two fields below: stdout and stderr arrive on separate threads.
     private string _lastWords = "";
     private bool _closed;
 
-    /// <param name="folder">For its log and the record of its id.</param>
-    /// <param name="name">Of both files.</param>
+    /// <summary>Starts a process and redirects its output to <c>NAME.log</c>.</summary>
+    /// <param name="folder">The folder for the process's log and PID file.</param>
+    /// <param name="name">The base name of the log and PID file.</param>
     public LabProcess(string folder, string name, ProcessStartInfo start)
     {
         (_folder, _name) = (folder, name);
@@ -39,13 +40,16 @@ public sealed class LabProcess : IDisposable
         _process.BeginErrorReadLine();
     }
 
+    /// <summary>True if the process has exited.</summary>
     public bool HasEnded => _process.HasExited;
 
+    /// <summary>The process id.</summary>
     public int Id => _process.Id;
 
+    /// <summary>The underlying process, for example to send it signals.</summary>
     public Process Process => _process;
 
-    /// <summary>The last line that it wrote.</summary>
+    /// <summary>The last line of the process's output.</summary>
     public string LastWords
     {
         get
@@ -57,13 +61,14 @@ public sealed class LabProcess : IDisposable
         }
     }
 
-    /// <summary>The end of its log, for a message about its failure.</summary>
+    /// <summary>Returns the last five lines of the process's log, for an error message.</summary>
     public string Tail()
     {
         string[] lines = File.ReadAllLines(Path.Combine(_folder, _name + ".log"));
         return string.Join('\n', lines.Skip(lines.Length - TailLines));
     }
 
+    /// <summary>Kills the process if it is running, and waits for it to exit.</summary>
     public async Task KillAsync()
     {
         if (!_process.HasExited)
@@ -74,6 +79,7 @@ public sealed class LabProcess : IDisposable
         await WaitForEndAsync();
     }
 
+    /// <summary>Waits for the process to exit, and deletes its PID file.</summary>
     public async Task WaitForEndAsync()
     {
         await _process.WaitForExitAsync();
@@ -83,6 +89,7 @@ public sealed class LabProcess : IDisposable
         }
     }
 
+    /// <summary>Releases the process handle and closes the log, without killing the process.</summary>
     public void Dispose()
     {
         _process.Dispose();

@@ -3,16 +3,16 @@ using System.Globalization;
 namespace Kapell.Lab.Processes;
 
 /// <summary>
-/// The clock of a machine in a lab. A file says how far its wall clock is from the true time, so that it can jump while processes run.
-/// Timers and timestamps count true time, as they do on a real machine whose date is set.
+/// The clock of a lab machine. A file holds the wall clock's offset from the real time, so that it can jump while processes run. Timers and
+/// timestamps stay monotonic, as on a real machine whose date is set.
 /// </summary>
 public sealed class MachineClock : TimeProvider
 {
-    /// <summary>Names the file to all processes of the machine.</summary>
+    /// <summary>The environment variable that gives a machine's processes the path of the offset file.</summary>
     public const string Variable = "KAPELL_CLOCK_OFFSET_FILE";
     private static readonly TimeSpan ReadEvery = TimeSpan.FromMilliseconds(100);
     private readonly string _file;
-    private readonly Lock _lock = new(); // Guards the two below.
+    private readonly Lock _lock = new(); // Guards _read and _offset.
     private long _read;
     private TimeSpan _offset;
 
@@ -22,11 +22,11 @@ public sealed class MachineClock : TimeProvider
         (_read, _offset) = (System.GetTimestamp(), Read(file));
     }
 
-    /// <summary>The system's clock, except on a machine of a lab.</summary>
+    /// <summary>The clock for this process: the offset clock on a lab machine, otherwise the system's.</summary>
     public static TimeProvider Current { get; } =
         Environment.GetEnvironmentVariable(Variable) is { Length: > 0 } file ? new MachineClock(file) : System;
 
-    /// <summary>In one step: a reader finds the old offset or the new one.</summary>
+    /// <summary>Writes an offset file atomically, so that readers see either the old or the new offset.</summary>
     public static void Write(string file, TimeSpan offset)
     {
         string next = file + ".next";
@@ -34,6 +34,7 @@ public sealed class MachineClock : TimeProvider
         File.Move(next, file, overwrite: true);
     }
 
+    /// <inheritdoc/>
     public override DateTimeOffset GetUtcNow()
     {
         lock (_lock)

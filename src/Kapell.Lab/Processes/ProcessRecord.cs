@@ -5,8 +5,8 @@ using System.Globalization;
 namespace Kapell.Lab.Processes;
 
 /// <summary>
-/// Files that hold the id and start time of each process of a lab. When the lab's own process was killed, the rest is found by them, and
-/// never another process that has the same id by now.
+/// PID files with the id and start time of each lab process. They identify leftover processes after the keeper was killed; the start time
+/// guards against PID reuse.
 /// </summary>
 public static class ProcessRecord
 {
@@ -14,20 +14,22 @@ public static class ProcessRecord
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan ClockStep = TimeSpan.FromSeconds(2);
 
+    /// <summary>Writes a process's id and start time to <c>NAME.pid</c> in a folder.</summary>
     public static void Write(string folder, string name, Process process) => File.WriteAllText(
         Path.Combine(folder, name + Extension),
         string.Create(CultureInfo.InvariantCulture, $"{process.Id} {process.StartTime.ToUniversalTime().Ticks}"));
 
+    /// <summary>Deletes the PID file with this name, if it exists.</summary>
     public static void Delete(string folder, string name) => File.Delete(Path.Combine(folder, name + Extension));
 
-    /// <summary>Null when the process has ended.</summary>
+    /// <summary>Returns the process that a PID file names, or null if the file is missing or the process has exited.</summary>
     public static Process? Find(string folder, string name)
     {
         string file = Path.Combine(folder, name + Extension);
         return File.Exists(file) ? Find(File.ReadAllText(file)) : null;
     }
 
-    /// <summary>Waits for the end of a process that another one started.</summary>
+    /// <summary>Polls until a process that is not a child of this one has exited.</summary>
     public static async Task WaitForEndAsync(Process process, TimeProvider time, CancellationToken cancellation)
     {
         while (!process.HasExited && !IsZombie(process.Id))
@@ -36,8 +38,8 @@ public static class ProcessRecord
         }
     }
 
-    /// <summary>Kills the processes that a folder names.</summary>
-    /// <returns>How many still ran.</returns>
+    /// <summary>Kills the processes of all PID files in a folder.</summary>
+    /// <returns>The number of processes that were still running.</returns>
     public static int KillAll(string folder)
     {
         int killed = 0;
@@ -72,14 +74,14 @@ public static class ProcessRecord
         }
         catch (Exception e) when (e is ArgumentException or InvalidOperationException or Win32Exception)
         {
-            // Ended, or another user's, and so not the lab's.
+            // The process has exited, or belongs to another user and so not to the lab.
         }
 
         process?.Dispose();
         return null;
     }
 
-    /// <summary>Ended, but the parent has not asked for its exit code: the runtime counts such a process as running.</summary>
+    /// <summary>True for a process that has exited but is not yet reaped, which .NET reports as running.</summary>
     private static bool IsZombie(int pid)
     {
         try

@@ -8,15 +8,18 @@ namespace Kapell.Lab.Processes;
 [UnsupportedOSPlatform("windows")]
 public static partial class Signals
 {
+    /// <summary>The number of SIGSTOP, which suspends a process.</summary>
     public static int Stop { get; } = OperatingSystem.IsMacOS() ? 17 : 19;
 
+    /// <summary>The number of SIGCONT, which resumes a suspended process.</summary>
     public static int Continue { get; } = OperatingSystem.IsMacOS() ? 19 : 18;
 
-    /// <returns>False when there is no such process, or it is another user's.</returns>
+    /// <summary>Sends a signal to a process.</summary>
+    /// <returns>False if the process does not exist or belongs to another user.</returns>
     public static bool Send(Process process, int signal) => kill(process.Id, signal) == 0;
 
-    /// <summary>Takes this process out of its terminal's reach: Ctrl-C and the terminal's end no longer concern it.</summary>
-    public static void LeaveTerminal() => _ = setsid(); // Fails only for a process that leads a session or group already.
+    /// <summary>Detaches this process from its terminal (setsid), so that Ctrl-C and a hang-up no longer reach it.</summary>
+    public static void LeaveTerminal() => _ = setsid(); // Fails only if the process is already a process group leader.
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int kill(int pid, int signal);

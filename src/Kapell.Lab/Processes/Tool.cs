@@ -3,13 +3,13 @@ using System.Diagnostics;
 
 namespace Kapell.Lab.Processes;
 
-/// <summary>Runs tools of the system to their end, each with a time limit.</summary>
+/// <summary>Runs system tools to completion, with a timeout.</summary>
 public static class Tool
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(3); // more than kapell up and join allow themselves
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(3); // longer than the timeouts of kapell up and join
 
-    /// <summary>Arguments are split at blanks.</summary>
-    /// <returns>What the tool printed.</returns>
+    /// <summary>Runs a command and returns its output. A command given as one string is split at spaces.</summary>
+    /// <returns>The tool's standard output and standard error.</returns>
     /// <exception cref="LabException">The tool is missing or failed.</exception>
     public static string Run(string command, string? input = null) => Run(command.Split(' ', StringSplitOptions.RemoveEmptyEntries), input);
 
@@ -21,7 +21,8 @@ public static class Tool
             "see what it says, or run kapell lab down and up again");
     }
 
-    /// <returns>The exit code, and all that the tool printed.</returns>
+    /// <summary>Runs a command without throwing on a non-zero exit code. A missing program or a timeout still throws.</summary>
+    /// <returns>The exit code, and the standard output followed by the standard error.</returns>
     public static (int Code, string Said) Try(IReadOnlyList<string> command, string? input = null)
     {
         ProcessStartInfo info = new(command[0], command.Skip(1)) { RedirectStandardOutput = true, RedirectStandardError = true,
@@ -29,7 +30,7 @@ public static class Tool
         Process process;
         try
         {
-            process = Process.Start(info)!; // a new process, always
+            process = Process.Start(info)!; // never null without UseShellExecute
         }
         catch (Win32Exception)
         {
