@@ -43,6 +43,6 @@ public sealed class LinkFaultsTests
         Assert.Equal(70, links.DelayBetween("a", "b").TotalMilliseconds);
         links.SetDelay("a", TimeSpan.Zero);
         Assert.Equal(20, links.DelayBetween("a", "b").TotalMilliseconds);
-        Assert.Equal("all from and to b takes 20ms longer", Assert.Single(links.Describe()).Text);
+        Assert.Equal("traffic from and to b takes 20ms longer", Assert.Single(links.Describe()).Text);
     }
 }
