@@ -24,7 +24,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     private readonly IHttp2Transport _transport;
     private readonly Http2Options _options;
     private readonly Http2Output _output;
-    private readonly Http2Farewell _farewell;
+    private readonly GracefulGoAway _farewell;
     private readonly Http2KeepAlive? _keepAlive;
     private readonly StreamDeadlines _deadlines;
     private readonly ConcurrentDictionary<int, Http2Stream> _streams = new();
@@ -44,7 +44,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         (_connection, _options, _time) = (connection, options, time);
         _transport = connection as IHttp2Transport ?? new PipeTransport(connection);
         _output = new Http2Output(_transport, Finished, _ => connection.Abort(), options.Pongs);
-        _farewell = new Http2Farewell(_output, time, _transport.Wake);
+        _farewell = new GracefulGoAway(_output, time, _transport.Wake);
         _deadlines = new StreamDeadlines(_streams, time);
         _keepAlive = options.KeepAlive is { } policy ? new Http2KeepAlive(policy, _output, time, () => connection.Abort()) : null;
     }

@@ -7,7 +7,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// streams already in flight are still served. After the PING's acknowledgement, or one second, the second names the last stream. Once all
 /// streams are answered the client closes, or the server does after another second. Owned by the connection's reader.
 /// </summary>
-internal sealed class Http2Farewell(Http2Output output, TimeProvider time, Action wakeReader) : IAsyncDisposable
+internal sealed class GracefulGoAway(Http2Output output, TimeProvider time, Action wakeReader) : IAsyncDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
