@@ -5,7 +5,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// <summary>
 /// The delayed PING acknowledgements of one connection, waiting to go out with other frames. Guarded by the output's lock.
 /// </summary>
-internal sealed class WaitingPongs(Http2Output output, HeldPongs all)
+internal sealed class DelayedPingAcks(Http2Output output, HeldPongs all)
 {
     private const int PongBytes = 8;
     private const int Most = 4;
