@@ -5,7 +5,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// <summary>
 /// The delayed PING acknowledgements of one connection, waiting to go out with other frames. Guarded by the output's lock.
 /// </summary>
-internal sealed class DelayedPingAcks(Http2Output output, HeldPongs all)
+internal sealed class DelayedPingAcks(Http2Output output, PingAckTimer all)
 {
     private const int PongBytes = 8;
     private const int Most = 4;
@@ -18,7 +18,7 @@ internal sealed class DelayedPingAcks(Http2Output output, HeldPongs all)
     public bool IsListed { get; set; }
 
     /// <summary>True if the oldest acknowledgement has waited half the maximum delay.</summary>
-    public bool IsHalfDue => _count > 0 && all.Time.GetElapsedTime(_since) >= HeldPongs.LongestWait / 2;
+    public bool IsHalfDue => _count > 0 && all.Time.GetElapsedTime(_since) >= PingAckTimer.LongestWait / 2;
 
     /// <summary>Delays one acknowledgement; returns false if too many are delayed already.</summary>
     public bool TryAdd(ReadOnlySpan<byte> data)

@@ -12,7 +12,7 @@ internal sealed record Http2Options
     public KeepAlivePolicy? KeepAlive { get; init; }
 
     /// <summary>The timer for delayed PING acknowledgements; null acknowledges every PING at once.</summary>
-    public HeldPongs? Pongs { get; init; }
+    public PingAckTimer? Pongs { get; init; }
 
     /// <summary>Cancelled on server shutdown; connections then close once their open streams finish.</summary>
     public CancellationToken Stopping { get; init; }

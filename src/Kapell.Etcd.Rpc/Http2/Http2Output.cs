@@ -42,7 +42,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     /// <param name="closed">Called under the lock when a stream has sent its last frame.</param>
     /// <param name="ended">Called when the connection can no longer send.</param>
     /// <param name="pongs">The timer for delayed PING acknowledgements; null for no delay.</param>
-    public Http2Output(IHttp2Sink sink, Action<Http2Stream> closed, Action<Exception?> ended, HeldPongs? pongs = null) =>
+    public Http2Output(IHttp2Sink sink, Action<Http2Stream> closed, Action<Exception?> ended, PingAckTimer? pongs = null) =>
         (_sink, _closed, _ended, _pongs) = (sink, closed, ended, pongs is null ? null : new DelayedPingAcks(this, pongs));
 
     /// <summary>The initial send window of new streams (the client's SETTINGS_INITIAL_WINDOW_SIZE).</summary>

@@ -15,7 +15,7 @@ namespace Kapell.Etcd.Rpc.Ports;
 internal sealed class Http2Port(TimeProvider time, int streamsMax, KeepAlivePolicy? keepAlive)
 {
     private const int StreamsMax = 100_000; // Cap per connection, because each stream costs memory.
-    private readonly HeldPongs _pongs = new(time);
+    private readonly PingAckTimer _pongs = new(time);
 
     /// <summary>The gRPC server for this port; set before the port opens.</summary>
     public GrpcServer Server { get; set; } = null!;

@@ -17,7 +17,7 @@ internal sealed class Http2Peer
     private readonly IDuplexPipe _ours;
 
     public Http2Peer(byte[]? answer, Task? when = null, bool endless = false, TimeProvider? time = null, KeepAlivePolicy? keepAlive = null,
-        HeldPongs? pongs = null,
+        PingAckTimer? pongs = null,
         CancellationToken stopping = default)
     {
         Pipe toServer = new(new PipeOptions(pauseWriterThreshold: 0));

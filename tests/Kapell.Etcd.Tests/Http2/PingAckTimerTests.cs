@@ -8,7 +8,7 @@ namespace Kapell.Etcd.Tests.Http2;
 /// <summary>
 /// Tests when a PING is acknowledged. A grpc-go client sends a PING after nearly every response, so acknowledgements are delayed.
 /// </summary>
-public sealed class HeldPongsTests
+public sealed class PingAckTimerTests
 {
     private const byte HeadersType = 1;
     private const byte PingType = 6;
@@ -17,7 +17,7 @@ public sealed class HeldPongsTests
     private readonly FakeTimeProvider _time = new();
     private readonly Http2Peer _peer;
 
-    public HeldPongsTests() => _peer = new Http2Peer(answer: [1], time: _time, pongs: new HeldPongs(_time));
+    public PingAckTimerTests() => _peer = new Http2Peer(answer: [1], time: _time, pongs: new PingAckTimer(_time));
 
     [Fact]
     public async Task A_ping_without_preceding_data_is_acknowledged_at_once()
@@ -34,7 +34,7 @@ public sealed class HeldPongsTests
     public async Task A_ping_after_data_is_acknowledged_with_the_next_response()
     {
         await BeginAsync();
-        _time.Advance(HeldPongs.LongestWait / 2);
+        _time.Advance(PingAckTimer.LongestWait / 2);
         List<(FrameHead Head, byte[] Payload)> frames = await AskAsync(5, more: []);
         Assert.Equal([FrameType.Headers, FrameType.Data, FrameType.Ping],
             [.. frames.Concat(await PongAsync()).Select(static f => f.Head.Type)]);
@@ -44,7 +44,7 @@ public sealed class HeldPongsTests
     public async Task A_delayed_acknowledgement_is_sent_alone_after_the_longest_wait()
     {
         await BeginAsync();
-        _time.Advance(HeldPongs.LongestWait);
+        _time.Advance(PingAckTimer.LongestWait);
         await PongAsync();
     }
 

@@ -9,7 +9,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// acknowledged at once.
 /// </summary>
 /// <remarks>grpc-go: internal/transport/bdp_estimator.go</remarks>
-internal sealed class HeldPongs(TimeProvider time)
+internal sealed class PingAckTimer(TimeProvider time)
 {
     /// <summary>The maximum delay of a PING acknowledgement.</summary>
     public static readonly TimeSpan LongestWait = TimeSpan.FromMilliseconds(50);
@@ -28,7 +28,7 @@ internal sealed class HeldPongs(TimeProvider time)
         _waiting.Enqueue(output);
         if (Interlocked.Exchange(ref _isArmed, 1) == 0)
         {
-            _timer ??= time.CreateTimer(static self => ((HeldPongs)self!).LetGo(), this, Timeout.InfiniteTimeSpan,
+            _timer ??= time.CreateTimer(static self => ((PingAckTimer)self!).LetGo(), this, Timeout.InfiniteTimeSpan,
                 Timeout.InfiniteTimeSpan);
             _timer.Change(LongestWait, Timeout.InfiniteTimeSpan);
         }
