@@ -17,7 +17,7 @@ internal sealed class Candidacy(KvService kv, LeaseService leases, WatchService 
     // etcd: client/v3/concurrency/session.go defaultSessionTTL
     private const long LeaseTtlSeconds = 60;
 
-    internal Standing Standing { get; } = new();
+    internal CandidateKeys CandidateKeys { get; } = new();
 
     /// <summary>Returns the given lease ID, or grants a new lease if it is 0.</summary>
     public async Task<long> LeaseAsync(long lease, ServerCallContext context) =>

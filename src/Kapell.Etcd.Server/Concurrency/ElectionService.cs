@@ -74,7 +74,7 @@ internal sealed class ElectionService(Candidacy candidacy) : Election.ElectionBa
         long lease = await candidacy.LeaseAsync(request.Lease, context);
         ByteString prefix = Candidacy.PrefixOf(request.Name);
         ByteString key = Candidacy.KeyOf(prefix, lease);
-        using Standing.Candidate candidate = await candidacy.Standing.BeginAsync(key, context.CancellationToken);
+        using CandidateKeys.Candidate candidate = await candidacy.CandidateKeys.BeginAsync(key, context.CancellationToken);
         TxnRequest txn = new() { Compare = { Candidacy.CreatedAt(key, 0) } };
         txn.Success.Add(new RequestOp { RequestPut = new PutRequest { Key = key, Value = request.Value, Lease = lease } });
         txn.Failure.Add(new RequestOp { RequestRange = new RangeRequest { Key = key } });

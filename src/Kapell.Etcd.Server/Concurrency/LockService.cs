@@ -39,7 +39,7 @@ internal sealed class LockService(Candidacy candidacy) : Protocol.Locks.Lock.Loc
         long lease = await candidacy.LeaseAsync(request.Lease, context);
         ByteString prefix = Candidacy.PrefixOf(request.Name);
         ByteString key = Candidacy.KeyOf(prefix, lease);
-        using Standing.Candidate candidate = await candidacy.Standing.BeginAsync(key, context.CancellationToken);
+        using CandidateKeys.Candidate candidate = await candidacy.CandidateKeys.BeginAsync(key, context.CancellationToken);
         RequestOp owner = new() { RequestRange = Candidacy.First(prefix) };
         TxnRequest txn = new() { Compare = { Candidacy.CreatedAt(key, 0) } };
         txn.Success.Add(new RequestOp { RequestPut = new PutRequest { Key = key, Lease = lease } });

@@ -7,7 +7,7 @@ namespace Kapell.Etcd.Server.Concurrency;
 /// to abandon it deletes the key, and new calls wait for that deletion. Otherwise a client that retries after a timeout could acquire the
 /// lock through its first call's key and then lose it, as happens in etcd.
 /// </summary>
-internal sealed class Standing
+internal sealed class CandidateKeys
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<ByteString, Key> _keys = [];
@@ -88,7 +88,7 @@ internal sealed class Standing
     }
 
     /// <summary>One call's reference to a key.</summary>
-    internal sealed class Candidate(Standing standing, Key key) : IDisposable
+    internal sealed class Candidate(CandidateKeys standing, Key key) : IDisposable
     {
         private bool _over;
 
