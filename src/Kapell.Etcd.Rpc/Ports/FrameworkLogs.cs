@@ -8,9 +8,9 @@ internal sealed class FrameworkLogs(ILoggerFactory logs) : ILoggerFactory
 {
     public ILogger CreateLogger(string categoryName)
     {
-        if (categoryName == TlsTrouble.FrameworkCategory)
+        if (categoryName == TlsFailure.FrameworkCategory)
         {
-            return TlsTrouble.Logger;
+            return TlsFailure.Logger;
         }
 
         ILogger logger = logs.CreateLogger(categoryName);

@@ -103,7 +103,7 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
                 return;
             }
 
-            string? trouble = await TlsTrouble.WatchAsync(() => next(connection));
+            string? trouble = await TlsFailure.WatchAsync(() => next(connection));
             if (trouble is not null && !connection.Items.ContainsKey(secured))
             {
                 RpcLog.ConnectionRejected(logger, endpoint, connection.RemoteEndPoint?.ToString() ?? "", trouble);

@@ -178,7 +178,7 @@ internal sealed class PeerLane : IAsyncDisposable
             }
             catch (Exception e) when (e is IOException or HttpRequestException or OperationCanceledException or ObjectDisposedException)
             {
-                Say(TlsTrouble.Describe(e));
+                Say(TlsFailure.Describe(e));
             }
 
             Interlocked.Exchange(ref _connectedSince, NotConnected);

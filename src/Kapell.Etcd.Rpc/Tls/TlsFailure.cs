@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Rpc.Tls;
 
 /// <summary>Captures why a TLS handshake failed. Kestrel only logs the exception, so it is taken from Kestrel's logger.</summary>
-internal static partial class TlsTrouble
+internal static partial class TlsFailure
 {
     public const string FrameworkCategory = "Microsoft.AspNetCore.Server.Kestrel.Https.Internal.HttpsConnectionMiddleware";
     private static readonly AsyncLocal<StrongBox<string?>?> Watched = new();
