@@ -56,7 +56,7 @@ internal static class PeerAddress
                     socket.Bind(new IPEndPoint(from, 0));
                 }
 
-                SilenceBound.Set(socket, silenceMax);
+                PeerTcpUserTimeout.Set(socket, silenceMax);
             }
 
             using CancellationTokenSource reaching = CancellationTokenSource.CreateLinkedTokenSource(cancellation);

@@ -5,7 +5,7 @@ namespace Kapell.Etcd.Server.Peers;
 /// <summary>
 /// Sets the TCP user timeout: how long sent data may stay unacknowledged before the connection fails. Each OS has its own option.
 /// </summary>
-internal static class SilenceBound
+internal static class PeerTcpUserTimeout
 {
     private const int Tcp = 6;
     private const int UserTimeout = 18; // Linux: TCP_USER_TIMEOUT, milliseconds
