@@ -205,7 +205,7 @@ public static class EtcdCommand
             prng.Split()) { VotersMin = options.Membership.VotersMin };
         await using PeerServer peerServer =
             await PeerServer.StartAsync(options.ListenPeerUrls, options.ReusesPorts, peerTls,
-                options.PeerTls.ChecksCallerAddress ? CallerAddresses.OfMachine(time) : null, host, transport, receiver, leader, logs,
+                options.PeerTls.ChecksCallerAddress ? ClientSanCheck.OfMachine(time) : null, host, transport, receiver, leader, logs,
                 stopping);
         await using BackupKeeper? backups = options.Backups is { } kept ? new BackupKeeper(disk, kept, host.Client, host.Shared, logger)
             : null;

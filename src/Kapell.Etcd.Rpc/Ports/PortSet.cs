@@ -17,7 +17,7 @@ namespace Kapell.Etcd.Rpc.Ports;
 /// </summary>
 /// <param name="endpoint">"client" or "peer", for the log.</param>
 /// <param name="callers">Checks a client certificate against the client's address; null skips the check.</param>
-internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger, CallerAddresses? callers = null)
+internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger, ClientSanCheck? callers = null)
 {
     private const byte TlsHandshake = 0x16;
     private readonly Dictionary<EndPoint, Port> _ports = [];

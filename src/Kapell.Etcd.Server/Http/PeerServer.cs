@@ -53,7 +53,7 @@ internal sealed class PeerServer : IAsyncDisposable
 
     /// <exception cref="IOException">A port is taken, or an address cannot be listened on.</exception>
     public static async Task<PeerServer> StartAsync(
-        IReadOnlyList<string> listen, bool reusesPorts, TlsSettings? tls, CallerAddresses? callers, ReplicaHost host,
+        IReadOnlyList<string> listen, bool reusesPorts, TlsSettings? tls, ClientSanCheck? callers, ReplicaHost host,
         PeerTransport transport, SnapshotReceiver snapshots,
         LeaderCalls calls, ILoggerFactory logs, CancellationToken cancellation)
     {

@@ -11,7 +11,7 @@ namespace Kapell.Etcd.Rpc.Tls;
 /// <remarks>etcd: client/pkg/transport/listener_tls.go checkCertSAN</remarks>
 /// <param name="addressesOf">The forward DNS lookup.</param>
 /// <param name="nameOf">The reverse DNS lookup.</param>
-internal sealed class CallerAddresses(
+internal sealed class ClientSanCheck(
     Func<string, CancellationToken, Task<IPAddress[]>> addressesOf, Func<IPAddress, CancellationToken, Task<string>> nameOf,
     TimeProvider time)
 {
@@ -19,7 +19,7 @@ internal sealed class CallerAddresses(
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5); // Total for all DNS lookups of one check.
 
     /// <summary>Creates a checker that uses the system's DNS resolver.</summary>
-    public static CallerAddresses OfMachine(TimeProvider time) => new(
+    public static ClientSanCheck OfMachine(TimeProvider time) => new(
         Dns.GetHostAddressesAsync, static async (address, token) => (await Dns.GetHostEntryAsync(address.ToString(), token)).HostName,
         time);
 

@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Http;
 
-public sealed class CallerAddressesTests
+public sealed class ClientSanCheckTests
 {
     private static readonly Dictionary<string, string> Hosts = new(StringComparer.Ordinal) { ["a.example"] = "10.0.0.1",
         ["b.example"] = "10.0.0.2" };
@@ -26,7 +26,7 @@ public sealed class CallerAddressesTests
     [InlineData("10.0.0.1 unknown", "10.0.0.3", "tls: \"10.0.0.3\" does not match any of DNSNames [\"unknown\"] (no such host)")]
     public async Task A_certificate_is_valid_for_the_addresses_and_hosts_that_it_names(string names, string caller, string? trouble)
     {
-        CallerAddresses addresses = new(
+        ClientSanCheck addresses = new(
             static (host, _) => Hosts.TryGetValue(host, out string? address) ? Task.FromResult<IPAddress[]>([IPAddress.Parse(address)])
                 : throw new SocketException(0, "no such host"),
             static (address, _) => Hosts.FirstOrDefault(h => h.Value == address.ToString()).Key is { } name ? Task.FromResult(name + ".")
@@ -40,7 +40,7 @@ public sealed class CallerAddressesTests
     public async Task A_Unix_socket_caller_is_not_checked_against_the_certificate()
     {
         using X509Certificate2 certificate = Certificate("10.0.0.1");
-        Assert.Null(await CallerAddresses.OfMachine(TimeProvider.System).TroubleAsync(certificate, new UnixDomainSocketEndPoint("a")));
+        Assert.Null(await ClientSanCheck.OfMachine(TimeProvider.System).TroubleAsync(certificate, new UnixDomainSocketEndPoint("a")));
     }
 
     [Theory]
