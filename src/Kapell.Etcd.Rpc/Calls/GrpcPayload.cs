@@ -5,7 +5,7 @@ using Kapell.Etcd.Rpc.Http2;
 namespace Kapell.Etcd.Rpc.Calls;
 
 /// <summary>A message ready to be sent, its five bytes of prefix included.</summary>
-internal readonly record struct GrpcPayload(ReadOnlyMemory<byte> Memory, Lent Owner)
+internal readonly record struct GrpcPayload(ReadOnlyMemory<byte> Memory, MessageMemory Owner)
 {
     public const int PrefixBytes = 5;
 

@@ -10,7 +10,7 @@ internal sealed class PayloadWriter : SerializationContext, IBufferWriter<byte>
 {
     private const int FirstBytes = 512;
     private byte[]? _buffer;
-    private Lent? _adopted;
+    private MessageMemory? _adopted;
     private int _length;
 
     public override void Complete(byte[] payload)
@@ -40,11 +40,11 @@ internal sealed class PayloadWriter : SerializationContext, IBufferWriter<byte>
     /// Takes ownership of a buffer that already holds the encoded message after room for the prefix, instead of copying it.
     /// </summary>
     /// <param name="length">In bytes, including the prefix.</param>
-    public void Adopt(Lent owner, int length) => (_adopted, _length) = (owner, length);
+    public void Adopt(MessageMemory owner, int length) => (_adopted, _length) = (owner, length);
 
     public GrpcPayload Take()
     {
-        Lent owner = _adopted ?? new Lent(_buffer);
+        MessageMemory owner = _adopted ?? new MessageMemory(_buffer);
         Memory<byte> message = owner.Memory[.._length];
         message.Span[0] = 0;
         BinaryPrimitives.WriteInt32BigEndian(message.Span[1..], _length - GrpcPayload.PrefixBytes);

@@ -9,16 +9,16 @@ namespace Kapell.Etcd.Rpc.Calls;
 /// </summary>
 public sealed class Reply
 {
-    private Lent? _owner;
+    private MessageMemory? _owner;
 
     /// <summary>Takes ownership of an array from the shared pool that holds the message after the five-byte prefix.</summary>
     /// <param name="length">The message length in bytes, without the prefix.</param>
     public Reply(byte[] ownedBuffer, int length)
-        : this(new Lent(ownedBuffer), length)
+        : this(new MessageMemory(ownedBuffer), length)
     {
     }
 
-    internal Reply(Lent owner, int length) => (_owner, Length) = (owner, length);
+    internal Reply(MessageMemory owner, int length) => (_owner, Length) = (owner, length);
 
     /// <summary>The gRPC marshaller that sends a reply as it is; it cannot deserialize.</summary>
     public static Marshaller<Reply> Marshaller { get; } = Marshallers.Create<Reply>(
@@ -31,7 +31,7 @@ public sealed class Reply
     /// <summary>The encoded message without the prefix; valid until the reply is sent or taken.</summary>
     public ReadOnlySpan<byte> Span => Owner.Memory.Span.Slice(GrpcPayload.PrefixBytes, Length);
 
-    private Lent Owner => _owner ?? throw new InvalidOperationException("the reply was already sent or taken");
+    private MessageMemory Owner => _owner ?? throw new InvalidOperationException("the reply was already sent or taken");
 
     /// <summary>Returns a copy of the message and releases the buffer. The reply cannot be sent afterwards.</summary>
     public byte[] Take()

@@ -95,7 +95,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     }
 
     public bool Respond(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers,
-        Lent owner, bool ends)
+        MessageMemory owner, bool ends)
     {
         try
         {

@@ -122,7 +122,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     /// </summary>
     /// <returns>Whether the stream has room for more. If not, wait for <see cref="RoomAsync"/> before the next message.</returns>
     public bool Send(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers,
-        Lent owner, bool ends)
+        MessageMemory owner, bool ends)
     {
         lock (_lock)
         {

@@ -11,7 +11,7 @@ internal interface IHttp2Responder
 
     /// <inheritdoc cref="Http2Output.Send"/>
     bool Respond(
-        Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers, Lent owner,
+        Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers, MessageMemory owner,
         bool ends = false);
 
     /// <inheritdoc cref="Http2Output.RoomAsync"/>

@@ -1,7 +1,7 @@
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>A message that waits to be sent, and the trailers after it.</summary>
-internal sealed class Outgoing(ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers, Lent owner, bool ends)
+internal sealed class Outgoing(ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers, MessageMemory owner, bool ends)
 {
     public ReadOnlyMemory<byte> Remaining { get; set; } = data;
 
@@ -14,5 +14,5 @@ internal sealed class Outgoing(ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> t
     public bool IsEnded { get; set; }
 
     /// <summary>The owner of the data's memory, released once everything is sent.</summary>
-    public Lent Owner => owner;
+    public MessageMemory Owner => owner;
 }

@@ -178,11 +178,11 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
             });
             ReplyEncoder.RangeEnd(piece, result);
             Move();
-            return new Reply(new Lent(null, block), length);
+            return new Reply(new MessageMemory(null, block), length);
         }
         catch
         {
-            new Lent(null, block).GiveBack();
+            new MessageMemory(null, block).GiveBack();
             throw;
         }
         finally

@@ -22,7 +22,7 @@ internal sealed class Responder : IHttp2Responder
         new(1, 65535, [.. headers.Select(static h => new HpackHeader(h.Name, h.Value))]);
 
     public bool Respond(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers,
-        Lent owner, bool ends = false)
+        MessageMemory owner, bool ends = false)
     {
         Answers++;
         Trailers = Encoding.Latin1.GetString(trailers.Span);

@@ -3,7 +3,7 @@ using System.Buffers;
 namespace Kapell.Etcd.Rpc.Http2;
 
 /// <summary>Owns a message's memory until it is sent: a pooled array, a native block, or nothing that needs releasing.</summary>
-internal readonly record struct Lent(byte[]? Rented, NativeBlock? Block = null)
+internal readonly record struct MessageMemory(byte[]? Rented, NativeBlock? Block = null)
 {
     public Memory<byte> Memory => Block?.Memory ?? Rented;
 
