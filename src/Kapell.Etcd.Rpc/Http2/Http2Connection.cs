@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// the CPU for them. A complete request is handled on the reader's thread up to its first wait, and its whole response goes out in one
 /// piece. It takes any <c>:authority</c>, as Go's server does: clients such as etcdctl put URLs there, which Kestrel refuses.
 /// </summary>
-internal sealed class Http2Connection : IHttp2Responder, IByteTaker
+internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 {
     private const int HeaderBlockBytesMax = 64 * 1024;
     private const int StreamWindow = 4 << 20;

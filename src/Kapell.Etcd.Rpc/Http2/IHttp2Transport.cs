@@ -14,7 +14,7 @@ internal interface IHttp2Sink
 }
 
 /// <summary>Consumes the bytes that arrive on a connection.</summary>
-internal interface IByteTaker
+internal interface IByteConsumer
 {
     /// <summary>
     /// Receives all unconsumed bytes and advances <paramref name="bytes"/> past those it consumes. The memory is valid only during the
@@ -31,7 +31,7 @@ internal interface IHttp2Transport : IHttp2Sink
     /// <exception cref="IOException">The connection broke.</exception>
     /// <exception cref="OperationCanceledException">The connection was aborted.</exception>
     /// <exception cref="Exception">Any exception that the taker threw.</exception>
-    Task ReadAsync(IByteTaker taker);
+    Task ReadAsync(IByteConsumer taker);
 
     /// <summary>Calls the taker even if no bytes have arrived.</summary>
     void Wake();
@@ -42,7 +42,7 @@ internal sealed class PipeTransport(ConnectionContext connection) : IHttp2Transp
 {
     private readonly IDuplexPipe _pipe = connection.Transport;
 
-    public async Task ReadAsync(IByteTaker taker)
+    public async Task ReadAsync(IByteConsumer taker)
     {
         bool goesOn = true;
         while (goesOn)

@@ -25,7 +25,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
     private readonly CancellationTokenSource _closed = new();
     private readonly TaskCompletionSource _over = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _gone = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private IByteTaker? _taker;
+    private IByteConsumer? _taker;
     private byte[] _rest = []; // The bytes of an incomplete frame; rented from the array pool unless empty.
     private int _restBytes;
     private int _key;
@@ -91,7 +91,7 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
     /// <summary>Closes the connection if its protocol is still unknown.</summary>
     public void EndUnlessDecided() => _loop.Ask(Undecided);
 
-    public Task ReadAsync(IByteTaker taker)
+    public Task ReadAsync(IByteConsumer taker)
     {
         _loop.Ask(() =>
         {

@@ -263,7 +263,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
         await Assert.ThrowsAsync<AddressInUseException>(() => _transport.BindAsync(_listener!.EndPoint, Cancellation).AsTask());
     }
 
-    private static Task Begin(ConnectionContext connection, IByteTaker taker) => ((LoopConnection)connection).ReadAsync(taker);
+    private static Task Begin(ConnectionContext connection, IByteConsumer taker) => ((LoopConnection)connection).ReadAsync(taker);
 
     private static async Task ClosedAsync(ConnectionContext connection) =>
         await Task.Delay(Timeout.Infinite, connection.ConnectionClosed).WaitAsync(Patience, Cancellation).ContinueWith(
@@ -310,7 +310,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
             ?? throw new InvalidOperationException("the listener has ended");
 
     /// <summary>A reader that consumes space-terminated words.</summary>
-    private sealed class Words : IByteTaker
+    private sealed class Words : IByteConsumer
     {
         public List<string> Taken { get; } = [];
 
@@ -332,7 +332,7 @@ public sealed class LoopTransportTests : IAsyncDisposable
     }
 
     /// <summary>A reader that consumes nothing and throws once <c>afterBytes</c> bytes are buffered.</summary>
-    private sealed class Throws(int afterBytes) : IByteTaker
+    private sealed class Throws(int afterBytes) : IByteConsumer
     {
         public bool Take(ref ReadOnlySequence<byte> bytes, bool isWake) =>
             bytes.Length < afterBytes ? true : throw new InvalidDataException("nonsense");
