@@ -25,10 +25,10 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
     private static readonly TimeSpan IdleMark = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AfterFailure = TimeSpan.FromSeconds(10);
 
-    private readonly string _directory = BackupPlace.MemberDirectory(settings.Directory, shared.Replica.ClusterId,
+    private readonly string _directory = BackupFolder.MemberDirectory(settings.Directory, shared.Replica.ClusterId,
         shared.Replica.Raft.Id.Value);
     private readonly OldBackups _old = new(disk,
-        BackupPlace.MemberDirectory(settings.Directory, shared.Replica.ClusterId, shared.Replica.Raft.Id.Value), logger);
+        BackupFolder.MemberDirectory(settings.Directory, shared.Replica.ClusterId, shared.Replica.Raft.Id.Value), logger);
 
     // Captured before the replica starts: newly applied entries follow this position, and those of earlier runs end before it.
     private readonly LogPosition _startedAt = shared.Replica.AppliedPosition;
@@ -136,7 +136,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         disk.CreateDirectory(settings.Directory);
         disk.CreateDirectory(_directory);
         _history = BackupHistory.Of(_directory)[^1];
-        if (BackupPlace.Of(_history.Directory).LastOrDefault(static p => p.IsFinished) is not { } newest)
+        if (BackupFolder.Of(_history.Directory).LastOrDefault(static p => p.IsFinished) is not { } newest)
         {
             return;
         }
@@ -304,7 +304,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
             static r => (Head: CheckpointContent.HeadOf(r), r.Applier.Store, Source: r.Applier.Store.BeginCheckpoint()),
             static begun => begun.Source.End(), _stopping.Token);
         DateTimeOffset now = shared.Time.GetUtcNow();
-        BackupPlace place = BackupPlace.New(_history!.Directory, head.Index);
+        BackupFolder place = BackupFolder.New(_history!.Directory, head.Index);
         try
         {
             if (place.IsFinished && GoesOn(place))
@@ -315,7 +315,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
                 return;
             }
 
-            place = BackupPlace.New(_history.Directory, head.Index);
+            place = BackupFolder.New(_history.Directory, head.Index);
             disk.CreateDirectory(_history.Directory);
             _old.DeleteFolder(place);
             _next = OpenBackup.Begin(disk, place);
@@ -329,7 +329,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         _writing = Task.Run(() => Write(place, head, store, source, now), CancellationToken.None);
     }
 
-    private bool GoesOn(BackupPlace place)
+    private bool GoesOn(BackupFolder place)
     {
         try
         {
@@ -344,7 +344,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         }
     }
 
-    private BackupInfo Write(BackupPlace place, CheckpointHead head, MvccStore store, CheckpointSource source, DateTimeOffset now)
+    private BackupInfo Write(BackupFolder place, CheckpointHead head, MvccStore store, CheckpointSource source, DateTimeOffset now)
     {
         try
         {

@@ -41,7 +41,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
     /// <param name="later">The member's later backups in order; only their logs are read.</param>
     /// <exception cref="InvalidDataException">The backup is damaged; the message names the file.</exception>
     /// <exception cref="IOException">A file is damaged or cannot be read; the message names it.</exception>
-    public ReplayedBackup Run(BackupPlace from, IReadOnlyList<BackupPlace> later)
+    public ReplayedBackup Run(BackupFolder from, IReadOnlyList<BackupFolder> later)
     {
         BackupInfo info = from.ReadInfo();
         _content.Dispose();
@@ -51,7 +51,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         string ends = "";
         try
         {
-            foreach (BackupPlace place in (BackupPlace[])[from, .. later])
+            foreach (BackupFolder place in (BackupFolder[])[from, .. later])
             {
                 ends = ReadLog(place);
                 if (_reached || _gap)
@@ -71,7 +71,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         return new ReplayedBackup(info, _content, there, _last, time, DateTimeOffset.FromUnixTimeMilliseconds(_until), ends);
     }
 
-    private Applier Load(BackupPlace place, BackupInfo info)
+    private Applier Load(BackupFolder place, BackupInfo info)
     {
         using CheckpointReadStream reader = CheckpointFile.Open(disk, place.CheckpointPath);
         (CheckpointHead head, MvccStore store) = CheckpointContent.Read(reader);
@@ -93,7 +93,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
     }
 
     /// <summary>Replays one backup's log. Returns why it ends early, or an empty string if it ends normally.</summary>
-    private string ReadLog(BackupPlace place)
+    private string ReadLog(BackupFolder place)
     {
         if (!Directory.Exists(place.LogDirectory))
         {
@@ -114,20 +114,20 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         }
     }
 
-    private string Read(BackupPlace place)
+    private string Read(BackupFolder place)
     {
         long? time = null;
         string gap = "";
-        WalRecovery read = WriteAheadLog.Read(disk, place.LogDirectory, BackupPlace.LogOptions, record =>
+        WalRecovery read = WriteAheadLog.Read(disk, place.LogDirectory, BackupFolder.LogOptions, record =>
         {
             if (_reached || _gap)
             {
                 return;
             }
 
-            if (record.Type == BackupPlace.TimeType)
+            if (record.Type == BackupFolder.TimeType)
             {
-                time = BackupPlace.ToMilliseconds(record);
+                time = BackupFolder.ToMilliseconds(record);
                 _until = Math.Max(_until, time.Value);
                 _reached = point.Time is { } until && time > until.ToUnixTimeMilliseconds();
                 return;

@@ -126,7 +126,7 @@ internal static class BackupRestore
     private static ReplayedBackup? Replay(IDisk disk, Chain chain, RestorePoint point, List<string> troubles)
     {
         ReplayedBackup? furthest = null;
-        foreach ((BackupPlace place, _, BackupPlace[] later) in chain.Wholes.Where(w => point.IsReachableFrom(w.Info)).Reverse())
+        foreach ((BackupFolder place, _, BackupFolder[] later) in chain.Wholes.Where(w => point.IsReachableFrom(w.Info)).Reverse())
         {
             ReplayedBackup? replayed = Try(disk, point, place, later, troubles);
             bool whole = replayed is { Reached: true }
@@ -170,7 +170,7 @@ internal static class BackupRestore
                 + $"--to-time the newest available state is restored");
     }
 
-    private static ReplayedBackup? Try(IDisk disk, RestorePoint point, BackupPlace place, BackupPlace[] later, List<string> troubles)
+    private static ReplayedBackup? Try(IDisk disk, RestorePoint point, BackupFolder place, BackupFolder[] later, List<string> troubles)
     {
         try
         {
@@ -202,8 +202,8 @@ internal static class BackupRestore
         {
             foreach (BackupHistory history in BackupHistory.Of(member))
             {
-                IReadOnlyList<BackupPlace> places = BackupPlace.Of(history.Directory);
-                List<(BackupPlace Place, BackupInfo Info, BackupPlace[] Later)> wholes = [];
+                IReadOnlyList<BackupFolder> places = BackupFolder.Of(history.Directory);
+                List<(BackupFolder Place, BackupInfo Info, BackupFolder[] Later)> wholes = [];
                 for (int i = 0; i < places.Count; i++)
                 {
                     if (places[i].IsFinished && ReadInfo(places[i], warn) is { } info)
@@ -220,7 +220,7 @@ internal static class BackupRestore
         }
     }
 
-    private static BackupInfo? ReadInfo(BackupPlace place, Action<string> warn)
+    private static BackupInfo? ReadInfo(BackupFolder place, Action<string> warn)
     {
         try
         {
@@ -235,7 +235,7 @@ internal static class BackupRestore
 
     /// <summary>The full backups of one history of one member, in order.</summary>
     private sealed record Chain(string Member, BackupHistory History,
-        IReadOnlyList<(BackupPlace Place, BackupInfo Info, BackupPlace[] Later)> Wholes);
+        IReadOnlyList<(BackupFolder Place, BackupInfo Info, BackupFolder[] Later)> Wholes);
 
     /// <summary>
     /// Orders replayed backups by history across members. A backup that ends before another member began a new history is older, even if

@@ -15,11 +15,11 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
     /// <param name="current">The folder of the open backup, which is kept.</param>
     public void DeleteOld(DateTimeOffset boundary, string history, string current)
     {
-        List<(BackupPlace Place, DateTimeOffset TakenAt)> whole = [];
+        List<(BackupFolder Place, DateTimeOffset TakenAt)> whole = [];
         foreach (BackupHistory one in BackupHistory.Of(directory))
         {
-            IReadOnlyList<BackupPlace> places = BackupPlace.Of(one.Directory);
-            foreach (BackupPlace place in places)
+            IReadOnlyList<BackupFolder> places = BackupFolder.Of(one.Directory);
+            foreach (BackupFolder place in places)
             {
                 if (!place.IsFinished)
                 {
@@ -37,7 +37,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
             }
         }
 
-        (BackupPlace Place, DateTimeOffset TakenAt)[] ordered = [.. whole.OrderBy(static w => w.TakenAt)];
+        (BackupFolder Place, DateTimeOffset TakenAt)[] ordered = [.. whole.OrderBy(static w => w.TakenAt)];
         for (int i = 0; i + 1 < ordered.Length && ordered[i + 1].TakenAt < boundary; i++)
         {
             if (Delete(ordered[i].Place, current))
@@ -48,7 +48,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
     }
 
     /// <summary>Deletes a backup, <c>backup.json</c> first, so that a half-deleted folder never looks complete.</summary>
-    public void DeleteFolder(BackupPlace place)
+    public void DeleteFolder(BackupFolder place)
     {
         if (Directory.Exists(place.Directory))
         {
@@ -62,14 +62,14 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
         }
     }
 
-    private BackupInfo? ReadInfo(BackupPlace place)
+    private BackupInfo? ReadInfo(BackupFolder place)
     {
         BackupInfo? info = null;
         Attempt(place.Directory, () => info = place.ReadInfo());
         return info;
     }
 
-    private bool Delete(BackupPlace place, string current) =>
+    private bool Delete(BackupFolder place, string current) =>
         place.Directory != current && Attempt(place.Directory, () => DeleteFolder(place));
 
     /// <summary>Runs the work and logs a failure once per folder, because a damaged old backup must not stop new ones.</summary>

@@ -12,34 +12,34 @@ internal sealed class OpenBackup : IDisposable
     private long _time;
     private uint? _lastSum; // The CRC of the last entry's record; null while the log has no entry.
 
-    private OpenBackup(BackupPlace place, WriteAheadLog log, ulong last) => (Place, _log, Last) = (place, log, last);
+    private OpenBackup(BackupFolder place, WriteAheadLog log, ulong last) => (Place, _log, Last) = (place, log, last);
 
-    public BackupPlace Place { get; }
+    public BackupFolder Place { get; }
 
     /// <summary>The index of the last entry in the backup.</summary>
     public ulong Last { get; private set; }
 
-    public static OpenBackup Begin(IDisk disk, BackupPlace place)
+    public static OpenBackup Begin(IDisk disk, BackupFolder place)
     {
         disk.CreateDirectory(place.Directory);
         WriteAheadLog log = WriteAheadLog.Open(
-            disk, place.LogDirectory, BackupPlace.LogOptions, _ => throw new InvalidDataException($"{place.LogDirectory} is not empty"));
+            disk, place.LogDirectory, BackupFolder.LogOptions, _ => throw new InvalidDataException($"{place.LogDirectory} is not empty"));
         return new OpenBackup(place, log, place.Index);
     }
 
     /// <summary>Reopens an existing backup for appending.</summary>
     /// <exception cref="CorruptLogException">The log is damaged before its end.</exception>
     /// <exception cref="InvalidDataException">A record is malformed.</exception>
-    public static OpenBackup GoOn(IDisk disk, BackupPlace place)
+    public static OpenBackup GoOn(IDisk disk, BackupFolder place)
     {
         ulong last = place.Index;
         long time = 0;
         uint? sum = null;
-        WriteAheadLog log = WriteAheadLog.Open(disk, place.LogDirectory, BackupPlace.LogOptions, record =>
+        WriteAheadLog log = WriteAheadLog.Open(disk, place.LogDirectory, BackupFolder.LogOptions, record =>
         {
-            if (record.Type == BackupPlace.TimeType)
+            if (record.Type == BackupFolder.TimeType)
             {
-                time = BackupPlace.ToMilliseconds(record);
+                time = BackupFolder.ToMilliseconds(record);
             }
             else if (record.Tag > last)
             {
@@ -55,7 +55,7 @@ internal sealed class OpenBackup : IDisposable
     /// </summary>
     /// <param name="wholeTerm">The term of the full backup, compared if its log is empty.</param>
     public bool EndsWith(Entry entry, ulong wholeTerm) => entry.Index.Value == Last
-        && (_lastSum is { } sum ? sum == Crc32C.Compute(BackupPlace.Record(entry).Payload.Span) : entry.Term.Value == wholeTerm);
+        && (_lastSum is { } sum ? sum == Crc32C.Compute(BackupFolder.Record(entry).Payload.Span) : entry.Term.Value == wholeTerm);
 
     /// <summary>Appends the entries that the backup lacks; returns false if they would leave a gap.</summary>
     public bool TryAppend(IReadOnlyList<Entry> entries, long time)
@@ -65,10 +65,10 @@ internal sealed class OpenBackup : IDisposable
             return false;
         }
 
-        List<WalRecord> records = [BackupPlace.TimeMark(time)];
+        List<WalRecord> records = [BackupFolder.TimeMark(time)];
         foreach (Entry entry in entries.Where(e => e.Index.Value > Last))
         {
-            records.Add(BackupPlace.Record(entry));
+            records.Add(BackupFolder.Record(entry));
             Last = entry.Index.Value;
         }
 
@@ -89,7 +89,7 @@ internal sealed class OpenBackup : IDisposable
         // Skip a mark that is not newer than the last one.
         if (time > _time)
         {
-            _log.Append([BackupPlace.TimeMark(time)]);
+            _log.Append([BackupFolder.TimeMark(time)]);
             _dirty = true;
             _time = time;
         }

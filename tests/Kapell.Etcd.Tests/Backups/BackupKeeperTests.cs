@@ -28,7 +28,7 @@ public sealed class BackupKeeperTests : IDisposable
 
     private string Backups => Path.Combine(_root, "backups");
 
-    private string Member => BackupPlace.MemberDirectory(Backups, Cluster, 1);
+    private string Member => BackupFolder.MemberDirectory(Backups, Cluster, 1);
 
     [Fact]
     public async Task A_recreated_cluster_is_backed_up_beside_the_backups_of_the_old_one()
@@ -47,8 +47,8 @@ public sealed class BackupKeeperTests : IDisposable
             await life.UntilSafeAsync();
         });
         Assert.True(newest < oldest);
-        Assert.Single(BackupPlace.Of(Member));
-        Assert.Single(BackupPlace.Of(BackupHistory.Of(Member)[^1].Directory));
+        Assert.Single(BackupFolder.Of(Member));
+        Assert.Single(BackupFolder.Of(BackupHistory.Of(Member)[^1].Directory));
         Assert.Equal(newest, Restore(default).Revision);
         Assert.Contains("has several histories", Assert.Single(_warnings), StringComparison.Ordinal);
         Assert.Equal(oldest, Restore(new RestorePoint(null, old)).Revision);
@@ -92,7 +92,7 @@ public sealed class BackupKeeperTests : IDisposable
         }
 
         Assert.Single(BackupHistory.Of(Member));
-        Assert.Single(BackupPlace.Of(Member));
+        Assert.Single(BackupFolder.Of(Member));
         Assert.Equal(last, Restore(default).Revision);
         Assert.Empty(_warnings);
     }
@@ -107,7 +107,7 @@ public sealed class BackupKeeperTests : IDisposable
             await life.PutAsync("k", 10);
             await life.UntilSafeAsync();
         });
-        BackupPlace damaged = Assert.Single(BackupPlace.Of(Member));
+        BackupFolder damaged = Assert.Single(BackupFolder.Of(Member));
         using (FileStream stream = new(Path.Combine(damaged.Directory, file), FileMode.Open))
         {
             stream.Position = file == "backup.json" ? 0 : 500;
@@ -126,7 +126,7 @@ public sealed class BackupKeeperTests : IDisposable
             Assert.Equal(0, life.Keeper!.Failures);
         }, interval: TimeSpan.FromMilliseconds(1), retention: TimeSpan.FromMilliseconds(1));
         Assert.Equal(file == "backup.json", Directory.Exists(damaged.Directory));
-        Assert.InRange(BackupHistory.Of(Member).Sum(h => BackupPlace.Of(h.Directory).Count), 1, 4);
+        Assert.InRange(BackupHistory.Of(Member).Sum(h => BackupFolder.Of(h.Directory).Count), 1, 4);
         Assert.Equal(last, Restore(default).Revision);
     }
 
@@ -139,7 +139,7 @@ public sealed class BackupKeeperTests : IDisposable
             await Task.Delay(TimeSpan.FromSeconds(2), Time, TestContext.Current.CancellationToken); // two more rounds of the keeper
             Assert.Equal(0, life.Keeper!.ReachesSeconds);
         }, members: 2);
-        using ReplayedBackup replayed = new BackupReplay(_disk, default).Run(Assert.Single(BackupPlace.Of(Member)), []);
+        using ReplayedBackup replayed = new BackupReplay(_disk, default).Run(Assert.Single(BackupFolder.Of(Member)), []);
         Assert.InRange(replayed.Until, replayed.From.TakenAt.AddMilliseconds(-1), replayed.From.TakenAt.AddSeconds(1));
     }
 
@@ -155,7 +155,7 @@ public sealed class BackupKeeperTests : IDisposable
             life.Host.Follower = life.Keeper;
             await life.UntilSafeAsync();
         });
-        Assert.Equal(2, BackupPlace.Of(Member).Count);
+        Assert.Equal(2, BackupFolder.Of(Member).Count);
         Assert.Single(BackupHistory.Of(Member));
         Assert.Equal(last, Restore(default).Revision);
     }

@@ -96,7 +96,7 @@ public sealed class BackupRestoreTests : IDisposable
         Take();
         Work(30);
         Close();
-        BackupPlace newest = Places()[^1];
+        BackupFolder newest = Places()[^1];
         Damage(newest.CheckpointPath, 400);
         RestoredBackup restored = Restore(new RestorePoint(_history.Keys.Max(), null));
         Assert.Equal(_history.Keys.Max(), restored.Revision);
@@ -251,9 +251,9 @@ public sealed class BackupRestoreTests : IDisposable
 
     private void Mark() => _open.ForEach(o => o.Mark(_time += 100));
 
-    private string Member => BackupPlace.MemberDirectory(_root, _one.Replica.ClusterId, 1);
+    private string Member => BackupFolder.MemberDirectory(_root, _one.Replica.ClusterId, 1);
 
-    private IReadOnlyList<BackupPlace> Places() => BackupPlace.Of(Member);
+    private IReadOnlyList<BackupFolder> Places() => BackupFolder.Of(Member);
 
     private BackupInfo[] Infos() => [.. Places().Select(static p => p.ReadInfo())];
 
@@ -266,7 +266,7 @@ public sealed class BackupRestoreTests : IDisposable
         }
 
         CheckpointHead head = CheckpointContent.HeadOf(_one.Replica);
-        BackupPlace place = BackupPlace.New(BackupPlace.MemberDirectory(_root, head.ClusterId, member), head.Index);
+        BackupFolder place = BackupFolder.New(BackupFolder.MemberDirectory(_root, head.ClusterId, member), head.Index);
         _open.Add(OpenBackup.Begin(_disk, place));
         CheckpointSource source = _one.Store.BeginCheckpoint();
         using CheckpointWriteStream writer = CheckpointFile.Create(_disk, place.Directory, head.Index);

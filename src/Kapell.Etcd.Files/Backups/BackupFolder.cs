@@ -68,7 +68,7 @@ internal sealed record BackupInfo(
 /// The folder of one backup: a full checkpoint at one log entry (<c>*.checkpoint</c>), the entries applied after it (<c>log/</c>, in the
 /// member's WAL format, with a time mark before each batch), and <c>backup.json</c>.
 /// </summary>
-internal sealed record BackupPlace(string Directory, ulong Index)
+internal sealed record BackupFolder(string Directory, ulong Index)
 {
     public const byte TimeType = 5;
     private const string Extension = ".backup";
@@ -87,17 +87,17 @@ internal sealed record BackupPlace(string Directory, ulong Index)
     public static string MemberDirectory(string root, ulong cluster, ulong member) =>
         Path.Combine(root, string.Create(CultureInfo.InvariantCulture, $"{cluster:x16}-{member:x16}"));
 
-    public static BackupPlace New(string memberDirectory, ulong index) => new(
+    public static BackupFolder New(string memberDirectory, ulong index) => new(
         Path.Combine(memberDirectory, index.ToString("x16", CultureInfo.InvariantCulture) + Extension), index);
 
     /// <summary>Lists the backups in a folder by ascending log index.</summary>
-    public static IReadOnlyList<BackupPlace> Of(string memberDirectory) => !System.IO.Directory.Exists(memberDirectory) ? [] :
+    public static IReadOnlyList<BackupFolder> Of(string memberDirectory) => !System.IO.Directory.Exists(memberDirectory) ? [] :
     [
         .. System.IO.Directory.EnumerateDirectories(memberDirectory, "*" + Extension)
             .Select(static d => ulong.TryParse(Path.GetFileNameWithoutExtension(d), NumberStyles.AllowHexSpecifier,
                 CultureInfo.InvariantCulture, out ulong index)
-                ? new BackupPlace(d, index) : null)
-            .OfType<BackupPlace>().OrderBy(static p => p.Index),
+                ? new BackupFolder(d, index) : null)
+            .OfType<BackupFolder>().OrderBy(static p => p.Index),
     ];
 
     /// <exception cref="InvalidDataException"><c>backup.json</c> is damaged.</exception>
