@@ -18,7 +18,7 @@ internal static class EtcdTakeover
     /// </exception>
     public static void Run(IDisk disk, ReplicaSettings settings, ILogger logger)
     {
-        TakeoverPlaces places = new(disk, settings);
+        TakeoverLayout places = new(disk, settings);
         if (places.IsComplete)
         {
             TakeoverLog.Resumed(logger);
@@ -71,7 +71,7 @@ internal static class EtcdTakeover
         }
     }
 
-    private static void RefuseWhatCannotBe(TakeoverPlaces places)
+    private static void RefuseWhatCannotBe(TakeoverLayout places)
     {
         if (places.HasOwnLog)
         {

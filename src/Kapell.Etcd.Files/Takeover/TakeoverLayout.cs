@@ -9,7 +9,7 @@ namespace Kapell.Etcd.Files.Takeover;
 /// dedicated WAL directory if there is one. The file <c>complete</c> is the commit point: without it the next start discards the staged
 /// files and begins again, with it the next start finishes the renames. etcd's files are kept unchanged under another name.
 /// </summary>
-internal sealed class TakeoverPlaces
+internal sealed class TakeoverLayout
 {
     private const string Member = "member";
     private const string Staging = "member.takeover";
@@ -20,7 +20,7 @@ internal sealed class TakeoverPlaces
     private readonly string _data;
     private readonly string? _log;
 
-    public TakeoverPlaces(IDisk disk, ReplicaSettings settings) =>
+    public TakeoverLayout(IDisk disk, ReplicaSettings settings) =>
         (_disk, _data, _log) = (disk, settings.DataDirectory, settings.DedicatedWalDirectory);
 
     public string Snapshots => Path.Combine(_data, Member, "snap");
