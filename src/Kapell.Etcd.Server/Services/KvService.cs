@@ -46,7 +46,7 @@ internal sealed class KvService(
             EtcdError.ThrowIfAny(await replica.ReadBarrierAsync(context.CancellationToken));
         }
 
-        RangePieces pieces = new(shared, request, await authenticator.IdentifyAsync(context), limits.RequestBytesMax);
+        RangeChunks pieces = new(shared, request, await authenticator.IdentifyAsync(context), limits.RequestBytesMax);
         while (pieces.Next() is { } piece)
         {
             await responseStream.WriteAsync(piece, context.CancellationToken);

@@ -14,7 +14,7 @@ namespace Kapell.Etcd.Server.Services;
 /// equal the Range response; header, more and count are in the last one.
 /// </summary>
 /// <remarks>etcd: server/etcdserver/v3_server.go rangeStream</remarks>
-internal sealed class RangePieces(SharedStore shared, RangeRequest request, Caller caller, int targetBytes)
+internal sealed class RangeChunks(SharedStore shared, RangeRequest request, Caller caller, int targetBytes)
 {
     private const long FirstKeys = 10;
 
