@@ -26,7 +26,7 @@ internal sealed class Simulation : IDisposable
         (Seed, Options) = (seed, options ?? new SimOptions());
         _prng = new Prng(seed);
         Network = new SimNetwork(Agenda, _prng.Split());
-        Checks = new Promises(this);
+        Checks = new SafetyChecks(this);
         Clients = new SimClients(this);
         Member[] founders = [.. Enumerable.Range(1, Options.Members).Select(static n => World.SimMember.Entry(n))];
         foreach (Member founder in founders)
@@ -49,7 +49,7 @@ internal sealed class Simulation : IDisposable
 
     public SimNetwork Network { get; }
 
-    public Promises Checks { get; }
+    public SafetyChecks Checks { get; }
 
     public SimClients Clients { get; }
 

@@ -14,7 +14,7 @@ namespace Kapell.Sim.World;
 /// Checks the safety invariants at every step: one leader per term, matching logs, and the same state at each applied index. The first
 /// member to apply an entry defines the result that all others must match.
 /// </summary>
-internal sealed class Promises(Simulation sim)
+internal sealed class SafetyChecks(Simulation sim)
 {
     private const ulong HashEvery = 7;
 
