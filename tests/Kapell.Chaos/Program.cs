@@ -19,7 +19,7 @@ internal static class Program
         int seconds = Number(args, "--seconds", 60);
         int seed = Number(args, "--seed", Environment.TickCount & 0xffff);
         int spaces = Number(args, "--namespaces", 6);
-        StoryBook book = StoryBook.Write((ulong)seed, TimeSpan.FromSeconds(seconds), spaces, Landscape.PartNames);
+        ChaosPlan book = ChaosPlan.Write((ulong)seed, TimeSpan.FromSeconds(seconds), spaces, Landscape.PartNames);
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"chaos: {seconds} s, seed {seed}, {book.Changes} changes, {book.Kills.Count} kills, story {book.Digest}"));
         if (args.Contains("--print"))
@@ -54,7 +54,7 @@ internal static class Program
         return isGood ? 0 : 1;
     }
 
-    private static async Task<bool> RunAsync(StoryBook book, Landscape world)
+    private static async Task<bool> RunAsync(ChaosPlan book, Landscape world)
     {
         await world.StartAsync();
         IReadOnlyList<string> before = await world.Store.KeysAsync();

@@ -7,7 +7,7 @@ namespace Kapell.Chaos.Story;
 /// <summary>
 /// The plan of one run: all workload changes and kills. The plan depends only on the seed, never on the cluster's behavior.
 /// </summary>
-internal sealed record StoryBook(IReadOnlyList<Space> Spaces, IReadOnlyList<Kill> Kills)
+internal sealed record ChaosPlan(IReadOnlyList<Space> Spaces, IReadOnlyList<Kill> Kills)
 {
     private static readonly string[] Propagations = ["Background", "Foreground", "Orphan"];
     private static readonly Work[] Sets = [Work.Deployment, Work.Deployment, Work.StatefulSet, Work.DaemonSet];
@@ -21,10 +21,10 @@ internal sealed record StoryBook(IReadOnlyList<Space> Spaces, IReadOnlyList<Kill
     /// <summary>A short hash of <see cref="Text"/> that identifies the plan.</summary>
     public string Digest => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Text)))[..8];
 
-    public static StoryBook Write(ulong seed, TimeSpan length, int spaces, IReadOnlyList<string> parts)
+    public static ChaosPlan Write(ulong seed, TimeSpan length, int spaces, IReadOnlyList<string> parts)
     {
         Prng random = new(seed);
-        return new StoryBook([.. Enumerable.Range(0, spaces).Select(i => new Space($"chaos-{i}", [.. Steps(random.Split(), length)]))],
+        return new ChaosPlan([.. Enumerable.Range(0, spaces).Select(i => new Space($"chaos-{i}", [.. Steps(random.Split(), length)]))],
             [.. KillsOf(random.Split(), length, parts)]);
     }
 
