@@ -61,7 +61,7 @@ internal static class Program
         long began = Stopwatch.GetTimestamp();
         using CancellationTokenSource stop = new();
         Task<int> kills = Killer.RunAsync(book.Kills, world, stop.Token);
-        Teller[] tellers = [.. book.Spaces.Select(s => new Teller(s, world))];
+        PlanRunner[] tellers = [.. book.Spaces.Select(s => new PlanRunner(s, world))];
         await Task.WhenAll(tellers.Select(static t => t.RunAsync()));
         await stop.CancelAsync();
         int killed = await kills;
