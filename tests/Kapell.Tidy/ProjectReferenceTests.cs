@@ -4,7 +4,7 @@ using Xunit;
 namespace Kapell.Tidy;
 
 /// <summary>The table of projects in docs/ARCHITECTURE.md must match the project files.</summary>
-public sealed class ArrowTests
+public sealed class ProjectReferenceTests
 {
     [Fact]
     public void Projects_match_the_zones_and_references_in_the_architecture_table()
