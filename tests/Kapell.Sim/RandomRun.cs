@@ -50,6 +50,6 @@ internal static class RandomRun
         return new RunReport(
             seed, sim.Unseed.Value, members, sim.Operations.Count, sim.Operations.Count(static o => o.State == OperationState.Done),
             sim.Checks.AppliedCount, sim.LeaderElections, sim.Restarts, workload.WatchEvents, sim.Checks.Leases.Expired, sim.Undecided,
-            sim.Agenda.Now / 1000);
+            sim.EventQueue.Now / 1000);
     }
 }

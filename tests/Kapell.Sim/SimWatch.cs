@@ -96,7 +96,7 @@ internal sealed class SimWatch
     }
 
     // Periodically reconnects after a broken connection, and occasionally fires the progress notification timer.
-    private void Look(int life) => _sim.Agenda.In(_prng.NextInt(20, 400) * 1000L, () =>
+    private void Look(int life) => _sim.EventQueue.In(_prng.NextInt(20, 400) * 1000L, () =>
     {
         if (life != _life)
         {
@@ -118,14 +118,14 @@ internal sealed class SimWatch
         Look(life);
     });
 
-    private void Again() => _sim.Agenda.In(_prng.NextInt(50, 500) * 1000L, () => Connect());
+    private void Again() => _sim.EventQueue.In(_prng.NextInt(50, 500) * 1000L, () => Connect());
 
     private void Signal(int life)
     {
         if (life == _life && !_collecting)
         {
             _collecting = true;
-            _sim.Agenda.In(_prng.NextInt(0, _slownessMicroseconds), () => Collect(life));
+            _sim.EventQueue.In(_prng.NextInt(0, _slownessMicroseconds), () => Collect(life));
         }
     }
 

@@ -25,7 +25,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
     {
         for (int i = 0; i < _clients; i++)
         {
-            sim.Agenda.In(prng.NextInt(0, 100_000), () => Next(null));
+            sim.EventQueue.In(prng.NextInt(0, 100_000), () => Next(null));
         }
 
         BeginWatches();
@@ -41,7 +41,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
             SimWatch watch = new(sim, prng.Split(), key, single: key.Length == 2 && prng.Chance(0.7), prng.NextInt(0, 6),
                 prng.Chance(0.3) ? prng.NextInt(1, 3_000_000) : 2000);
             _watches.Add(watch);
-            sim.Agenda.In(prng.NextInt(0, 8_000_000), () => watch.Connect());
+            sim.EventQueue.In(prng.NextInt(0, 8_000_000), () => watch.Connect());
         }
     }
 
@@ -52,7 +52,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
             // Keep waiting; occasionally a client times out before the server does and sends its next request.
             if (_ended || !prng.Chance(0.001))
             {
-                sim.Agenda.In(_pauseMicroseconds, () => Next(waiting));
+                sim.EventQueue.In(_pauseMicroseconds, () => Next(waiting));
                 return;
             }
         }
@@ -65,7 +65,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
         if (!_ended)
         {
             Operation operation = Ask();
-            sim.Agenda.In(prng.NextInt(_pauseMicroseconds / 2, _pauseMicroseconds * 2), () => Next(operation));
+            sim.EventQueue.In(prng.NextInt(_pauseMicroseconds / 2, _pauseMicroseconds * 2), () => Next(operation));
         }
     }
 

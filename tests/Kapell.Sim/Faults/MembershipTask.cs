@@ -26,7 +26,7 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
 
     public void End() => _ended = true;
 
-    private void Later() => sim.Agenda.In(prng.NextInt(50, 800) * 1000L, () =>
+    private void Later() => sim.EventQueue.In(prng.NextInt(50, 800) * 1000L, () =>
     {
         Step();
         Later();
@@ -176,7 +176,7 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
         else if (kind == ConfChangeKind.Remove)
         {
             // A removed member stops a little later, notified by its peers or turned off by an operator.
-            sim.Agenda.In(prng.NextInt(100, 3000) * 1000L, () =>
+            sim.EventQueue.In(prng.NextInt(100, 3000) * 1000L, () =>
             {
                 SimMember member = sim.Member(number)!;
                 member.IsRemoved = true;

@@ -50,7 +50,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
         _membership?.End();
     }
 
-    private void Rest() => sim.Agenda.In(prng.NextInt(1, _restMilliseconds) * 1000L, () =>
+    private void Rest() => sim.EventQueue.In(prng.NextInt(1, _restMilliseconds) * 1000L, () =>
     {
         if (!_ended)
         {
@@ -79,7 +79,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
                 break;
             case 2 when _pauses && member.Runs:
                 sim.Pause(number);
-                sim.Agenda.In(prng.NextInt(10, 4000) * 1000L, () => sim.Resume(number));
+                sim.EventQueue.In(prng.NextInt(10, 4000) * 1000L, () => sim.Resume(number));
                 break;
             case 3 when _cuts:
                 Cut(number, members);
@@ -98,7 +98,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
                 break;
             case 9 when _fullDisks:
                 member.Disk.CapacityBytes = member.Disk.Paths.Sum(p => (long)member.Disk.Content(p).Length) + prng.NextInt(0, 20_000);
-                sim.Agenda.In(prng.NextInt(100, 5000) * 1000L, () => FreeDisk(member));
+                sim.EventQueue.In(prng.NextInt(100, 5000) * 1000L, () => FreeDisk(member));
                 break;
             default:
                 members.Where(static m => !m.Runs).ToList().ForEach(m => sim.Start(m.Number));
@@ -130,7 +130,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
 
         if (prng.Chance(0.8))
         {
-            sim.Agenda.In(prng.NextInt(1, 3000) * 1000L, () => sim.Start(number));
+            sim.EventQueue.In(prng.NextInt(1, 3000) * 1000L, () => sim.Start(number));
         }
     }
 

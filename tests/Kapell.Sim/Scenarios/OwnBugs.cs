@@ -109,13 +109,13 @@ internal static class OwnBugs
         }
 
         sim.Heal();
-        long healed = sim.Agenda.Now;
+        long healed = sim.EventQueue.Now;
         if (!sim.RunUntil(Votes, ticks: 300))
         {
             throw sim.Fail("a learner that keeps up does not come to vote");
         }
 
-        if (sim.Agenda.Now - healed < 2_000_000)
+        if (sim.EventQueue.Now - healed < 2_000_000)
         {
             throw sim.Fail("a learner votes before it was steady");
         }
@@ -138,13 +138,13 @@ internal static class OwnBugs
         sim.Isolate(3);
         sim.Run(ticks: 50);
         sim.Heal();
-        long healed = sim.Agenda.Now;
+        long healed = sim.EventQueue.Now;
         if (!sim.RunUntil(() => VotersOf(sim).Length is 2 or 3, ticks: 300) || VotersOf(sim).Length == 2)
         {
             throw sim.Fail($"of three members {VotersOf(sim).Length} vote");
         }
 
-        if (sim.Agenda.Now - healed < 2_000_000)
+        if (sim.EventQueue.Now - healed < 2_000_000)
         {
             throw sim.Fail("members vote before they were steady");
         }

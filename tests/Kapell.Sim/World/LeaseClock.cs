@@ -20,7 +20,7 @@ internal sealed class LeaseClock(Simulation sim)
     {
         if (_leases.TryGetValue(id, out (long AliveUntil, bool Wanted) lease))
         {
-            _leases[id] = (Math.Max(lease.AliveUntil, sim.Agenda.Now + (ttlSeconds * 1_000_000)), lease.Wanted);
+            _leases[id] = (Math.Max(lease.AliveUntil, sim.EventQueue.Now + (ttlSeconds * 1_000_000)), lease.Wanted);
         }
     }
 
@@ -36,9 +36,9 @@ internal sealed class LeaseClock(Simulation sim)
         }
 
         Expired++;
-        if (sim.Agenda.Now < lease.AliveUntil - (lease.AliveUntil / 1_000_000 * sim.Options.ClockDriftMillionths))
+        if (sim.EventQueue.Now < lease.AliveUntil - (lease.AliveUntil / 1_000_000 * sim.Options.ClockDriftMillionths))
         {
-            throw sim.Fail($"lease {revoke.ID} ended {(lease.AliveUntil - sim.Agenda.Now) / 1000} ms before its time");
+            throw sim.Fail($"lease {revoke.ID} ended {(lease.AliveUntil - sim.EventQueue.Now) / 1000} ms before its time");
         }
     }
 }

@@ -90,7 +90,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     public bool IsBusy => _writing || _checkpoint is not null;
 
     /// <summary>The time on this process's own clock, which has a random offset and drift.</summary>
-    public long NowMilliseconds => _clockOffset + ((_sim.Agenda.Now + (_sim.Agenda.Now / 1_000_000 * _clockDrift)) / 1000);
+    public long NowMilliseconds => _clockOffset + ((_sim.EventQueue.Now + (_sim.EventQueue.Now / 1_000_000 * _clockDrift)) / 1000);
 
     public void Start()
     {
@@ -104,7 +104,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             _sim.Checks.Restarted(this);
         }
 
-        _sim.Agenda.In(_prng.NextInt(0, Simulation.TickMilliseconds * 1000), Tick);
+        _sim.EventQueue.In(_prng.NextInt(0, Simulation.TickMilliseconds * 1000), Tick);
         Input(static () => { });
     }
 
@@ -267,14 +267,14 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         _sim.Checks.LeaderChanged(this, soft);
         if (!soft.Leader.IsNone)
         {
-            _sim.Agenda.In(0, () => _sim.DrawMark(this));
+            _sim.EventQueue.In(0, () => _sim.DrawMark(this));
         }
     }
 
     void IReplicaDuties.MembersChanged() => _removed |= Replica.Applier.Members.Removed.Contains((ulong)Number);
 
     private long LeaseClock() =>
-        NowMilliseconds + (Replica.Raft.Role == Role.Leader ? _sim.Agenda.Now / 1000 * _sim.Breakage.LeaseClockPercent / 100 : 0);
+        NowMilliseconds + (Replica.Raft.Role == Role.Leader ? _sim.EventQueue.Now / 1000 * _sim.Breakage.LeaseClockPercent / 100 : 0);
 
     private void Tick()
     {
@@ -290,10 +290,10 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             ConsiderCheckpoint();
         }
 
-        _sim.Agenda.In((Simulation.TickMilliseconds * 1000) - (Simulation.TickMilliseconds * _clockDrift / 1000), Tick);
+        _sim.EventQueue.In((Simulation.TickMilliseconds * 1000) - (Simulation.TickMilliseconds * _clockDrift / 1000), Tick);
     }
 
-    private void After(long microseconds, Action action) => _sim.Agenda.In(microseconds, () => Input(action));
+    private void After(long microseconds, Action action) => _sim.EventQueue.In(microseconds, () => Input(action));
 
     private void Unreachable(MemberId to)
     {
@@ -397,7 +397,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         bool breaks = _prng.Chance(_sim.Network.DropChance);
         byte[] arrives = breaks ? content[.._prng.NextInt(0, content.Length)] : content;
         bool answerLost = _prng.Chance(_sim.Network.DropChance);
-        _sim.Agenda.In(_sim.Network.Delay() + content.Length, () =>
+        _sim.EventQueue.In(_sim.Network.Delay() + content.Length, () =>
         {
             _sim.Trace($"checkpoint {message.Snapshot.Index} of {Number} arrives at {to}, {arrives.Length} of {content.Length} bytes, "
                 + $"paused {receiver.Paused}, ended {receiver.Ended}");

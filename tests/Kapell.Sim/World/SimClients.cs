@@ -49,7 +49,7 @@ internal sealed class SimClients(Simulation sim)
 
     public Operation Grant(int member, long lease, long ttlSeconds)
     {
-        sim.Checks.Leases.Asked(lease, ttlSeconds, sim.Agenda.Now);
+        sim.Checks.Leases.Asked(lease, ttlSeconds, sim.EventQueue.Now);
         return Propose(
             new Operation(_operations.Count, OperationKind.Grant, member, "") { Lease = lease }, CommandKind.LeaseGrant,
             new LeaseGrantRequest { ID = lease, TTL = ttlSeconds });
@@ -165,7 +165,7 @@ internal sealed class SimClients(Simulation sim)
     private Operation Ask(Operation operation, Action<MemberProcess> ask)
     {
         _operations.Add(operation);
-        operation.Begun = sim.Agenda.Turn;
+        operation.Begun = sim.EventQueue.Turn;
         if (sim.Member(operation.Member)?.Process is not { Ended: false } process)
         {
             operation.Mark(OperationState.Refused, EtcdError.Stopped.Text);
@@ -184,7 +184,7 @@ internal sealed class SimClients(Simulation sim)
     {
         _pending--;
         process.Questions.Remove(operation);
-        operation.Ended = sim.Agenda.Turn;
+        operation.Ended = sim.EventQueue.Turn;
         OperationState state = error is null ? OperationState.Done
             : error == EtcdError.Stopped || error == EtcdError.Timeout ? OperationState.Unknown : OperationState.Refused;
         operation.Mark(state, error?.Text);

@@ -3,7 +3,7 @@ using Kapell.Base;
 namespace Kapell.Sim.World;
 
 /// <summary>The simulated network between members, which delays, duplicates, reorders and drops encoded messages.</summary>
-internal sealed class SimNetwork(Agenda agenda, Prng prng)
+internal sealed class SimNetwork(EventQueue agenda, Prng prng)
 {
     private readonly HashSet<(int From, int To)> _cut = [];
 

@@ -25,7 +25,7 @@ internal sealed class Simulation : IDisposable
     {
         (Seed, Options) = (seed, options ?? new SimOptions());
         _prng = new Prng(seed);
-        Network = new SimNetwork(Agenda, _prng.Split());
+        Network = new SimNetwork(EventQueue, _prng.Split());
         Checks = new SafetyChecks(this);
         Clients = new SimClients(this);
         Member[] founders = [.. Enumerable.Range(1, Options.Members).Select(static n => World.SimMember.Entry(n))];
@@ -45,7 +45,7 @@ internal sealed class Simulation : IDisposable
 
     public Breakage Breakage => Options.Breakage;
 
-    public Agenda Agenda { get; } = new();
+    public EventQueue EventQueue { get; } = new();
 
     public SimNetwork Network { get; }
 
@@ -76,9 +76,9 @@ internal sealed class Simulation : IDisposable
 
     public SimMember? Member(int number) => _members.GetValueOrDefault(number);
 
-    public SimulationFailedException Fail(string what, Exception? cause = null) => new(Seed, Agenda.Now, what, cause);
+    public SimulationFailedException Fail(string what, Exception? cause = null) => new(Seed, EventQueue.Now, what, cause);
 
-    public void Trace(string what) => Options.Trace?.Invoke($"{Agenda.Now / 1000,7} ms  {what}");
+    public void Trace(string what) => Options.Trace?.Invoke($"{EventQueue.Now / 1000,7} ms  {what}");
 
     public RaftConfig AdjustRaft(RaftConfig config)
     {
@@ -96,8 +96,8 @@ internal sealed class Simulation : IDisposable
 
     public void RunFor(long milliseconds)
     {
-        long until = Agenda.Now + (milliseconds * 1000);
-        while (Agenda.Next(until))
+        long until = EventQueue.Now + (milliseconds * 1000);
+        while (EventQueue.Next(until))
         {
         }
     }
@@ -105,10 +105,10 @@ internal sealed class Simulation : IDisposable
     /// <summary>Runs until the condition holds; returns false if it does not within the given ticks.</summary>
     public bool RunUntil(Func<bool> condition, int ticks)
     {
-        long until = Agenda.Now + (ticks * (long)TickMilliseconds * 1000);
+        long until = EventQueue.Now + (ticks * (long)TickMilliseconds * 1000);
         while (!condition())
         {
-            if (!Agenda.Next(until))
+            if (!EventQueue.Next(until))
             {
                 return condition();
             }
@@ -197,7 +197,7 @@ internal sealed class Simulation : IDisposable
         }
 
         Operation put = Clients.Put(process.Number, $"marks/{process.Number}", mark);
-        Agenda.In(TickMilliseconds * 5000, () => RepeatMark(process, mark, put));
+        EventQueue.In(TickMilliseconds * 5000, () => RepeatMark(process, mark, put));
     }
 
     private void RepeatMark(MemberProcess process, string mark, Operation put)
@@ -209,7 +209,7 @@ internal sealed class Simulation : IDisposable
 
         if (put.State == OperationState.Pending)
         {
-            Agenda.In(TickMilliseconds * 5000, () => RepeatMark(process, mark, put));
+            EventQueue.In(TickMilliseconds * 5000, () => RepeatMark(process, mark, put));
         }
         else if (put.State != OperationState.Done && _members[process.Number].Marks[0] == mark)
         {
@@ -224,7 +224,7 @@ internal sealed class Simulation : IDisposable
         foreach (MemberProcess other in Running.Where(p => !Network.IsCut(number, p.Number)).ToArray())
         {
             // The peers notice the broken connections shortly afterwards.
-            Agenda.In(_prng.NextInt(500, 5000), () => other.Input(() =>
+            EventQueue.In(_prng.NextInt(500, 5000), () => other.Input(() =>
             {
                 other.Replica.Raft.ReportUnreachable(new MemberId((ulong)number));
                 other.Replica.Raft.ReportDisconnected(new MemberId((ulong)number));
@@ -306,7 +306,7 @@ internal sealed class Simulation : IDisposable
         HistoryCheck history = new(Operations, 2, Checks.Revision, Checks.ChangesOf, what => Fail(what));
         history.Run();
         Undecided += history.Undecided;
-        Unseed.Add(Agenda.Now);
+        Unseed.Add(EventQueue.Now);
     }
 
     public string Describe() => string.Join("; ", _members.Values.Select(m => !m.Runs
@@ -347,7 +347,7 @@ internal sealed class Simulation : IDisposable
     /// Models how servers handle address changes: with a leader they write their address into the membership; after five seconds without
     /// one they query the network, and all reachable members answer.
     /// </summary>
-    private void FollowAddresses() => Agenda.In(TickMilliseconds * 5000, () =>
+    private void FollowAddresses() => EventQueue.In(TickMilliseconds * 5000, () =>
     {
         foreach (MemberProcess process in Running.Where(static p => !p.Paused))
         {
@@ -356,10 +356,10 @@ internal sealed class Simulation : IDisposable
                 && Running.Count(p => Network.Connects(p.Number, leader.Number)) > _members.Values.Count(static m => m.MayRun) / 2;
             if (hasMajority)
             {
-                _ledAt[number] = Agenda.Now;
+                _ledAt[number] = EventQueue.Now;
                 Network.Announce(number, _members.Keys);
             }
-            else if (!Breakage.NeverAsksForAddresses && Agenda.Now - _ledAt.GetValueOrDefault(number) > 5_000_000)
+            else if (!Breakage.NeverAsksForAddresses && EventQueue.Now - _ledAt.GetValueOrDefault(number) > 5_000_000)
             {
                 Running.ToList().ForEach(p => Network.Ask(number, p.Number));
             }

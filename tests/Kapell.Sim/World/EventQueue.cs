@@ -3,7 +3,7 @@ namespace Kapell.Sim.World;
 /// <summary>
 /// The simulation's clock, in microseconds, and its event queue. Events with the same time run in the order they were scheduled.
 /// </summary>
-internal sealed class Agenda
+internal sealed class EventQueue
 {
     private readonly PriorityQueue<Action, (long Time, ulong Turn)> _due = new();
     private ulong _turn;
