@@ -19,7 +19,7 @@ internal static class Program
         int seconds = Number(args, "--seconds", 60);
         int seed = Number(args, "--seed", Environment.TickCount & 0xffff);
         int spaces = Number(args, "--namespaces", 6);
-        ChaosPlan book = ChaosPlan.Write((ulong)seed, TimeSpan.FromSeconds(seconds), spaces, Landscape.PartNames);
+        ChaosPlan book = ChaosPlan.Write((ulong)seed, TimeSpan.FromSeconds(seconds), spaces, ChaosCluster.PartNames);
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"chaos: {seconds} s, seed {seed}, {book.Changes} changes, {book.Kills.Count} kills, story {book.Digest}"));
         if (args.Contains("--print"))
@@ -30,7 +30,7 @@ internal static class Program
 
         string state = Directory.CreateTempSubdirectory("kapell-chaos-").FullName;
         bool isGood = false;
-        await using (Landscape world = new(state, Text(args, "--program") ?? Landscape.Built, Number(args, "--nodes", 12)))
+        await using (ChaosCluster world = new(state, Text(args, "--program") ?? ChaosCluster.Built, Number(args, "--nodes", 12)))
         {
             try
             {
@@ -54,7 +54,7 @@ internal static class Program
         return isGood ? 0 : 1;
     }
 
-    private static async Task<bool> RunAsync(ChaosPlan book, Landscape world)
+    private static async Task<bool> RunAsync(ChaosPlan book, ChaosCluster world)
     {
         await world.StartAsync();
         IReadOnlyList<string> before = await world.Store.KeysAsync();

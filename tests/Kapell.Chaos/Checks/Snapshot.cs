@@ -5,7 +5,7 @@ using Kapell.Machinery;
 namespace Kapell.Chaos.Checks;
 
 /// <summary>The cluster's objects for one check, read with one list request per resource.</summary>
-internal sealed class Snapshot(Landscape world)
+internal sealed class Snapshot(ChaosCluster world)
 {
     private readonly Dictionary<GroupVersionResource, ILookup<string, KubeObject>> _read = [];
 

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 namespace Kapell.Chaos.Checks;
 
 /// <summary>Compares the desired state with the cluster and reports missing, duplicate and orphaned objects and wrong counts.</summary>
-internal sealed class StateCheck(Landscape world, IReadOnlyList<WantedSpace> spaces)
+internal sealed class StateCheck(ChaosCluster world, IReadOnlyList<WantedSpace> spaces)
 {
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
     private static readonly GroupVersionResource[] Owners = [Resources.ReplicaSets, Resources.Deployments, Resources.StatefulSets,

@@ -7,7 +7,7 @@ namespace Kapell.Chaos.Story;
 internal static class Killer
 {
     /// <returns>The number of kills started before the workload changes ended.</returns>
-    public static async Task<int> RunAsync(IReadOnlyList<Kill> kills, Landscape world, CancellationToken stopping)
+    public static async Task<int> RunAsync(IReadOnlyList<Kill> kills, ChaosCluster world, CancellationToken stopping)
     {
         long began = Stopwatch.GetTimestamp();
         List<Task> running = [];

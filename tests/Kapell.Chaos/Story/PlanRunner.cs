@@ -7,7 +7,7 @@ using Kapell.Machinery;
 namespace Kapell.Chaos.Story;
 
 /// <summary>Executes the planned steps of one namespace and tracks the resulting desired state.</summary>
-internal sealed class PlanRunner(Space space, Landscape world)
+internal sealed class PlanRunner(Space space, ChaosCluster world)
 {
     // A foreground deletion waits for the garbage collector, whose process may be killed repeatedly.
     private static readonly TimeSpan GoneMax = TimeSpan.FromMinutes(8);

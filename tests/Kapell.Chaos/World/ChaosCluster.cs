@@ -11,7 +11,7 @@ namespace Kapell.Chaos.World;
 /// The control plane under test: three etcd members, two API servers, two controller managers, two schedulers and simulated nodes, each as
 /// a process on loopback.
 /// </summary>
-internal sealed class Landscape : IAsyncDisposable
+internal sealed class ChaosCluster : IAsyncDisposable
 {
     private const string Token = "chaos";
     private const int Members = 3, Servers = 2;
@@ -23,7 +23,7 @@ internal sealed class Landscape : IAsyncDisposable
     private Task _watching = Task.CompletedTask;
     private int _next;
 
-    public Landscape(string state, string program, int nodes)
+    public ChaosCluster(string state, string program, int nodes)
     {
         Nodes = nodes;
         int[] ports = FreePorts((2 * Members) + Servers);
