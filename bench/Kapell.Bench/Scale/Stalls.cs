@@ -159,7 +159,7 @@ internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target
 
     private string Told(Stall stall)
     {
-        TargetTold told = target.Of(At(stall.At), At(stall.End));
+        TargetSample told = target.Of(At(stall.At), At(stall.End));
         string text = told.Flush switch
         {
             null => "no fsync metrics",

@@ -30,12 +30,12 @@ internal sealed class TargetTimes : IAsyncDisposable
     }
 
     /// <summary>Aggregates the one-second samples that overlap an interval of Stopwatch timestamps.</summary>
-    public TargetTold Of(long from, long to)
+    public TargetSample Of(long from, long to)
     {
         lock (_told)
         {
             Told[] within = [.. _told.Where(l => l.To >= from && l.From <= to)];
-            return new TargetTold(within.Max(static t => t.Flush),
+            return new TargetSample(within.Max(static t => t.Flush),
                 within.Any(static t => t.Collector is not null) ? new TimeSpan(within.Sum(static t => t.Collector?.Ticks ?? 0)) : null,
                 within.Sum(static t => t.Full), within.MaxBy(static t => t.Busiest?.Ran)?.Busiest);
         }
@@ -147,4 +147,4 @@ internal sealed class TargetTimes : IAsyncDisposable
 /// <param name="Collector">The total time of GC pauses.</param>
 /// <param name="Full">The number of generation 2 collections.</param>
 /// <param name="Busiest">The run time and run-queue wait of the thread that ran most in any one second.</param>
-internal readonly record struct TargetTold(TimeSpan? Flush, TimeSpan? Collector, long Full, (TimeSpan Ran, TimeSpan Waited)? Busiest);
+internal readonly record struct TargetSample(TimeSpan? Flush, TimeSpan? Collector, long Full, (TimeSpan Ran, TimeSpan Waited)? Busiest);
