@@ -8,7 +8,7 @@ namespace Kapell.Bench.Scale;
 /// machine was paused or overloaded; otherwise the server stalled. The report also has the time lost to the machine, and the latencies
 /// without that time.
 /// </summary>
-internal sealed class Stalls(long begin, Witnesses witnesses, TargetTimes target)
+internal sealed class Stalls(long begin, Witnesses witnesses, TargetMetrics target)
 {
     private const string About =
         "; the longest, with the generator's own delay, the time lost to the machine, and the server's WAL fsyncs "

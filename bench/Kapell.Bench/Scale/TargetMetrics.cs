@@ -7,7 +7,7 @@ namespace Kapell.Bench.Scale;
 /// Scrapes the target's /metrics each second for WAL fsync latency (the histogram that etcd has too) and .NET GC pauses. No put is
 /// acknowledged before its fsync, so a stall that coincides with an equally long fsync is caused by the disk.
 /// </summary>
-internal sealed class TargetTimes : IAsyncDisposable
+internal sealed class TargetMetrics : IAsyncDisposable
 {
     private const string Metric = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"";
     private const string Collecting = "dotnet_gc_pause_seconds_total ";
@@ -22,7 +22,7 @@ internal sealed class TargetTimes : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _asking;
 
-    public TargetTimes(string target, int process)
+    public TargetMetrics(string target, int process)
     {
         _threads = new ThreadTimes(process);
         _http = new HttpClient { BaseAddress = new Uri(target), Timeout = TimeSpan.FromSeconds(5) };
