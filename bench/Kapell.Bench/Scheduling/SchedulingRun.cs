@@ -32,7 +32,7 @@ internal sealed class SchedulingRun(SchedulingCluster cluster, Workload workload
         using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         ServerUsage scheduling = ServerProcess.Sample(cluster.SchedulerPid)!.Value, all = ServerProcess.Sample(cluster.Pids)!.Value;
         long began = Stopwatch.GetTimestamp();
-        Task meanwhile = new Disturber(cluster.Client, workload.Meanwhile).RunAsync(over.Token);
+        Task meanwhile = new BackgroundLoad(cluster.Client, workload.Meanwhile).RunAsync(over.Token);
         await EachAsync(pods, rate, i => _objects.CreatePodAsync(workload.Measured, Measured, "pod-" + Text(i)));
         await WaitAsync(bindings);
         TimeSpan took = Stopwatch.GetElapsedTime(began);

@@ -6,7 +6,7 @@ using Kapell.Machinery;
 namespace Kapell.Bench.Scheduling;
 
 /// <summary>Generates a workload's background activity while the measured pods are being scheduled.</summary>
-internal sealed class Disturber(KubeClient client, Disturbance kind)
+internal sealed class BackgroundLoad(KubeClient client, Disturbance kind)
 {
     private const string Churned = "churned";
     private static readonly PodShape Hopeless = new(Cpu: "9", Spec: """{"priority":10}""");
