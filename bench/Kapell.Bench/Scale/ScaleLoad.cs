@@ -135,7 +135,7 @@ internal sealed class ScaleLoad : IDisposable
     {
         Prng prng = new(11);
         long begin = Stopwatch.GetTimestamp();
-        UnderWay underWay = new();
+        InFlightPuts underWay = new();
         long sent = 0;
         TimeSpan pausedBefore = GC.GetTotalPauseDuration();
         while (Stopwatch.GetElapsedTime(begin) < duration)
@@ -178,7 +178,7 @@ internal sealed class ScaleLoad : IDisposable
     }
 
     private async Task TimedPutAsync(
-        int client, long key, long dueAt, LatencyRecorder latency, Stalls stalls, UnderWay underWay, CancellationToken cancellation)
+        int client, long key, long dueAt, LatencyRecorder latency, Stalls stalls, InFlightPuts underWay, CancellationToken cancellation)
     {
         try
         {
@@ -203,7 +203,7 @@ internal sealed class ScaleLoad : IDisposable
     /// <summary>
     /// Counts the puts in flight. A list of their tasks would be most of the live heap in the generator's garbage collections.
     /// </summary>
-    private sealed class UnderWay
+    private sealed class InFlightPuts
     {
         private int _count;
         private ExceptionDispatchInfo? _failure;
