@@ -26,7 +26,7 @@ internal sealed partial class Witnesses : IDisposable
     private readonly ulong[] _memory = GC.AllocateUninitializedArray<ulong>(MemoryItems);
     private readonly Thread[] _threads;
     private readonly List<Gap>[] _gaps; // Per processor, in time order. Lock a list to access it.
-    private readonly StolenTime _stolen;
+    private readonly StealTime _stolen;
     private volatile bool _isOver;
 
     /// <param name="disk">An optional disk probe, whose stalls also count as lost time.</param>
@@ -34,7 +34,7 @@ internal sealed partial class Witnesses : IDisposable
     {
         Disk = disk;
         _gaps = [.. Enumerable.Range(0, Math.Min(Environment.ProcessorCount, ProcessorsMax)).Select(static _ => new List<Gap>())];
-        _stolen = new StolenTime(_gaps.Length);
+        _stolen = new StealTime(_gaps.Length);
         _memory.AsSpan().Fill(1); // Touch every page: untouched pages have no physical memory behind them.
         _threads = [.. Enumerable.Range(0, _gaps.Length)
             .Select(p => new Thread(() => Watch(p)) { IsBackground = true, Name = $"witness {p}" })];

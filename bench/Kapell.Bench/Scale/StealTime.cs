@@ -9,7 +9,7 @@ namespace Kapell.Bench.Scale;
 /// Samples each processor's steal time, which the hypervisor gave to other guests (proc_stat(5)). The resolution is 10 ms. A run of stolen
 /// ticks is a stall that no program on this machine can avoid.
 /// </summary>
-internal sealed class StolenTime : IDisposable
+internal sealed class StealTime : IDisposable
 {
     private const string Path = "/proc/stat";
     private const int Steal = 8; // The column of steal time in a "cpuN" line.
@@ -23,7 +23,7 @@ internal sealed class StolenTime : IDisposable
     private volatile bool _isOver;
 
     /// <param name="processors">The number of processors to sample.</param>
-    public StolenTime(int processors)
+    public StealTime(int processors)
     {
         _stolen = [.. Enumerable.Range(0, processors).Select(static _ => new List<(long, long)>())];
         _thread = new Thread(Watch) { IsBackground = true, Name = "stolen time" };
