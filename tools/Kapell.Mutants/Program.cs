@@ -17,7 +17,7 @@ string root = BrokenCopy.Run("git", ["rev-parse", "--show-toplevel"], Environmen
 string folder = Path.GetFullPath(Argument("--folder", Path.Combine(Path.GetTempPath(), "kapell-mutants")));
 
 // Some mutants do not compile, so draw extra ones and keep the first that do.
-IReadOnlyList<Mutant> drawn = Lottery.Draw(root, projects, only, seed, count + (count / 3) + 2);
+IReadOnlyList<Mutant> drawn = MutantSampler.Draw(root, projects, only, seed, count + (count / 3) + 2);
 (int Number, Mutant Mutant)[] mutants =
     [.. new BrokenCopy(root, folder, tests).Build(drawn).Take(count).Select(static m => (m.Key, m.Value))];
 Console.WriteLine($"{mutants.Length} mutants in one build, seed {seed}");

@@ -1,7 +1,7 @@
 namespace Kapell.Mutants;
 
 /// <summary>Draws random mutants: first a source line, then one of the mutations possible on that line.</summary>
-internal static class Lottery
+internal static class MutantSampler
 {
     public static IReadOnlyList<Mutant> Draw(string root, IEnumerable<string> projects, string only, int seed, int count)
     {
