@@ -12,14 +12,14 @@ string Argument(string name, string otherwise) =>
     Array.IndexOf(args, name) is var i and >= 0 && i + 1 < args.Length ? args[i + 1] : otherwise;
 int count = int.Parse(Argument("--count", "50"), CultureInfo.InvariantCulture),
     seed = int.Parse(Argument("--seed", "1"), CultureInfo.InvariantCulture);
-string root = BrokenCopy.Run("git", ["rev-parse", "--show-toplevel"], Environment.CurrentDirectory).Output.Trim(),
+string root = MutatedCopy.Run("git", ["rev-parse", "--show-toplevel"], Environment.CurrentDirectory).Output.Trim(),
     only = Argument("--only", "src/");
 string folder = Path.GetFullPath(Argument("--folder", Path.Combine(Path.GetTempPath(), "kapell-mutants")));
 
 // Some mutants do not compile, so draw extra ones and keep the first that do.
 IReadOnlyList<Mutant> drawn = MutantSampler.Draw(root, projects, only, seed, count + (count / 3) + 2);
 (int Number, Mutant Mutant)[] mutants =
-    [.. new BrokenCopy(root, folder, tests).Build(drawn).Take(count).Select(static m => (m.Key, m.Value))];
+    [.. new MutatedCopy(root, folder, tests).Build(drawn).Take(count).Select(static m => (m.Key, m.Value))];
 Console.WriteLine($"{mutants.Length} mutants in one build, seed {seed}");
 Trials trials = new(folder, tests);
 trials.Explore();

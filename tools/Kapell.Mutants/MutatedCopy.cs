@@ -7,7 +7,7 @@ using System.Text.RegularExpressions;
 namespace Kapell.Mutants;
 
 /// <summary>A copy of the repository that compiles all mutants into one build, each behind a run-time switch.</summary>
-internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyList<string> tests)
+internal sealed partial class MutatedCopy(string root, string folder, IReadOnlyList<string> tests)
 {
     private readonly Dictionary<int, (int First, int Last)> _places = []; // Each mutant's line range in the copy.
 
@@ -154,7 +154,7 @@ internal sealed partial class BrokenCopy(string root, string folder, IReadOnlyLi
 
     private static byte[] Resource(string name)
     {
-        using Stream stream = typeof(BrokenCopy).Assembly.GetManifestResourceStream(name)!;
+        using Stream stream = typeof(MutatedCopy).Assembly.GetManifestResourceStream(name)!;
         using MemoryStream bytes = new();
         stream.CopyTo(bytes);
         return bytes.ToArray();
