@@ -55,7 +55,7 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
             return path switch
             {
                 "/why" => await WhyAsync(Text("kind"), Text("namespace"), Text("name"), Text("language"), cancellation),
-                "/changes" => await ChangesAsync(new HistoryQuestion
+                "/changes" => await ChangesAsync(new HistoryQuery
                 {
                     Since = Moment("since") ?? time.GetUtcNow() - last, Until = Moment("until"), Namespace = Text("namespace"),
                 }, Text("object"), cancellation),
@@ -105,7 +105,7 @@ internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, 
         ], ClusterJson.Default.IReadOnlyListVerdictView);
 
     /// <param name="named">KIND/NAME, KIND for all its objects, or empty.</param>
-    private async Task<byte[]> ChangesAsync(HistoryQuestion question, string named, CancellationToken cancellation)
+    private async Task<byte[]> ChangesAsync(HistoryQuery question, string named, CancellationToken cancellation)
     {
         string[] parts = named.Split('/', 2);
         if (parts[0].Length > 0)

@@ -8,7 +8,7 @@ using Kapell.Story.Serving;
 namespace Kapell.Story.Asking;
 
 /// <summary>A query for writes in the history. Null or empty properties do not filter.</summary>
-internal sealed record HistoryQuestion
+internal sealed record HistoryQuery
 {
     public DateTimeOffset? Since { get; init; }
 
@@ -34,7 +34,7 @@ internal sealed record HistoryQuestion
     public bool WithoutEvents { get; init; }
 
     /// <summary>Restricts the query to one object. For a namespaced kind, an empty namespace means <c>default</c>.</summary>
-    public HistoryQuestion About(KnownKind kind, string name) => this with
+    public HistoryQuery About(KnownKind kind, string name) => this with
     {
         Resource = kind.Resource.GroupResource, Name = name,
         Namespace = !kind.IsNamespaced ? "" : Namespace.Length > 0 ? Namespace : "default",
@@ -49,7 +49,7 @@ internal sealed record HistoryAnswer(IReadOnlyList<ObjectWrite> Writes, DateTime
 internal sealed class HistoryClient(KubeClient client)
 {
     /// <exception cref="StatusException">The API server keeps no history, or is not Kapell's (404).</exception>
-    public async Task<HistoryAnswer> AskAsync(HistoryQuestion question, CancellationToken cancellation)
+    public async Task<HistoryAnswer> AskAsync(HistoryQuery question, CancellationToken cancellation)
     {
         using HttpRequestMessage request = new(HttpMethod.Get, new Uri("/kapell/history/writes?" + Query(question), UriKind.Relative));
         using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -81,7 +81,7 @@ internal sealed class HistoryClient(KubeClient client)
         }
     }
 
-    private static string Query(HistoryQuestion question)
+    private static string Query(HistoryQuery question)
     {
         List<string> parts = [$"limit={question.Limit}"];
         void Add(string name, string? value)

@@ -22,19 +22,19 @@ internal sealed class PathFinder(HistoryClient history)
     /// <summary>Returns the latest writes by human users, newest first.</summary>
     public async Task<IReadOnlyList<ObjectWrite>> RequestsAsync(DateTimeOffset since, CancellationToken cancellation) =>
     [
-        .. (await history.AskAsync(new HistoryQuestion { Since = since, OnlyPeople = true, WithoutEvents = true, Limit = 2 * RequestsMax },
+        .. (await history.AskAsync(new HistoryQuery { Since = since, OnlyPeople = true, WithoutEvents = true, Limit = 2 * RequestsMax },
             cancellation)).Writes.Where(static w => w.IsWanted).Reverse().Take(RequestsMax),
     ];
 
     /// <summary>Finds the write with a revision among the newest 2000 of a time range, or returns null.</summary>
     public async Task<ObjectWrite?> FindAsync(long revision, DateTimeOffset since, DateTimeOffset until, CancellationToken cancellation) =>
-        (await history.AskAsync(new HistoryQuestion { Since = since, Until = until, Limit = WritesMax }, cancellation))
+        (await history.AskAsync(new HistoryQuery { Since = since, Until = until, Limit = WritesMax }, cancellation))
             .Writes.FirstOrDefault(w => w.Revision == revision && w.Group != ObjectPlace.HistoryGroup);
 
     /// <summary>Returns a write and its consequences within the next two minutes.</summary>
     public async Task<IReadOnlyList<PathStep>> FollowAsync(ObjectWrite first, CancellationToken cancellation)
     {
-        HistoryQuestion span = new() { Since = first.At - Disorder, Until = first.At + PathTime, Limit = WritesMax };
+        HistoryQuery span = new() { Since = first.At - Disorder, Until = first.At + PathTime, Limit = WritesMax };
         IReadOnlyList<ObjectWrite> writes;
         string[] asked, uids = [first.Uid];
         do

@@ -26,14 +26,14 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
         catch (StatusException e) when (e.IsNotFound)
         {
             HistoryAnswer newest = await HistoryAsync(
-                new HistoryQuestion { Resource = kind.Resource.GroupResource, Namespace = key.Namespace, Name = name, Limit = 1 },
+                new HistoryQuery { Resource = kind.Resource.GroupResource, Namespace = key.Namespace, Name = name, Limit = 1 },
                 cancellation);
             if (newest.Writes is not [{ } last])
             {
                 throw;
             }
 
-            HistoryAnswer life = await HistoryAsync(new HistoryQuestion { Related = [last.Uid], Limit = WritesMax }, cancellation);
+            HistoryAnswer life = await HistoryAsync(new HistoryQuery { Related = [last.Uid], Limit = WritesMax }, cancellation);
             return new WhyAnswer(kind.Words[0], key.Namespace, name,
                 kind == KnownKind.Store ? new Finding(Health.Well, texts.Exists) : new Finding(Health.Waiting, texts.WasDeleted),
                 life.Writes, life.Begin);
@@ -51,11 +51,11 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
             related.Add(name); // kubelets put the node's name into an event's involvedObject.uid
         }
 
-        HistoryAnswer history = await HistoryAsync(new HistoryQuestion { Related = related, Limit = WritesMax }, cancellation);
+        HistoryAnswer history = await HistoryAsync(new HistoryQuery { Related = related, Limit = WritesMax }, cancellation);
         return new WhyAnswer(kind.Words[0], key.Namespace, name, finding, history.Writes, history.Begin);
     }
 
-    private async Task<HistoryAnswer> HistoryAsync(HistoryQuestion question, CancellationToken cancellation)
+    private async Task<HistoryAnswer> HistoryAsync(HistoryQuery question, CancellationToken cancellation)
     {
         try
         {

@@ -28,7 +28,7 @@ internal static class ChangesCommand
             return flags.HelpWanted ? 0 : 2;
         }
 
-        HistoryQuestion question = new()
+        HistoryQuery question = new()
         {
             Since = PastTime.Parse(since.Value, time.GetUtcNow(), time.LocalTimeZone), Namespace = space.Value, IsNet = !all.Value,
             WithoutEvents = !all.Value && flags.Arguments.Count == 0, Limit = 2000,
@@ -47,7 +47,7 @@ internal static class ChangesCommand
         return 0;
     }
 
-    private static void Print(HistoryAnswer answer, HistoryQuestion question, DateTimeOffset now, TextWriter output)
+    private static void Print(HistoryAnswer answer, HistoryQuery question, DateTimeOffset now, TextWriter output)
     {
         if (answer.Begin is { } begin && begin > question.Since)
         {
