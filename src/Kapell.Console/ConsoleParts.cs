@@ -11,7 +11,7 @@ internal sealed record ConsoleParts
     public IQuorum? Quorum { get; init; }
 
     /// <summary>The source of the cluster views; null without a cluster.</summary>
-    public ClusterQuestions? Questions { get; init; }
+    public ClusterQueries? Questions { get; init; }
 
     /// <summary>The page's title: the name of a lab or a server.</summary>
     public string Title { get; init; } = "";

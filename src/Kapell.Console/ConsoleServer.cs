@@ -126,7 +126,7 @@ internal sealed class ConsoleServer : IAsyncDisposable
         }
     }
 
-    private async Task FollowAsync(HttpContext context, ClusterQuestions questions)
+    private async Task FollowAsync(HttpContext context, ClusterQueries questions)
     {
         FollowOrder? order;
         try
@@ -150,7 +150,7 @@ internal sealed class ConsoleServer : IAsyncDisposable
         context.Response.StatusCode = StatusCodes.Status204NoContent;
     }
 
-    private static async Task AskAsync(HttpContext context, string path, ClusterQuestions questions)
+    private static async Task AskAsync(HttpContext context, string path, ClusterQueries questions)
     {
         byte[]? answer;
         try

@@ -74,7 +74,7 @@ internal static class ConsoleCommand
         ConsoleParts parts = new()
         {
             Title = lab?.Title ?? client!.Config.Server.Authority, // lab or client is not null
-            Quorum = quorum, Questions = client is null ? null : new ClusterQuestions(client, new Placement(time), time),
+            Quorum = quorum, Questions = client is null ? null : new ClusterQueries(client, new Placement(time), time),
             Live = [.. quorum is null ? [] : (ILiveView[])[LiveQuorum.Of(quorum, lab is null ? ClusterLifetime : LabLifetime, time)],
                 .. watch?.Views ?? []],
         };

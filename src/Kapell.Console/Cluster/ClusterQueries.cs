@@ -13,7 +13,7 @@ using Microsoft.AspNetCore.WebUtilities;
 namespace Kapell.WebConsole.Cluster;
 
 /// <summary>Answers the page's queries about a cluster, with the kubeconfig user's permissions.</summary>
-internal sealed class ClusterQuestions(KubeClient client, IPlacement placement, TimeProvider time)
+internal sealed class ClusterQueries(KubeClient client, IPlacement placement, TimeProvider time)
 {
     private const int ObjectsMax = 200;
     private const int StepsMax = 150;
