@@ -9,7 +9,7 @@ internal static class LiveQuorum
     /// <param name="lifetime">How long a result is cached, which limits the polling rate.</param>
     public static ILiveView Of(IQuorum quorum, TimeSpan lifetime, TimeProvider time)
     {
-        QuorumDiary diary = new(); // needs no lock: LiveAnswer serializes refreshes
+        QuorumTimeline diary = new(); // needs no lock: LiveAnswer serializes refreshes
         return new LiveAnswer("quorum", lifetime, time, async cancellation =>
         {
             QuorumFacts facts = await quorum.FactsAsync(cancellation);

@@ -20,7 +20,7 @@ public sealed class QuorumTests
     [Fact]
     public void The_diary_measures_the_time_without_a_leader()
     {
-        QuorumDiary diary = new();
+        QuorumTimeline diary = new();
         diary.Note(Facts("a"), Begin);
         diary.Note(Facts("", silent: "a"), Begin.AddMilliseconds(200));
         diary.Note(Facts("b", silent: "a") with { Term = 8 }, Begin.AddMilliseconds(900));

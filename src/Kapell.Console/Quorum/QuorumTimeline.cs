@@ -9,7 +9,7 @@ namespace Kapell.WebConsole.Quorum;
 internal sealed record Moment(DateTimeOffset At, string Kind, IReadOnlyList<string> Members, ulong Term = 0, long Milliseconds = 0);
 
 /// <summary>Builds the store's timeline by comparing successive <see cref="QuorumFacts"/>. Not safe for concurrent use.</summary>
-internal sealed class QuorumDiary
+internal sealed class QuorumTimeline
 {
     private const int MomentsMax = 50;
     private readonly List<Moment> _moments = [];
