@@ -40,7 +40,7 @@ internal sealed class RoutePlan
             return plan;
         }
 
-        RangeBook ranges = new();
+        PodCidrIndex ranges = new();
         ranges.Take(plan.Own.Range, ownName);
         foreach (KubeObject node in all.Where(n => n != own))
         {

@@ -4,7 +4,7 @@ using System.Net;
 namespace Kapell.Network.Routes;
 
 /// <summary>Tracks the nodes' pod CIDRs, and detects overlaps between CIDRs of any size.</summary>
-internal sealed class RangeBook
+internal sealed class PodCidrIndex
 {
     private readonly Dictionary<(uint First, int Length), string> _ranges = [];
     private readonly Dictionary<(uint First, int Length), string> _inside = []; // each enclosing CIDR, and a node within it
