@@ -34,10 +34,10 @@ public static class BalancerCommand
             ILogger log = logs.CreateLogger("Kapell.Network.ApiServers");
             ServerList list = new(servers.Value);
             _ = list.Read();
-            using ServerProbe probe = new(authority.Value, ServerChoice.ProbePatience, time);
+            using ServerProbe probe = new(authority.Value, ApiServerSelector.ProbePatience, time);
             IPEndPoint? preferred = prefer.Value.Length == 0 ? null : WrongWith(prefer.Value) is { } wrong
                 ? throw new FlagException("--prefer: " + wrong) : IPEndPoint.Parse(prefer.Value);
-            ServerChoice choice = new(list.Read, probe, preferred, time, new Prng(seed));
+            ApiServerSelector choice = new(list.Read, probe, preferred, time, new Prng(seed));
             choice.Left += (former, now) => Log.ApiServerChanged(log, former, now);
             ConnectionRelay relay = new(choice, time);
             List<Socket> listeners = [];

@@ -6,7 +6,7 @@ using System.Net.Sockets;
 namespace Kapell.Network.ApiServers;
 
 /// <summary>
-/// Relays TCP connections to the API server that <see cref="ServerChoice"/> selects. TLS is passed through, so clients authenticate to the
+/// Relays TCP connections to the API server that <see cref="ApiServerSelector"/> selects. TLS is passed through, so clients authenticate to the
 /// server directly.
 /// </summary>
 internal sealed class ConnectionRelay
@@ -14,10 +14,10 @@ internal sealed class ConnectionRelay
     private const int BufferBytes = 64 << 10;
     private static readonly TimeSpan ConnectMax = TimeSpan.FromSeconds(1);
     private readonly ConcurrentDictionary<CancellationTokenSource, IPEndPoint> _open = new();
-    private readonly ServerChoice _choice;
+    private readonly ApiServerSelector _choice;
     private readonly TimeProvider _time;
 
-    public ConnectionRelay(ServerChoice choice, TimeProvider time)
+    public ConnectionRelay(ApiServerSelector choice, TimeProvider time)
     {
         (_choice, _time) = (choice, time);
         choice.Left += (former, _) => End(former);

@@ -9,7 +9,7 @@ namespace Kapell.Network.ApiServers;
 /// current server is unreachable or not ready, a ready one replaces it, and <see cref="Left"/> closes the old connections.
 /// </summary>
 /// <param name="preferred">The server to use whenever it is ready, or null for no preference.</param>
-internal sealed class ServerChoice(Func<IReadOnlyList<IPEndPoint>> known, IServerProbe probe, IPEndPoint? preferred, TimeProvider time,
+internal sealed class ApiServerSelector(Func<IReadOnlyList<IPEndPoint>> known, IServerProbe probe, IPEndPoint? preferred, TimeProvider time,
     Prng random)
 {
     /// <summary>The probe interval. With the probe timeout, it keeps a failover below two seconds.</summary>

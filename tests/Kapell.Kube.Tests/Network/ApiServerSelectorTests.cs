@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-public sealed class ServerChoiceTests : IServerProbe
+public sealed class ApiServerSelectorTests : IServerProbe
 {
     private static readonly IPEndPoint One = IPEndPoint.Parse("192.0.2.1:6443"), Two = IPEndPoint.Parse("192.0.2.2:6443"),
         Three = IPEndPoint.Parse("192.0.2.3:6443");
@@ -18,7 +18,7 @@ public sealed class ServerChoiceTests : IServerProbe
     [Fact]
     public async Task A_server_stays_in_use_until_it_is_not_ready()
     {
-        ServerChoice choice = Choose(null);
+        ApiServerSelector choice = Choose(null);
         await choice.LookAsync(None);
         IPEndPoint first = choice.Current!;
         await choice.LookAsync(None);
@@ -38,7 +38,7 @@ public sealed class ServerChoiceTests : IServerProbe
     [Fact]
     public async Task Without_any_ready_server_nothing_changes()
     {
-        ServerChoice choice = Choose(null);
+        ApiServerSelector choice = Choose(null);
         await choice.LookAsync(None);
         IPEndPoint first = choice.Current!;
         _ready.Clear();
@@ -51,7 +51,7 @@ public sealed class ServerChoiceTests : IServerProbe
     public async Task The_machines_own_server_is_used_whenever_it_is_ready()
     {
         IPEndPoint own = IPEndPoint.Parse("127.0.0.1:6443");
-        ServerChoice choice = Choose(own);
+        ApiServerSelector choice = Choose(own);
         await choice.LookAsync(None);
         Assert.Contains(choice.Current!, _ready);
         _ready.Add(own);
@@ -59,6 +59,6 @@ public sealed class ServerChoiceTests : IServerProbe
         Assert.Equal(own, choice.Current);
     }
 
-    private ServerChoice Choose(IPEndPoint? preferred) =>
+    private ApiServerSelector Choose(IPEndPoint? preferred) =>
         new(static () => [One, Two, Three], this, preferred, new FakeTimeProvider(), new Prng(1));
 }
