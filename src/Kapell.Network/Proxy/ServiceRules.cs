@@ -77,10 +77,10 @@ internal sealed class ServiceRules
 
         public void Add(string[] clusterIps)
         {
-            IReadOnlyList<(Backend, ServiceEndpoint)> all = EndpointChoice.OfPort(of._slices, family, port.Text("name"), _protocol);
-            Backend[] local = Backends(EndpointChoice.ForNode(all, of._node));
+            IReadOnlyList<(Backend, ServiceEndpoint)> all = EndpointSelector.OfPort(of._slices, family, port.Text("name"), _protocol);
+            Backend[] local = Backends(EndpointSelector.ForNode(all, of._node));
             Backend[] cluster = of._service.Spec.Text("internalTrafficPolicy") == "Local" ? local
-                : Backends(EndpointChoice.ForCluster(all, of._node));
+                : Backends(EndpointSelector.ForCluster(all, of._node));
             LocalEndpoints = local.Length;
             foreach (string ip in clusterIps.Where(Ours))
             {

@@ -8,7 +8,7 @@ internal readonly record struct Backend(string Address, int Port);
 
 /// <summary>Selects the endpoints that a node uses for one service port.</summary>
 /// <remarks>Kubernetes: pkg/proxy/topology.go</remarks>
-internal static class EndpointChoice
+internal static class EndpointSelector
 {
     /// <summary>Selects the endpoints for the traffic policy Cluster, preferring those with topology hints for this node or zone.</summary>
     public static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> ForCluster(
