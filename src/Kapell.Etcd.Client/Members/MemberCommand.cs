@@ -66,7 +66,7 @@ public static class MemberCommand
             }
 
             ulong dead = Find(await cluster.MembersAsync(stopping), flags.Arguments[0]);
-            MemberReplacement replacement = new(cluster, new ReplacementWish(dead, peers.Value, min.Value), time, output);
+            MemberReplacement replacement = new(cluster, new ReplacementRequest(dead, peers.Value, min.Value), time, output);
             return await replacement.RunAsync(timeout.Value, stopping) ? 0 : Failed;
         }
         catch (Exception e) when (e is RpcException or TimeoutException or InvalidDataException)

@@ -4,7 +4,7 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Client.Members;
 
 /// <summary>Carries out <see cref="ReplacementPlan"/> against a running cluster, Kapell's or etcd's.</summary>
-internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementWish wish, TimeProvider time, TextWriter output)
+internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementRequest wish, TimeProvider time, TextWriter output)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private ReplacementStep? _said;

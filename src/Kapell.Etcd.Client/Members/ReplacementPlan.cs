@@ -25,7 +25,7 @@ internal enum ReplacementStep
 /// <param name="Dead">The member to be replaced.</param>
 /// <param name="PeerUrls">The new member's peer URLs. They also identify the member when the replacement is resumed.</param>
 /// <param name="VotersMin">The minimum number of voters before and after; 0 accepts the current number.</param>
-internal sealed record ReplacementWish(ulong Dead, IReadOnlyList<string> PeerUrls, int VotersMin);
+internal sealed record ReplacementRequest(ulong Dead, IReadOnlyList<string> PeerUrls, int VotersMin);
 
 /// <summary>
 /// The next step of a member replacement. It depends only on the current membership, so a replacement can be interrupted and resumed at any
@@ -35,7 +35,7 @@ internal sealed record ReplacementWish(ulong Dead, IReadOnlyList<string> PeerUrl
 internal readonly record struct ReplacementPlan(ReplacementStep Step, string Words)
 {
     /// <param name="alive">The ids of the members that answer.</param>
-    public static ReplacementPlan Next(ReplacementWish wish, IReadOnlyList<Member> members, IReadOnlySet<ulong> alive)
+    public static ReplacementPlan Next(ReplacementRequest wish, IReadOnlyList<Member> members, IReadOnlySet<ulong> alive)
     {
         Member? dead = members.FirstOrDefault(m => m.ID == wish.Dead);
         Member? fresh = members.FirstOrDefault(m => wish.PeerUrls.ToHashSet(StringComparer.Ordinal).SetEquals(m.PeerURLs));

@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Tests.Client;
 
 public sealed class ReplacementPlanTests
 {
-    private static readonly ReplacementWish Wish = new(3, ["http://new:1"], 0);
+    private static readonly ReplacementRequest Wish = new(3, ["http://new:1"], 0);
 
     [Fact]
     public void The_steps_never_reduce_the_number_of_voters()
@@ -39,7 +39,7 @@ public sealed class ReplacementPlanTests
     private static ReplacementStep Step(Member[] members, params ulong[] alive) =>
         ReplacementPlan.Next(Wish, members, alive.ToHashSet()).Step;
 
-    private static string Refusal(ReplacementWish wish, Member[] members, params ulong[] alive)
+    private static string Refusal(ReplacementRequest wish, Member[] members, params ulong[] alive)
     {
         ReplacementPlan plan = ReplacementPlan.Next(wish, members, alive.ToHashSet());
         Assert.Equal(ReplacementStep.Refused, plan.Step);
