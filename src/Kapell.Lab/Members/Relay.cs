@@ -78,12 +78,12 @@ internal sealed class Relay(string name, int port, int target, LinkFaults faults
             {
                 client.NoDelay = true;
                 NetworkStream near = client.GetStream();
-                if (await Greeting.ReadAsync(near, broken.Token) is not { } head)
+                if (await PeerRequestHeaders.ReadAsync(near, broken.Token) is not { } head)
                 {
                     return;
                 }
 
-                string caller = Greeting.CallerUrls(head).Select(nameOf).FirstOrDefault(static n => n is not null) ?? "";
+                string caller = PeerRequestHeaders.CallerUrls(head).Select(nameOf).FirstOrDefault(static n => n is not null) ?? "";
                 _open.TryAdd(broken, caller);
                 if (faults.Stops(caller, name))
                 {

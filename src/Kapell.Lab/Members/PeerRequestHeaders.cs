@@ -6,7 +6,7 @@ namespace Kapell.Lab.Members;
 /// Identifies the caller of a peer connection from its first HTTP request. On loopback all members have the same source address, but etcd's
 /// peer protocol sends the caller's URLs in the X-PeerURLs header.
 /// </summary>
-internal static class Greeting
+internal static class PeerRequestHeaders
 {
     private const string UrlsHeader = "X-PeerURLs:";
     private const int BytesMax = 16 << 10;
