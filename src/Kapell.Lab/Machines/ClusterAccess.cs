@@ -20,8 +20,8 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     private const string Inside = "/var/lib/kapell/";
     private static readonly string[] StoreFiles = ["etcd-ca.crt", "apiserver-etcd-client.crt", "apiserver-etcd-client.key"];
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
-    private readonly SortedDictionary<string, ClientGate> _stores = new(StringComparer.Ordinal); // by machine
-    private ClientGate? _api;
+    private readonly SortedDictionary<string, LoopbackForwarder> _stores = new(StringComparer.Ordinal); // by machine
+    private LoopbackForwarder? _api;
     private LabProcess? _balancer;
 
     /// <summary>The environment that points <c>kubectl</c> and <c>etcdctl</c> on the host at the cluster.</summary>
@@ -67,7 +67,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         if (!_stores.ContainsKey(server.Name))
         {
             // Connect through the machine's own loopback, where the store also listens, so that partitions do not affect clients.
-            ClientGate store = new(server.Network) { Target = new IPEndPoint(IPAddress.Loopback, StorePort) };
+            LoopbackForwarder store = new(server.Network) { Target = new IPEndPoint(IPAddress.Loopback, StorePort) };
             store.Open();
             _stores[server.Name] = store;
         }
@@ -85,7 +85,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
 
         if (_api is null)
         {
-            _api = new ClientGate(clients) { Target = api };
+            _api = new LoopbackForwarder(clients) { Target = api };
             _api.Open();
         }
 
@@ -108,7 +108,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
 
     /// <summary>Reads the status of a machine's store member; null if it does not answer.</summary>
     public async Task<EtcdStatus?> MemberAsync(string machine, CancellationToken cancellation) =>
-        !_stores.TryGetValue(machine, out ClientGate? store) ? null
+        !_stores.TryGetValue(machine, out LoopbackForwarder? store) ? null
         : await EtcdStatus.ReadAsync(new EtcdClientOptions
         {
             Endpoints = [UrlOf(store)], CallTimeout = Patience, CaFile = PathOf(StoreFiles[0]), CertFile = PathOf(StoreFiles[1]),
@@ -135,7 +135,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
 
     public async ValueTask DisposeAsync()
     {
-        foreach (ClientGate gate in _stores.Values.Append(_api).OfType<ClientGate>())
+        foreach (LoopbackForwarder gate in _stores.Values.Append(_api).OfType<LoopbackForwarder>())
         {
             await gate.DisposeAsync();
         }
@@ -175,7 +175,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         }
     }
 
-    private static string UrlOf(ClientGate store) => $"https://127.0.0.1:{store.Port}";
+    private static string UrlOf(LoopbackForwarder store) => $"https://127.0.0.1:{store.Port}";
 
     private string PathOf(string file) => Path.Combine(folder, file);
 

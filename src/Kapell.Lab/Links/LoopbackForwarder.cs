@@ -7,7 +7,7 @@ namespace Kapell.Lab.Links;
 /// <summary>Forwards TCP connections from a loopback port on the host to a port in a network namespace.</summary>
 /// <param name="space">The network namespace from which the target is dialed.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class ClientGate(NetworkSpace space) : IAsyncDisposable
+internal sealed class LoopbackForwarder(NetworkSpace space) : IAsyncDisposable
 {
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly CancellationTokenSource _stopping = new();
