@@ -33,11 +33,11 @@ public static class VirtualIpCommand
 
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-virtual-ip"), time, logs);
             ILogger log = logs.CreateLogger("Kapell.Network.VirtualIp");
-            HeldAddress held = new(ip, time, log);
+            VirtualIpHolder held = new(ip, time, log);
             Prng random = new(seed);
             while (!stopping.IsCancellationRequested)
             {
-                LeaderElectionOptions lease = HeldAddress.Lease with { Identity = identity.Value };
+                LeaderElectionOptions lease = VirtualIpHolder.Lease with { Identity = identity.Value };
                 await new LeaderElector(client, lease, time, random, log).RunAsync(held.HoldAsync, stopping);
             }
         });

@@ -8,7 +8,7 @@ public sealed class VirtualIpTests
 {
     [Fact]
     public void A_stalled_machine_loses_the_address_before_another_may_take_it() => Assert.True(
-        HeldAddress.Lease.RenewDeadline + HeldAddress.Lifetime + HeldAddress.KernelSlack < HeldAddress.Lease.LeaseDuration);
+        VirtualIpHolder.Lease.RenewDeadline + VirtualIpHolder.Lifetime + VirtualIpHolder.KernelSlack < VirtualIpHolder.Lease.LeaseDuration);
 
     [Fact]
     public void The_announcement_names_the_address_as_sender_and_target() => Assert.Equal(

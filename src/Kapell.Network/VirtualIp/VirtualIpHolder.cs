@@ -13,7 +13,7 @@ namespace Kapell.Network.VirtualIp;
 /// Assigns the virtual IP to this machine while it holds the lease. The address has a short lifetime, so the kernel removes it if the
 /// process hangs. Two holders at once would break connections but lose no data: every API server serves all clients.
 /// </summary>
-internal sealed class HeldAddress(IPAddress address, TimeProvider time, ILogger log)
+internal sealed class VirtualIpHolder(IPAddress address, TimeProvider time, ILogger log)
 {
     /// <summary>How long the kernel keeps the address after the last renewal.</summary>
     public static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(2);
