@@ -24,7 +24,7 @@ internal sealed class Recorder(HistoryFolder history, TimeProvider time)
             Generation = value.Generation,
             Related = [.. value.Metadata.Items("ownerReferences").Select(static o => o.Text("uid"))
                 .Append(value.Root.Get("involvedObject").Text("uid")).Where(static u => u.Length > 0)],
-            Writer = kind == RecordKind.Present ? Writer.Unknown : WriterBook.Of(value), Document = document,
+            Writer = kind == RecordKind.Present ? Writer.Unknown : WriterLookup.Of(value), Document = document,
         });
     }
 

@@ -14,7 +14,7 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RestAfterFailure = TimeSpan.FromSeconds(30);
-    private readonly WriterBook _own = new(own);
+    private readonly WriterLookup _own = new(own);
     private readonly Dictionary<string, Other> _others = new(StringComparer.Ordinal); // by address
 
     public Writer? Find(long revision) =>
@@ -31,7 +31,7 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
                 KubeClient client = new(
                     own.Config with { Server = new Uri("https://" + server), TlsServerName = "kubernetes", Timeout = Patience },
                     time);
-                _others[server] = other = new Other(client, new WriterBook(client));
+                _others[server] = other = new Other(client, new WriterLookup(client));
             }
 
             await ReadAsync(other, first, cancellation);
@@ -64,7 +64,7 @@ internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvid
         }
     }
 
-    private sealed record Other(KubeClient Client, WriterBook Book)
+    private sealed record Other(KubeClient Client, WriterLookup Book)
     {
         public long? FailedAt { get; set; }
     }

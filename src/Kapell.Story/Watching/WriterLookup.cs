@@ -9,7 +9,7 @@ namespace Kapell.Story.Watching;
 /// Asks an API server which users made its latest writes. Kubernetes' own API server has no such endpoint; the writer is then the most
 /// recent field manager. Not safe for concurrent use.
 /// </summary>
-internal sealed class WriterBook(KubeClient client)
+internal sealed class WriterLookup(KubeClient client)
 {
     private const int TextsMax = 1000;
     private readonly Dictionary<string, string> _texts = new(StringComparer.Ordinal); // interns the few recurring strings
