@@ -43,7 +43,7 @@ internal static class StoryCommand
             HistoryFolder history = new(folder.Value,
                 HistoryLimits.Usual with { Age = age.Value, Bytes = (long)megabytes.Value << 20 }, time);
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-story"), time, logs);
-            using WriterBooks writers = new(client, servers.Value, time);
+            using WriterLookups writers = new(client, servers.Value, time);
             await RunAsync(client, history, writers, socket.Value, time, logs.CreateLogger("Kapell.Story"), stopping);
             return 0;
         }
@@ -54,7 +54,7 @@ internal static class StoryCommand
         }
     }
 
-    private static async Task RunAsync(KubeClient client, HistoryFolder history, WriterBooks writers, string socket, TimeProvider time,
+    private static async Task RunAsync(KubeClient client, HistoryFolder history, WriterLookups writers, string socket, TimeProvider time,
         ILogger log,
         CancellationToken stopping)
     {

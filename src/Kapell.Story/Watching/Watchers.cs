@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Story.Watching;
 
 /// <summary>Watches all resources of the cluster, including custom resources defined later, and rotates the history files.</summary>
-internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterBooks writers, TimeProvider time, ILogger log)
+internal sealed class Watchers(KubeClient client, HistoryFolder history, WriterLookups writers, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan TurnEvery = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RestAfterFailure = TimeSpan.FromMinutes(1);

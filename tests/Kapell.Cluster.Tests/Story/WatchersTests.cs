@@ -21,7 +21,7 @@ public sealed class WatchersTests : IDisposable
     {
         using Server server = new();
         using KubeClient client = new(new RestConfig { Server = new Uri("https://server.invalid") }, server, _clock);
-        using WriterBooks writers = new(client, "", _clock);
+        using WriterLookups writers = new(client, "", _clock);
         using CancellationTokenSource stop = new();
         HistoryFolder history = new(_folder.FullName, HistoryLimits.Usual, _clock);
         Task running = new Watchers(client, history, writers, _clock, NullLogger.Instance).RunAsync(stop.Token);

@@ -10,7 +10,7 @@ namespace Kapell.Story.Watching;
 /// </summary>
 /// <param name="own">A client of this machine's API server.</param>
 /// <param name="serversFile">A file with one ADDRESS:PORT per line. Empty or missing: there is only one server.</param>
-internal sealed class WriterBooks(KubeClient own, string serversFile, TimeProvider time) : IDisposable
+internal sealed class WriterLookups(KubeClient own, string serversFile, TimeProvider time) : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RestAfterFailure = TimeSpan.FromSeconds(30);
