@@ -13,6 +13,8 @@ internal sealed class KeyNamespace(string prefix)
     public IReadOnlyDictionary<string, MessageView> Views() => new Dictionary<string, MessageView>(StringComparer.Ordinal)
     {
         ["/etcdserverpb.KV/Range"] = View(RangeRequest.Parser, RangeResponse.Parser, Enter, Leave),
+        ["/etcdserverpb.KV/RangeStream"] = View(RangeRequest.Parser, RangeStreamResponse.Parser, Enter,
+            chunk => Leave(chunk.RangeResponse)),
         ["/etcdserverpb.KV/Put"] = View(PutRequest.Parser, PutResponse.Parser, Enter, Leave),
         ["/etcdserverpb.KV/DeleteRange"] = View(DeleteRangeRequest.Parser, DeleteRangeResponse.Parser, Enter, Leave),
         ["/etcdserverpb.KV/Txn"] = View(TxnRequest.Parser, TxnResponse.Parser, Enter, Leave),
