@@ -221,6 +221,7 @@ public sealed class ReplicaMachine : IDisposable
         {
             _wasLeader = leads;
             _ledWithoutAlarm = false;
+            _clearingAlarm = false; // another leader may overwrite the uncommitted proposal
             if (leads)
             {
                 _applier.Store.Leases.Promote(_applier.NowMilliseconds, LeaseGraceMilliseconds);

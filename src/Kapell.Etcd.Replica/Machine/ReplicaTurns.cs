@@ -60,7 +60,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
     public long SlowReads { get; private set; }
 
     /// <summary>
-    /// Proposes an entry. Without a leader, or during a leadership transfer, it is held until a new leader is known or it times out.
+    /// Proposes an entry. Without a leader, or during a leadership transfer, it is held until a leader accepts it or it times out.
     /// </summary>
     public void Propose(Proposal proposal)
     {
@@ -135,6 +135,9 @@ public sealed class ReplicaTurns : IReplicaWaiters
     {
         _ticks++;
         _duties.Own(() => _replica.Tick(now));
+
+        // An aborted leadership transfer changes neither leader nor role, so no Ready releases the proposals that it held.
+        ProposeAgain(_replica.Raft.Leader);
         if (_ticks % LateCheckTicks == 0)
         {
             EndLate(now);
@@ -205,7 +208,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
         if (ready.SoftState is { } soft)
         {
             _duties.LeaderChanged(soft);
-            ProposeAgain(soft);
+            ProposeAgain(soft.Leader);
         }
 
         if (ready.NeedsPersist)
@@ -260,9 +263,9 @@ public sealed class ReplicaTurns : IReplicaWaiters
         _received.Clear();
     }
 
-    private void ProposeAgain(SoftState soft)
+    private void ProposeAgain(MemberId leader)
     {
-        if (soft.Leader.IsNone)
+        if (leader.IsNone || _withoutLeader.Count == 0)
         {
             return;
         }
