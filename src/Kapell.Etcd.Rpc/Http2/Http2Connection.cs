@@ -410,9 +410,11 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
         {
             _output.Allow(null, more);
         }
-        else if (_streams.TryGetValue(head.Stream, out Http2Stream? stream))
+        else if (_streams.TryGetValue(head.Stream, out Http2Stream? stream) && !_output.Allow(stream, more)
+            && _streams.TryRemove(head.Stream, out _))
         {
-            _output.Allow(stream, more);
+            Nuisance();
+            Over(stream);
         }
     }
 

@@ -186,10 +186,12 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     }
 
     /// <summary>Applies a WINDOW_UPDATE to a stream, or to the connection if the stream is null.</summary>
-    public void Allow(Http2Stream? stream, int bytes)
+    /// <returns>False if the stream's window overflowed: RST_STREAM is sent, and the caller must abort the request.</returns>
+    public bool Allow(Http2Stream? stream, int bytes)
     {
         lock (_lock)
         {
+            bool overflowed = false;
             if (stream is null)
             {
                 _window += bytes;
@@ -198,7 +200,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
             else
             {
                 stream.SendWindow += bytes;
-                if (stream.SendWindow > int.MaxValue)
+                overflowed = stream.SendWindow > int.MaxValue;
+                if (overflowed)
                 {
                     Drop(stream);
                     Put(FrameType.ResetStream, 0, stream.Id, [0, 0, 0, (byte)Http2ErrorCode.FlowControlError]);
@@ -209,6 +212,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
 
             PumpBlocked();
             Kick();
+            return !overflowed;
         }
     }
 
