@@ -14,7 +14,7 @@ using Kapell.Storage.Bolt;
 namespace Kapell.Etcd.Files.Snapshots;
 
 /// <summary>
-/// Writes the store at one revision as a bbolt database in the schema of etcd 3.4 to 3.6, in chunks while writes continue.
+/// Writes the store at one revision as a bbolt database in the schema of etcd 3.4 to 3.7, in chunks while writes continue.
 /// </summary>
 /// <remarks>etcd: server/storage/schema, server/storage/mvcc</remarks>
 internal static class DatabaseWriter
@@ -99,7 +99,7 @@ internal static class DatabaseWriter
         List<(byte[] Key, byte[] Value)> meta =
         [
             (Name(DatabaseBuckets.ConsistentIndex), BigEndian(head.Index)), (Name(DatabaseBuckets.Term), BigEndian(head.Term)),
-            (Name(DatabaseBuckets.StorageVersion), Name(EtcdVersion.Storage)), (Name(DatabaseBuckets.ConfState), ConfStateJson(head)),
+            (Name(DatabaseBuckets.StorageVersion), Name(EtcdVersion.Snapshot)), (Name(DatabaseBuckets.ConfState), ConfStateJson(head)),
         ];
         if (compactRevision > 0)
         {

@@ -21,7 +21,7 @@ internal sealed record EtcdMember(ulong Cluster, ulong Id, HardState State, Chec
 }
 
 /// <summary>
-/// Reads the database, log and snapshots of an etcd 3.4 to 3.6 member. The database holds everything applied up to its consistent index.
+/// Reads the database, log and snapshots of an etcd 3.4 to 3.7 member. The database holds everything applied up to its consistent index.
 /// The membership at that index is rebuilt from the newest snapshot and the entries since, because in a 3.4 database it may be ahead.
 /// </summary>
 /// <remarks>etcd: server/etcdserver/bootstrap.go</remarks>

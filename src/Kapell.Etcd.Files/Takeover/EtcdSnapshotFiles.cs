@@ -17,7 +17,7 @@ internal sealed record EtcdMembership(LogPosition Position, ConfState Conf, Memb
 }
 
 /// <summary>
-/// Reads an etcd member's .snap files. Each holds a checksum, the Raft configuration and the v2 store as JSON, where etcd up to 3.6 keeps
+/// Reads an etcd member's .snap files. Each holds a checksum, the Raft configuration and the v2 store as JSON, where etcd up to 3.7 keeps
 /// the members.
 /// </summary>
 /// <remarks>etcd: server/etcdserver/api/snap/snapshotter.go, server/etcdserver/api/membership/storev2.go</remarks>

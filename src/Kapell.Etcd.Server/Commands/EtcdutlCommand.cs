@@ -96,7 +96,7 @@ public sealed class EtcdutlCommand
                     ?? throw new FlagException("completion is for one of bash, zsh, fish, powershell"));
                 return 0;
             case "version":
-                _output.WriteLine($"etcdutl version: {Rpc.EtcdVersion.Server}\nAPI version: 3.6");
+                _output.WriteLine($"etcdutl version: {Rpc.EtcdVersion.Server}\nAPI version: {Rpc.EtcdVersion.ClusterShort}");
                 return 0;
             default:
                 bool help = all.Count == 0 || all[0] is "help" or "--help" or "-h";

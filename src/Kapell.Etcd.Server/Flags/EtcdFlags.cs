@@ -21,7 +21,7 @@ internal sealed class EtcdFlags
     private const string UnsyncedNotice =
         "--unsafe-no-fsync is set: nothing is flushed to the disk, and when the machine goes down what was acknowledged may be lost";
 
-    private const string Experimental = "experimental-";
+    private const string Experimental = ExperimentalFlags.Prefix;
 
     private static readonly TimeSpan ProgressDefault = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan ComparisonIntervalDefault = TimeSpan.FromSeconds(30);
@@ -279,7 +279,11 @@ internal sealed class EtcdFlags
         return new EtcdOptions
         {
             Name = _name.Value,
-            Notices = [.. _notices, .. _unused.Notices, .. _noFsync.Value ? [UnsyncedNotice] : Array.Empty<string>()],
+            Notices =
+            [
+                .. _notices, .. _unused.Notices, .. ExperimentalFlags.Warnings(_flags),
+                .. _noFsync.Value ? [UnsyncedNotice] : Array.Empty<string>(),
+            ],
             DataDirectory = DataDirectory,
             ListenClientUrls = _listenClient.Value,
             AdvertiseClientUrls = _advertiseClient.Value,
@@ -465,7 +469,7 @@ internal sealed class EtcdFlags
             }
         }
 
-        foreach (string old in _flags.Names.Where(n => n.StartsWith(Experimental, StringComparison.Ordinal) && _flags.WasNamed(n)))
+        foreach (string old in ExperimentalFlags.Given(_flags))
         {
             string name = old[Experimental.Length..];
             if (_flags.WasNamed(name) && name != "warning-unary-request-duration")

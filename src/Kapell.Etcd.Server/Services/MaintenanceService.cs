@@ -148,12 +148,12 @@ internal sealed class MaintenanceService(
             {
                 RemainingBytes = (ulong)(total - sent),
                 Blob = UnsafeByteOperations.UnsafeWrap(piece),
-                Version = EtcdVersion.Storage,
+                Version = EtcdVersion.Snapshot,
             };
             await responseStream.WriteAsync(response, context.CancellationToken);
         }
 
-        SnapshotResponse digest = new() { Blob = UnsafeByteOperations.UnsafeWrap(hash.GetHashAndReset()), Version = EtcdVersion.Storage };
+        SnapshotResponse digest = new() { Blob = UnsafeByteOperations.UnsafeWrap(hash.GetHashAndReset()), Version = EtcdVersion.Snapshot };
         await responseStream.WriteAsync(digest, context.CancellationToken);
         times.Snapshots.Observe(shared.Time.GetElapsedTime(began).TotalSeconds);
     }
@@ -175,12 +175,13 @@ internal sealed class MaintenanceService(
     {
         await authenticator.RequireAdministratorAsync(context);
 
-        // No older version can read Kapell's files, so every target is refused and no downgrade job ever exists.
+        // No downgrade job ever exists: earlier releases of Kapell read today's files, and no release of etcd does.
         EtcdError refusal = request.Action switch
         {
             DowngradeRequest.Types.DowngradeAction.Cancel => EtcdError.NoDowngrade,
             DowngradeRequest.Types.DowngradeAction.Validate or DowngradeRequest.Types.DowngradeAction.Enable =>
-                IsVersion(request.Version) ? EtcdError.BadDowngradeTarget : EtcdError.BadDowngradeVersion,
+                !IsVersion(request.Version) ? EtcdError.BadDowngradeVersion
+                    : request.Version.Split('.') is ["3", "6", ..] ? DowngradeNeedless : EtcdError.BadDowngradeTarget,
             _ => new EtcdError(StatusCode.Unknown, "etcdserver: unknown method"),
         };
         throw refusal.ToException();

@@ -210,6 +210,9 @@ public sealed class LeaderlessTests
         request.Version = "three";
         Assert.Equal("InvalidArgument: etcdserver: wrong downgrade target version format",
             await StoreClient.RefusalAsync(maintenance.DowngradeAsync(request)));
+        request.Version = "3.6";
+        Assert.Contains("To move to etcd 3.6, restore a snapshot", await StoreClient.RefusalAsync(maintenance.DowngradeAsync(request)),
+            StringComparison.Ordinal);
         request.Action = DowngradeRequest.Types.DowngradeAction.Cancel;
         Assert.Equal("FailedPrecondition: etcdserver: no inflight downgrade job",
             await StoreClient.RefusalAsync(maintenance.DowngradeAsync(request)));
