@@ -24,6 +24,12 @@ internal sealed class MaintenanceService(
     : Maintenance.MaintenanceBase
 {
     private const int PieceBytes = 32 * 1024;
+
+    // 3.6 is the one target that etcd 3.7 accepts, so the refusal names the next step.
+    private static readonly EtcdError DowngradeNeedless = new(StatusCode.InvalidArgument,
+        "etcdserver: invalid downgrade target version: an earlier Kapell needs no downgrade job, and etcd cannot read these files. "
+        + "To move to etcd 3.6, restore a snapshot with its etcdutl");
+
     private readonly ILogger _logger = logs.CreateLogger("etcd");
 
     public override async Task<AlarmResponse> Alarm(AlarmRequest request, ServerCallContext context)
@@ -153,7 +159,10 @@ internal sealed class MaintenanceService(
             await responseStream.WriteAsync(response, context.CancellationToken);
         }
 
-        SnapshotResponse digest = new() { Blob = UnsafeByteOperations.UnsafeWrap(hash.GetHashAndReset()), Version = EtcdVersion.Snapshot };
+        SnapshotResponse digest = new()
+        {
+            Blob = UnsafeByteOperations.UnsafeWrap(hash.GetHashAndReset()), Version = EtcdVersion.Snapshot,
+        };
         await responseStream.WriteAsync(digest, context.CancellationToken);
         times.Snapshots.Observe(shared.Time.GetElapsedTime(began).TotalSeconds);
     }

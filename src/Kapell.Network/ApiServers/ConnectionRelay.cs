@@ -6,8 +6,8 @@ using System.Net.Sockets;
 namespace Kapell.Network.ApiServers;
 
 /// <summary>
-/// Relays TCP connections to the API server that <see cref="ApiServerSelector"/> selects. TLS is passed through, so clients authenticate to the
-/// server directly.
+/// Relays TCP connections to the API server that <see cref="ApiServerSelector"/> selects. TLS is passed through, so clients authenticate
+/// to the server directly.
 /// </summary>
 internal sealed class ConnectionRelay
 {

@@ -137,7 +137,7 @@ public sealed class WatchTests(StorePair stores)
         WatchResponse created = await watch.CreateAsync(request);
         WatchResponse canceled = await watch.NextAsync();
         Assert.Equal((created.WatchId, true, last), (canceled.WatchId, canceled.Canceled, canceled.CompactRevision));
-        Assert.Equal(await store.IsAtLeastAsync(3, 5) ? "" : "", canceled.CancelReason);
+        Assert.Equal("", canceled.CancelReason);
         request.StartRevision = last;
         await watch.CreateAsync(request);
         Assert.Equal("a=3", store.Show((await watch.EventsAsync(1)).Select(e => e.Kv)));
