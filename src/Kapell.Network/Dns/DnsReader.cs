@@ -59,7 +59,7 @@ internal ref struct DnsReader
         return new DnsQuestion(id, name, type, (flags & 0x0100) != 0, extended, answerBytes);
     }
 
-    /// <summary>Parses an upstream server's response. Records of unknown types are dropped.</summary>
+    /// <summary>Parses an upstream server's response. Malformed and obsolete records are dropped.</summary>
     /// <exception cref="DnsFormatException">The message is malformed, or is not a response with this id.</exception>
     public static (DnsAnswer Answer, bool Truncated) Answer(ReadOnlySpan<byte> message, ushort id)
     {
@@ -119,29 +119,21 @@ internal ref struct DnsReader
                 return new NameData(Name());
             case DnsType.Srv:
                 return new ServiceData(Number(), Number(), Number(), Name());
-            case DnsType.Txt when length > 0:
-                return new TextData(Texts(length));
+            case DnsType.Mx:
+                return new MailData(Number(), Name());
             case DnsType.Soa:
                 string server = Name();
                 string contact = Name();
                 uint serial = (uint)((Number() << 16) | Number());
                 Skip(12);
                 return new ZoneData(server, contact, serial, (uint)((Number() << 16) | Number()));
-            default:
+            case DnsType.A or DnsType.Aaaa:
+            case (DnsType)3 or (DnsType)4 or (DnsType)7 or (DnsType)8 or (DnsType)9 or (DnsType)14:
+                // An address of the wrong length, or an obsolete mail type of RFC 1035 whose names may be compressed.
                 return null;
+            default:
+                return new OpaqueData(_message.Slice(_at, length).ToArray());
         }
-    }
-
-    private readonly string Texts(int length)
-    {
-        StringBuilder text = new();
-        for (int at = _at; at < _at + length; at += 1 + _message[at])
-        {
-            int size = Math.Min(_message[at], _at + length - at - 1);
-            text.Append(Encoding.Latin1.GetString(_message.Slice(at + 1, size)));
-        }
-
-        return text.ToString();
     }
 
     private string Name()

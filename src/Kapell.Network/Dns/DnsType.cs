@@ -1,6 +1,6 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>The DNS record types that the server can parse and write.</summary>
+/// <summary>The DNS record types that the server interprets. Other numbers are valid too.</summary>
 internal enum DnsType : ushort
 {
     A = 1,
@@ -8,6 +8,7 @@ internal enum DnsType : ushort
     Cname = 5,
     Soa = 6,
     Ptr = 12,
+    Mx = 15,
     Txt = 16,
     Aaaa = 28,
     Srv = 33,

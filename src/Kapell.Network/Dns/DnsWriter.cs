@@ -105,6 +105,13 @@ internal sealed class DnsWriter
                 Number(service.Port);
                 Name(service.Target, compress: false); // RFC 2782 forbids name compression in SRV targets.
                 break;
+            case MailData mail:
+                Number(mail.Preference);
+                Name(mail.Exchange, compress: false);
+                break;
+            case OpaqueData opaque:
+                _out.Write(opaque.Bytes);
+                break;
             case TextData text:
                 foreach (byte[] part in Encoding.Latin1.GetBytes(text.Text).Chunk(255))
                 {

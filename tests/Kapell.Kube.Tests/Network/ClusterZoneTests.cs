@@ -101,7 +101,7 @@ public sealed class ClusterZoneTests
     {
         AddressData a => a.Address.ToString(),
         NameData n => n.Target,
-        TextData t => t.Text,
+        OpaqueData txt => System.Text.Encoding.ASCII.GetString(txt.Bytes.AsSpan(1)),
         ServiceData s => $"{s.Port} {s.Target}",
         _ => "?",
     }));
