@@ -25,11 +25,13 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         Dictionary<string, X509Certificate2> hosts = new(StringComparer.OrdinalIgnoreCase);
         Dictionary<string, KubeObject> owners = new(StringComparer.OrdinalIgnoreCase);
         List<(KubeObject, string)> refused = [];
+        HashSet<string> named = new(StringComparer.Ordinal);
         foreach (KubeObject ingress in ingresses)
         {
             foreach (JsonElement tls in ingress.Spec.Items("tls"))
             {
-                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret && Read(secret) is { } certificate)
+                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret
+                    && Read(secret, named) is { } certificate)
                 {
                     foreach (string host in tls.Items("hosts").Select(static h => h.GetString() ?? ""))
                     {
@@ -47,6 +49,12 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
 
         _hosts = hosts;
+        foreach (string unused in _read.Keys.Except(named))
+        {
+            // A handshake may still use the certificate, so the garbage collector releases it.
+            _read.TryRemove(unused, out _);
+        }
+
         return refused;
     }
 
@@ -71,7 +79,14 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
     }
 
-    private X509Certificate2? Read(KubeObject secret) => _read.GetOrAdd(secret.Uid + " " + secret.ResourceVersion, _ =>
+    private X509Certificate2? Read(KubeObject secret, HashSet<string> named)
+    {
+        string key = secret.Uid + " " + secret.ResourceVersion;
+        named.Add(key);
+        return _read.GetOrAdd(key, _ => Parse(secret));
+    }
+
+    private static X509Certificate2? Parse(KubeObject secret)
     {
         try
         {
@@ -81,7 +96,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         {
             return null; // Hosts of an invalid Secret get the default certificate; other hosts are unaffected.
         }
-    });
+    }
 
     private static string Text(KubeObject secret, string key) =>
         Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(key)));

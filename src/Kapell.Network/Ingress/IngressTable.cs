@@ -48,8 +48,10 @@ internal sealed class IngressTable
 
         foreach (List<Rule> rules in _hosts.Values)
         {
-            rules.Sort(static (a, b) => a.Path.Length != b.Path.Length ? b.Path.Length.CompareTo(a.Path.Length)
-                : b.IsExact.CompareTo(a.IsExact));
+            // The sort must be stable, so that the oldest Ingress keeps a path that several name.
+            Rule[] sorted = [.. rules.OrderByDescending(static r => r.Path.Length).ThenByDescending(static r => r.IsExact)];
+            rules.Clear();
+            rules.AddRange(sorted);
         }
     }
 

@@ -20,6 +20,20 @@ public sealed class IngressCertificatesTests
         Assert.Equal("CN=a-thief", certificates.For("b.example").Subject);
     }
 
+    [Fact]
+    public void The_certificate_of_a_secret_that_no_ingress_names_is_forgotten()
+    {
+        using IngressCertificates certificates = new(TimeProvider.System);
+        KubeObject[] ingresses = [Ingress("shop", "2026-01-01", "a.example")];
+        certificates.Take(ingresses, Secret);
+        X509Certificate2 first = certificates.For("a.example");
+        certificates.Take(ingresses, Secret);
+        Assert.Same(first, certificates.For("a.example"));
+        certificates.Take([], Secret);
+        certificates.Take(ingresses, Secret);
+        Assert.NotSame(first, certificates.For("a.example"));
+    }
+
     private static KubeObject Ingress(string space, string day, string hosts) => YamlObject.Of($$"""
         metadata: {name: i, namespace: {{space}}, creationTimestamp: "{{day}}T00:00:00Z"}
         spec: {tls: [{hosts: [{{hosts}}], secretName: s}]}

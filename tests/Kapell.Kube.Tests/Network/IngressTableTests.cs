@@ -38,6 +38,15 @@ public sealed class IngressTableTests
     }
 
     [Fact]
+    public void The_first_of_many_rules_for_one_path_wins()
+    {
+        IEnumerable<string> paths = Enumerable.Range(0, 40)
+            .Select(static i => $"{{path: {(i % 2 == 0 ? "/" : "/a")}, backend: {{service: {{name: s{i}}}}}}}");
+        IngressTable table = Table($"{{metadata: {{name: i}}, spec: {{rules: [{{http: {{paths: [{string.Join(", ", paths)}]}}}}]}}}}");
+        Assert.Equal("s0", table.Find("shop.example", "/")?.WhyNone);
+    }
+
+    [Fact]
     public void A_backend_that_is_no_service_is_named_and_no_other_rule_takes_its_place()
     {
         IngressTable table = Table("""
