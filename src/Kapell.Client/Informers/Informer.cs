@@ -139,8 +139,8 @@ public sealed class Informer
                 // Retry after any error, so that the cache never stays stale. A server that answers "too large resource version" (reason
                 // Timeout) has restarted at an older revision: the next list asks for its newest state.
                 // Kubernetes: client-go/tools/cache/reflector.go isTooLargeResourceVersionError
-                listed &= e is not StatusException { Code: >= 400 and < 500 and not 429 };
                 expired |= e is StatusException { Status.Reason: "Timeout" };
+                listed &= !expired && e is not StatusException { Code: >= 400 and < 500 and not 429 };
                 TimeSpan wait = (e is StatusException ? backoff : unreachable).Next();
                 if (e.Message != said || _time.GetElapsedTime(saidAt) >= SayAgainAfter)
                 {
