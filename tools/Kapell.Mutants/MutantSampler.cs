@@ -3,6 +3,8 @@ namespace Kapell.Mutants;
 /// <summary>Draws random mutants: first a source line, then one of the mutations possible on that line.</summary>
 internal static class MutantSampler
 {
+    private const int AttemptsMax = 1_000_000;
+
     public static IReadOnlyList<Mutant> Draw(string root, IEnumerable<string> projects, string only, int seed, int count)
     {
         string[] files =
@@ -18,8 +20,14 @@ internal static class MutantSampler
 #pragma warning disable CA5394 // The random choice of lines is not security-sensitive.
         Random random = new(seed);
         List<Mutant> drawn = [];
-        while (drawn.Count < count)
+        for (int attempts = 0; drawn.Count < count; attempts++)
         {
+            if (files.Length == 0 || attempts > AttemptsMax)
+            {
+                throw new InvalidOperationException(
+                    $"--only \"{only}\" leaves fewer than {count} mutants; name more files or lower --count");
+            }
+
             int line = random.Next(lines.Sum()), file = 0;
             for (; line >= lines[file]; file++)
             {

@@ -91,7 +91,10 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
         string ns = plan.Note.About.Namespace.Length > 0 ? plan.Note.About.Namespace : "default";
         if (!plan.IsNew)
         {
-            JsonObject patch = new() { ["count"] = plan.Count, ["lastTimestamp"] = Rfc3339(plan.Note.At), ["message"] = plan.Note.Message };
+            JsonObject patch = new()
+            {
+                ["count"] = plan.Count, ["lastTimestamp"] = KubeTime.Format(plan.Note.At), ["message"] = plan.Note.Message,
+            };
             try
             {
                 await client.PatchAsync(Resources.Events, new ObjectKey(ns, plan.Name), PatchKind.Strategic, patch, cancellation);
@@ -116,14 +119,12 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
         ["message"] = plan.Note.Message,
         ["source"] = host.Length > 0 ? new JsonObject { ["component"] = component, ["host"] = host }
             : new JsonObject { ["component"] = component },
-        ["firstTimestamp"] = Rfc3339(plan.First),
-        ["lastTimestamp"] = Rfc3339(plan.Note.At),
+        ["firstTimestamp"] = KubeTime.Format(plan.First),
+        ["lastTimestamp"] = KubeTime.Format(plan.Note.At),
         ["count"] = plan.Count,
         ["type"] = plan.Note.Type,
         ["eventTime"] = null,
         ["reportingComponent"] = component,
         ["reportingInstance"] = host,
     };
-
-    private static string Rfc3339(DateTimeOffset t) => t.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'");
 }

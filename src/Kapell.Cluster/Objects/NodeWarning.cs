@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
@@ -11,7 +12,7 @@ internal static class NodeWarning
     public static async Task<string?> SendAsync(ClusterClient client, string node, string reason, string message, DateTimeOffset now,
         CancellationToken stopping)
     {
-        string at = now.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'");
+        string at = KubeTime.Format(now);
         (bool sent, string text) = await client.TryCreateAsync(Events, new JsonObject
         {
             ["apiVersion"] = "v1", ["kind"] = "Event",

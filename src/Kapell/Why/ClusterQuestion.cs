@@ -17,7 +17,7 @@ internal static class ClusterQuestion
 
     /// <summary>Chooses the kubeconfig: the flag's, else that of <c>KUBECONFIG</c>, else that of <c>kapell up</c>.</summary>
     public static string FileOf(string named) => named.Length > 0 ? named
-        : Environment.GetEnvironmentVariable("KUBECONFIG")?.Split(':')[0] is { Length: > 0 } wanted ? wanted
+        : Environment.GetEnvironmentVariable("KUBECONFIG")?.Split(Path.PathSeparator)[0] is { Length: > 0 } wanted ? wanted
         : new ClusterLayout(ClusterLayout.DefaultDataDir).Kubeconfig;
 
     /// <summary>Splits KIND/NAME.</summary>
