@@ -18,7 +18,7 @@ internal static class HostChecks
         (0, "net.ipv4.ip_unprivileged_port_start"), (27, "net.ipv4.ip_local_reserved_ports"), (29, "net.ipv4.tcp_keepalive_time"),
         (29, "net.ipv4.tcp_fin_timeout"), (29, "net.ipv4.tcp_keepalive_intvl"), (29, "net.ipv4.tcp_keepalive_probes"),
         (32, "net.ipv4.tcp_rmem"),
-        (32, "net.ipv4.tcp_wmem"),
+        (32, "net.ipv4.tcp_wmem"), (37, "net.ipv4.tcp_slow_start_after_idle"), (37, "net.ipv4.tcp_notsent_lowat"),
     ];
 
     public static Violation? Namespaces(PodShape pod)

@@ -5,7 +5,7 @@ namespace Kapell.Core.PodSecurity;
 public static class SecurityStandards
 {
     /// <summary>The newest policy version that is implemented. Later versions are evaluated as this one.</summary>
-    private const int NewestMinor = 35;
+    private const int NewestMinor = 37;
 
     // The checks are in the order of upstream's messages: baseline first, and by name within each level.
     private static readonly SecurityCheck[] All =
@@ -22,7 +22,7 @@ public static class SecurityStandards
         new("seccompProfile_baseline", SecurityLevel.Baseline, [(0, ProfileChecks.SeccompAnnotations), (19, ProfileChecks.Seccomp)]),
         new("sysctls", SecurityLevel.Baseline,
             [(0, p => HostChecks.Sysctls(p, 0)), (27, p => HostChecks.Sysctls(p, 27)), (29, p => HostChecks.Sysctls(p, 29)),
-                (32, p => HostChecks.Sysctls(p, 32))]),
+                (32, p => HostChecks.Sysctls(p, 32)), (37, p => HostChecks.Sysctls(p, 37))]),
         new("windowsHostProcess", SecurityLevel.Baseline, [(0, HostChecks.WindowsProcesses)]),
         new("allowPrivilegeEscalation", SecurityLevel.Restricted,
             [(8, PrivilegeChecks.Escalation), (25, UnlessWindows(PrivilegeChecks.Escalation))]),

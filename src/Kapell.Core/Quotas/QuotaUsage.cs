@@ -8,6 +8,9 @@ namespace Kapell.Core.Quotas;
 /// <remarks>Kubernetes: pkg/quota/v1/evaluator/core</remarks>
 public static class QuotaUsage
 {
+    private const string DevicesOfClass = ".deviceclass.resource.k8s.io/devices";
+    private const long ClaimDevicesMax = 32; // charged for allocationMode All, because no claim is allocated more
+    private static readonly GroupResource DeviceClaims = new("resource.k8s.io", "resourceclaims");
     private static readonly Quantity One = Quantity.FromValue(1, QuantityFormat.DecimalSI);
     private static readonly string[] Counted = ["configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", "resourcequotas",
         "secrets", "services"];
@@ -24,6 +27,11 @@ public static class QuotaUsage
             return new GroupResource(parts.Length == 2 ? parts[1] : "", parts[0]);
         }
 
+        if (line.EndsWith(DevicesOfClass, StringComparison.Ordinal))
+        {
+            return DeviceClaims;
+        }
+
         string first = line.Split('.')[0];
         return line.EndsWith("requests.storage", StringComparison.Ordinal)
             || line.EndsWith("/persistentvolumeclaims", StringComparison.Ordinal) ? new GroupResource("", "persistentvolumeclaims")
@@ -37,6 +45,11 @@ public static class QuotaUsage
         {
             ["count/" + (resource.Group.Length == 0 ? resource.Resource : $"{resource.Resource}.{resource.Group}")] = One,
         };
+        if (resource == DeviceClaims)
+        {
+            Devices(usage, o);
+        }
+
         if (resource.Group.Length > 0)
         {
             return usage;
@@ -122,6 +135,21 @@ public static class QuotaUsage
         foreach ((string name, Quantity amount) in PodAmounts.Limits(pod.Spec))
         {
             usage["limits." + name] = amount;
+        }
+    }
+
+    // Only one alternative of a firstAvailable request is allocated, so each class is charged its largest.
+    private static void Devices(Dictionary<string, Quantity> usage, KubeObject claim)
+    {
+        foreach (JsonElement request in claim.Spec.Get("devices").Items("requests"))
+        {
+            JsonElement[] choices = request.Has("exactly") ? [request.Get("exactly")] : [.. request.Items("firstAvailable")];
+            foreach (IGrouping<string, JsonElement> same in choices.GroupBy(static c => c.Text("deviceClassName") + DevicesOfClass))
+            {
+                long most = same.Max(static c => c.Text("allocationMode") == "All" ? ClaimDevicesMax : c.Long("count", 1));
+                Quantity count = Quantity.FromValue(most, QuantityFormat.DecimalSI);
+                usage[same.Key] = usage.TryGetValue(same.Key, out Quantity sum) ? sum.Add(count) : count;
+            }
         }
     }
 

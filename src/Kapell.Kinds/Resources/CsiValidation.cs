@@ -8,6 +8,7 @@ namespace Kapell.Kinds.Resources;
 internal static class CsiValidation
 {
     private const int NodeIdMax = 256;
+    private const int UpdateSecondsMin = 10;
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
     public static List<FieldError> Driver(JsonObject o)
@@ -46,6 +47,18 @@ internal static class CsiValidation
             }
 
             i++;
+        }
+
+        if (spec.LongOrNull("nodeAllocatableUpdatePeriodSeconds") is < UpdateSecondsMin and var period)
+        {
+            errors.Add(FieldError.Invalid(Spec.Child("nodeAllocatableUpdatePeriodSeconds"), period,
+                $"must be greater than or equal to {UpdateSecondsMin} seconds"));
+        }
+
+        if (spec.Has("serviceAccountTokenInSecrets") && !spec.HasItems("tokenRequests"))
+        {
+            errors.Add(FieldError.Invalid(Spec.Child("serviceAccountTokenInSecrets"), spec.Bool("serviceAccountTokenInSecrets"),
+                "serviceAccountTokenInSecrets is set but no tokenRequests are specified"));
         }
 
         foreach (string mode in spec.Texts("volumeLifecycleModes"))

@@ -116,7 +116,7 @@ internal static class NodeResource
             Address(node, "InternalIP"),
             Address(node, "ExternalIP"),
             OrUnknown(info.Text("osImage")),
-            OrUnknown(info.Text("kernelVersion")),
+            OrUnknown(info.Text("kernelVersion")) + (info.Text("architecture") is { Length: > 0 } arch ? $" ({arch})" : ""),
             OrUnknown(info.Text("containerRuntimeVersion")),
         ];
     }

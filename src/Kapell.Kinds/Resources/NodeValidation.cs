@@ -8,6 +8,7 @@ namespace Kapell.Kinds.Resources;
 /// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateNode, ValidateNodeUpdate</remarks>
 internal static class NodeValidation
 {
+    private const int FeatureNameMax = 253;
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
     public static List<FieldError> Node(JsonObject node)
@@ -37,6 +38,7 @@ internal static class NodeValidation
         ResourceList(errors, node, "capacity");
         ResourceList(errors, node, "allocatable");
         PodRanges(errors, node);
+        DeclaredFeatures(errors, node);
         return errors;
     }
 
@@ -64,8 +66,31 @@ internal static class NodeValidation
         List<FieldError> errors = [];
         ResourceList(errors, updated, "capacity");
         ResourceList(errors, updated, "allocatable");
+        DeclaredFeatures(errors, updated);
         Addresses(errors, updated);
         return errors;
+    }
+
+    /// <summary>Declared features are sorted, unique, and named like feature gates, with an optional <c>/Qualifier</c>.</summary>
+    private static void DeclaredFeatures(List<FieldError> errors, JsonObject node)
+    {
+        string[] names = [.. node.Object("status").Texts("declaredFeatures")];
+        for (int i = 0; i < names.Length; i++)
+        {
+            FieldPath at = FieldPath.New("status", "declaredFeatures").Index(i);
+            if (names[i].Length > FeatureNameMax || names[i].Split('/') is not { Length: <= 2 } parts || !parts.All(IsWord)
+                || !char.IsAsciiLetterUpper(names[i][0]))
+            {
+                errors.Add(FieldError.Invalid(at, names[i], $"must be an UpperCamelCase name of at most {FeatureNameMax} characters"));
+            }
+            else if (i > 0 && string.CompareOrdinal(names[i - 1], names[i]) is >= 0 and int order)
+            {
+                errors.Add(order == 0 ? FieldError.Duplicate(at, names[i])
+                    : FieldError.Invalid(at, names[i], "list must be sorted alphabetically"));
+            }
+        }
+
+        static bool IsWord(string part) => part.Length > 0 && part.All(char.IsAsciiLetterOrDigit);
     }
 
     private static void Addresses(List<FieldError> errors, JsonObject node)

@@ -28,7 +28,7 @@ internal static class PodResource
         ReturnDeletedObject = true,
         Default = PodDefaults.Pod,
         PrepareForCreate = PrepareForCreate,
-        PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
+        PrepareForUpdate = PrepareForUpdate,
         Validate = PodValidation.Pod,
         Warnings = PodWarnings.Pod,
         ValidateCreate = PodValidation.PodCreate,
@@ -89,6 +89,7 @@ internal static class PodResource
     private static void PrepareForCreate(JsonObject pod, RequestFacts facts)
     {
         DisabledPodFields.Clear(pod);
+        PodLevelResources.Default(pod.Object("spec"));
         pod.ObjectOrNew("metadata")["generation"] = 1L;
         if (pod.Object("spec").LongOrNull("terminationGracePeriodSeconds") < 0)
         {
@@ -112,6 +113,21 @@ internal static class PodResource
         pod["status"] = status;
     }
 
+    private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        KeepIfOmitted(updated.Object("spec"), old.Object("spec"), "resources");
+        Strategies.UpdateWithSpecAndStatus(updated, old, facts);
+    }
+
+    /// <summary>Restores a field that a client with older API types dropped when it decoded the pod.</summary>
+    private static void KeepIfOmitted(JsonObject? updated, JsonObject? old, string field)
+    {
+        if (updated is not null && !updated.Has(field) && old?[field] is { } value)
+        {
+            updated[field] = value.DeepClone();
+        }
+    }
+
     private static void UpdateStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         Strategies.UpdateStatus(updated, old, facts);
@@ -119,6 +135,8 @@ internal static class PodResource
         JsonObject before = old.Object("metadata") ?? [];
         metadata.TakeFrom("deletionTimestamp", before);
         metadata.TakeFrom("ownerReferences", before);
+        KeepIfOmitted(updated.Object("status"), old.Object("status"), "resourceClaimStatuses");
+        KeepIfOmitted(updated.Object("status"), old.Object("status"), "extendedResourceClaimStatus");
         // The QoS class is immutable: keep it if the kubelet's status update omits it.
         if (updated.ObjectOrNew("status").Text("qosClass").Length == 0 && old.Object("status").Text("qosClass") is { Length: > 0 } qos)
         {
@@ -134,7 +152,7 @@ internal static class PodResource
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
     }
 
-    /// <summary>The resize subresource changes only resources and resizePolicy of existing containers (KEP-1287).</summary>
+    /// <summary>The resize subresource changes only the resources of pod and containers, and their resizePolicy (KEP-1287).</summary>
     private static void UpdateResources(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         JsonObject asked = updated.Object("spec")?.DeepClone().AsObject() ?? [];
@@ -151,6 +169,12 @@ internal static class PodResource
             }
         }
 
+        if (asked.Has("resources") && !asked["resources"].SameAs(old.Object("spec")?["resources"]))
+        {
+            updated.ObjectOrNew("spec").TakeFrom("resources", asked);
+            PodLevelResources.Default(updated.Object("spec"));
+        }
+
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
     }
 
@@ -158,6 +182,7 @@ internal static class PodResource
     private static List<FieldError> ValidateResize(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = PodValidation.Pod(updated);
+        PodLevelResources.Validate(errors, updated.Object("spec") ?? [], FieldPath.New("spec"));
         if (errors.Count == 0 && QosClasses.Of(KubeObject.From(updated).Spec) != QosClasses.Of(KubeObject.From(old).Spec))
         {
             errors.Add(FieldError.Invalid(FieldPath.New("spec"), old.Object("status").Text("qosClass"),
