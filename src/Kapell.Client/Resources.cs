@@ -97,4 +97,30 @@ public static class Resources
 
     /// <summary>The resource <c>poddisruptionbudgets</c> of <c>policy/v1</c>.</summary>
     public static readonly GroupVersionResource PodDisruptionBudgets = new("policy", "v1", "poddisruptionbudgets");
+
+    /// <summary>The resource <c>clustertrustbundles</c> of <c>certificates.k8s.io/v1</c>.</summary>
+    public static readonly GroupVersionResource ClusterTrustBundles = new("certificates.k8s.io", "v1", "clustertrustbundles");
+
+    /// <summary>The resource <c>podcertificaterequests</c> of <c>certificates.k8s.io/v1</c>.</summary>
+    public static readonly GroupVersionResource PodCertificateRequests = new("certificates.k8s.io", "v1", "podcertificaterequests");
+
+    /// <summary>The resource <c>devicetaintrules</c> of <c>resource.k8s.io/v1</c>.</summary>
+    public static readonly GroupVersionResource DeviceTaintRules = new("resource.k8s.io", "v1", "devicetaintrules");
+
+    /// <summary>The resource <c>storageversionmigrations</c> of <c>storagemigration.k8s.io/v1</c>.</summary>
+    public static readonly GroupVersionResource StorageVersionMigrations = new("storagemigration.k8s.io", "v1", "storageversionmigrations");
+
+    /// <summary>The resource <c>mutatingadmissionpolicies</c> of <c>admissionregistration.k8s.io/v1</c>.</summary>
+    public static readonly GroupVersionResource MutatingAdmissionPolicies =
+        new("admissionregistration.k8s.io", "v1", "mutatingadmissionpolicies");
+
+    /// <summary>The resource <c>mutatingadmissionpolicybindings</c> of <c>admissionregistration.k8s.io/v1</c>.</summary>
+    public static readonly GroupVersionResource MutatingAdmissionPolicyBindings =
+        new("admissionregistration.k8s.io", "v1", "mutatingadmissionpolicybindings");
+
+    /// <summary>The resource <c>workloads</c> of <c>scheduling.k8s.io/v1beta1</c>.</summary>
+    public static readonly GroupVersionResource Workloads = new("scheduling.k8s.io", "v1beta1", "workloads");
+
+    /// <summary>The resource <c>podgroups</c> of <c>scheduling.k8s.io/v1beta1</c>.</summary>
+    public static readonly GroupVersionResource PodGroups = new("scheduling.k8s.io", "v1beta1", "podgroups");
 }

@@ -70,6 +70,17 @@ internal static class Strategies
         updated.ObjectOrNew("metadata").TakeFrom("labels", old.Object("metadata") ?? []);
     }
 
+    /// <summary>Like <see cref="UpdateStatus"/>, but also restores the labels, annotations, finalizers and owners.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/apis/meta/v1 ResetObjectMetaForStatus</remarks>
+    public static void UpdateOnlyStatus(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        UpdateStatus(updated, old, facts);
+        foreach (string field in (ReadOnlySpan<string>)["labels", "annotations", "finalizers", "ownerReferences"])
+        {
+            updated.ObjectOrNew("metadata").TakeFrom(field, old.Object("metadata") ?? []);
+        }
+    }
+
     public static SubresourceDefinition Status(
         GroupVersionKindOf kind,
         Action<JsonObject, JsonObject, RequestFacts>? prepare = null,

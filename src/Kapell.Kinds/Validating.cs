@@ -40,6 +40,13 @@ internal static class Validating
         }
     }
 
+    public static List<FieldError> SpecIsImmutable(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = [];
+        Immutable(errors, FieldPath.New("spec"), updated["spec"], old["spec"]);
+        return errors;
+    }
+
     public static void Messages(List<FieldError> errors, FieldPath path, string value, IReadOnlyList<string> messages) =>
         errors.AddRange(messages.Select(m => FieldError.Invalid(path, value, m)));
 

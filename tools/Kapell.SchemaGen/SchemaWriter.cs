@@ -39,6 +39,12 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
         typeof(V1beta1PodGroup),
     ];
 
+    /// <summary>Kinds whose beta version has the fields of v1. The kind and its list are repeated; their fields keep v1's types.</summary>
+    private static readonly Dictionary<string, string> BetaVersions = new(StringComparer.Ordinal)
+    {
+        ["resource.k8s.io"] = "v1beta2", ["storagemigration.k8s.io"] = "v1beta1",
+    };
+
     private static readonly Dictionary<Type, string> Plain = new()
     {
         [typeof(string)] = "text", [typeof(int)] = "int32", [typeof(long)] = "int64", [typeof(bool)] = "bool", [typeof(double)] = "double",
@@ -73,8 +79,15 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
             foreach ((string name, (Type type, TypeFacts known)) in _types)
             {
                 json.WriteStartObject(name);
-                WriteType(json, type, known);
+                WriteType(json, type, known, null);
                 json.WriteEndObject();
+                if (type.GetCustomAttribute<KubernetesEntityAttribute>() is { } entity
+                    && BetaVersions.TryGetValue(entity.Group, out string? beta))
+                {
+                    json.WriteStartObject(InVersion(name, beta));
+                    WriteType(json, type, known, beta);
+                    json.WriteEndObject();
+                }
             }
 
             json.WriteEndObject();
@@ -83,6 +96,8 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
 
         return stream.ToArray();
     }
+
+    private static string InVersion(string name, string version) => name.Replace(".v1.", $".{version}.", StringComparison.Ordinal);
 
     private static string PackageOf(KubernetesEntityAttribute entity, Type root)
     {
@@ -145,7 +160,7 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
         return facts.Find(name, group, user);
     }
 
-    private void WriteType(Utf8JsonWriter json, Type type, TypeFacts known)
+    private void WriteType(Utf8JsonWriter json, Type type, TypeFacts known, string? beta)
     {
         json.WriteString("description", descriptions.Of(type));
         if (known.Atomic)
@@ -156,7 +171,7 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
         if (type.GetCustomAttribute<KubernetesEntityAttribute>() is { } entity)
         {
             json.WriteString("group", entity.Group);
-            json.WriteString("version", entity.ApiVersion);
+            json.WriteString("version", beta ?? entity.ApiVersion);
             json.WriteString("kind", entity.Kind);
         }
 
@@ -167,7 +182,8 @@ internal sealed partial class SchemaWriter(Facts facts, WireFacts wire, Descript
             Dictionary<string, string> facts = known.Fields.GetValueOrDefault(name, []);
             json.WriteStartObject(name);
             json.WriteString("description", descriptions.Of(property));
-            json.WriteString("type", Shape(property.PropertyType, known.Package, facts));
+            string shape = Shape(property.PropertyType, known.Package, facts);
+            json.WriteString("type", beta is not null && name == "items" ? InVersion(shape, beta) : shape);
             foreach ((string fact, string value) in facts.Where(f => f.Key != "shape" && (f.Key != "go" || f.Value != "MicroTime")))
             {
                 json.WriteString(fact, value);

@@ -15,7 +15,7 @@ internal static class BootstrapPolicyData
         clusterrole system:discovery
           get url /api,/api/*,/apis,/apis/*,/healthz,/livez,/openapi,/openapi/*,/readyz,/version,/version/
         clusterrole system:monitoring
-          get url /healthz,/healthz/*,/livez,/livez/*,/metrics,/metrics/slis,/readyz,/readyz/*
+          get url /flagz,/healthz,/healthz/*,/livez,/livez/*,/metrics,/metrics/slis,/readyz,/readyz/*,/statusz
           get core nodes/metrics
         clusterrole system:basic-user
           create authorization.k8s.io selfsubjectaccessreviews,selfsubjectrulesreviews
@@ -33,8 +33,9 @@ internal static class BootstrapPolicyData
           impersonate core serviceaccounts
           write core pods,pods/attach,pods/exec,pods/portforward,pods/proxy
           create core pods/eviction
-          write core configmaps,events,persistentvolumeclaims,replicationcontrollers,replicationcontrollers/scale,secrets,serviceaccounts,services,services/proxy
+          write core configmaps,persistentvolumeclaims,replicationcontrollers,replicationcontrollers/scale,secrets,serviceaccounts,services,services/proxy
           create core serviceaccounts/token
+          write core,events.k8s.io events
           write apps daemonsets,deployments,deployments/rollback,deployments/scale,replicasets,replicasets/scale,statefulsets,statefulsets/scale
           write autoscaling horizontalpodautoscalers
           write batch cronjobs,jobs
@@ -43,10 +44,12 @@ internal static class BootstrapPolicyData
           write networking.k8s.io ingresses,networkpolicies
           all coordination.k8s.io leases
           write resource.k8s.io resourceclaims,resourceclaimtemplates
+          write scheduling.k8s.io podgroups,workloads
         clusterrole system:aggregate-to-view label=view
           read core configmaps,endpoints,persistentvolumeclaims,persistentvolumeclaims/status,pods,replicationcontrollers,replicationcontrollers/scale,serviceaccounts,services,services/status
-          read core bindings,events,limitranges,namespaces/status,pods/log,pods/status,replicationcontrollers/status,resourcequotas,resourcequotas/status
+          read core bindings,limitranges,namespaces/status,pods/log,pods/status,replicationcontrollers/status,resourcequotas,resourcequotas/status
           read core namespaces
+          read core,events.k8s.io events
           read discovery.k8s.io endpointslices
           read apps controllerrevisions,daemonsets,daemonsets/status,deployments,deployments/scale,deployments/status,replicasets,replicasets/scale,replicasets/status,statefulsets,statefulsets/scale,statefulsets/status
           read autoscaling horizontalpodautoscalers,horizontalpodautoscalers/status
@@ -55,6 +58,7 @@ internal static class BootstrapPolicyData
           read policy poddisruptionbudgets,poddisruptionbudgets/status
           read networking.k8s.io ingresses,ingresses/status,networkpolicies
           read resource.k8s.io resourceclaims,resourceclaims/status,resourceclaimtemplates
+          read scheduling.k8s.io podgroups,podgroups/status,workloads
         clusterrole system:heapster
           read core events,namespaces,nodes,pods
           read extensions deployments
@@ -65,7 +69,7 @@ internal static class BootstrapPolicyData
           create,get,list,watch core nodes
           patch,update core nodes/status
           patch,update core nodes
-          create,patch,update core events
+          create,patch,update core,events.k8s.io events
           read core pods
           create,delete core pods
           patch,update core pods/status
@@ -84,6 +88,8 @@ internal static class BootstrapPolicyData
           read node.k8s.io runtimeclasses
           get resource.k8s.io resourceclaims
           deletecollection resource.k8s.io resourceslices
+          read certificates.k8s.io clustertrustbundles
+          create,get,list,watch certificates.k8s.io podcertificaterequests
         clusterrole system:node-problem-detector
           get core nodes
           patch core nodes/status
@@ -136,6 +142,13 @@ internal static class BootstrapPolicyData
           read resource.k8s.io deviceclasses,resourceslices
           get,list,patch,update,watch resource.k8s.io resourceclaims
           get,list,patch,update,watch resource.k8s.io resourceclaims/status
+          create,delete resource.k8s.io resourceclaims
+          read resource.k8s.io devicetaintrules
+          patch,update resource.k8s.io resourceclaims/binding
+          read scheduling.k8s.io podgroups
+          patch,update scheduling.k8s.io podgroups/status
+        clusterrole system:cluster-trust-bundle-discovery
+          read certificates.k8s.io clustertrustbundles
         clusterrole system:kube-dns
           list,watch core endpoints,services
         clusterrole system:persistent-volume-provisioner
@@ -182,6 +195,7 @@ internal static class BootstrapPolicyData
         bind system:kube-scheduler user:system:kube-scheduler
         bind system:volume-scheduler user:system:kube-scheduler
         bind system:service-account-issuer-discovery group:system:serviceaccounts
+        bind system:cluster-trust-bundle-discovery group:system:serviceaccounts
         bind system:node
         """;
 
@@ -251,7 +265,6 @@ internal static class BootstrapPolicyData
           patch,update core persistentvolumeclaims/status
           read core persistentvolumeclaims
           create,patch,update core,events.k8s.io events
-          get core services
         controller ephemeral-volume-controller
           read core pods
           update core pods/finalizers
@@ -261,8 +274,14 @@ internal static class BootstrapPolicyData
           read core pods
           update core pods/finalizers
           create,delete,get,list,watch resource.k8s.io resourceclaims
-          patch,update resource.k8s.io resourceclaims,resourceclaims/status
+          patch,update resource.k8s.io resourceclaims,resourceclaims/binding,resourceclaims/status
           patch,update core pods/status
+          create,patch,update core,events.k8s.io events
+        controller device-taint-eviction-controller
+          delete,get,list,watch core pods
+          patch,update core pods/status
+          read resource.k8s.io deviceclasses,devicetaintrules,resourceclaims,resourceslices
+          patch,update resource.k8s.io devicetaintrules/status
           create,patch,update core,events.k8s.io events
         controller generic-garbage-collector
           delete,get,list,patch,update,watch * *
@@ -291,6 +310,7 @@ internal static class BootstrapPolicyData
           patch,update core nodes/status
           patch,update core pods/status
           delete,get,list,watch core pods
+          read coordination.k8s.io leases
           create,patch,update core,events.k8s.io events
         controller persistent-volume-binder
           create,delete,get,list,update,watch core persistentvolumes
@@ -302,7 +322,6 @@ internal static class BootstrapPolicyData
           list,watch core nodes
           create,patch,update core,events.k8s.io events
           watch core events
-          get core services
         controller pod-garbage-collector
           delete,list,watch core pods
           read core nodes
@@ -332,7 +351,7 @@ internal static class BootstrapPolicyData
           patch,update storagemigration.k8s.io storageversionmigrations/status
           get,list,patch * *
           get apiextensions.k8s.io customresourcedefinitions
-          update apiextensions.k8s.io customresourcedefinitions/status
+          patch,update apiextensions.k8s.io customresourcedefinitions/status
         controller service-account-controller
           create core serviceaccounts
           create,patch,update core,events.k8s.io events
@@ -368,8 +387,18 @@ internal static class BootstrapPolicyData
           sign certificates.k8s.io signers kubernetes.io/kube-apiserver-client,kubernetes.io/kube-apiserver-client-kubelet,kubernetes.io/kubelet-serving,kubernetes.io/legacy-unknown
           create authorization.k8s.io subjectaccessreviews
           create,patch,update core,events.k8s.io events
+        controller podcertificaterequestcleaner
+          delete,get,list,watch certificates.k8s.io podcertificaterequests
+        controller kube-apiserver-serving-clustertrustbundle-publisher
+          attest certificates.k8s.io signers kubernetes.io/kube-apiserver-serving
+          create,delete,list,update,watch certificates.k8s.io clustertrustbundles
+          create,patch,update core,events.k8s.io events
+        controller podgroup-protection-controller
+          get,list,update,watch scheduling.k8s.io podgroups
+          read core pods
         controller pvc-protection-controller
           get,list,update,watch core persistentvolumeclaims
+          update core persistentvolumeclaims/status
           read core pods
           create,patch,update core,events.k8s.io events
         controller pv-protection-controller

@@ -1,3 +1,4 @@
+using Kapell.Kinds;
 using Kapell.Kinds.Resources;
 
 namespace Kapell.ApiServer.Registry;
@@ -42,12 +43,15 @@ public static class BuiltinResources
         FlowResources.Levels,
         ApiServiceResource.Definition,
         SigningRequestResource.Definition,
+        TrustBundleResource.Definition,
+        PodCertificateResource.Definition,
         PodDisruptionBudgetResource.Definition,
         BindingResources.ClusterRoleBinding,
         RoleResources.ClusterRole,
         BindingResources.RoleBinding,
         RoleResources.Role,
         DeviceResources.Class,
+        DeviceTaintRuleResource.Definition,
         DeviceResources.Slice,
         DeviceResources.Claim,
         DeviceResources.Template,
@@ -66,14 +70,20 @@ public static class BuiltinResources
         AdmissionResources.ValidatingWebhooks,
         AdmissionResources.Policy,
         AdmissionResources.Binding,
+        MutatingPolicyResources.Policy,
+        MutatingPolicyResources.Binding,
+        StorageMigrationResource.Definition,
     ];
 
     /// <summary>The beta resources, served only if <c>--runtime-config</c> enables them.</summary>
     public static IReadOnlyList<ResourceDefinition> Beta { get; } =
     [
-        MutatingPolicyResources.Policy,
-        MutatingPolicyResources.Binding,
-        .. DeviceResources.Beta,
-        StorageMigrationResource.Definition,
+        .. new[] { MutatingPolicyResources.Policy, MutatingPolicyResources.Binding, StorageMigrationResource.Definition }
+            .Select(static d => ApiVersions.BetaOf(d, "v1beta1", deprecatedIn: 37, namesReplacement: true)),
+        .. new[] { DeviceResources.Class, DeviceResources.Slice, DeviceResources.Claim, DeviceResources.Template }
+            .Select(static d => ApiVersions.BetaOf(d, "v1beta2", deprecatedIn: 36, namesReplacement: false)),
+        ApiVersions.BetaOf(DeviceTaintRuleResource.Definition, "v1beta2", deprecatedIn: null, namesReplacement: false),
+        PodGroupResources.PodGroup,
+        PodGroupResources.Workload,
     ];
 }

@@ -127,16 +127,6 @@ internal static class DeviceResources
         ],
     };
 
-    /// <summary>resource.k8s.io/v1beta2, which has the same fields as v1. Drivers written before v1 use it.</summary>
-    public static IReadOnlyList<ResourceDefinition> Beta { get; } = [.. new[] { Class, Slice, Claim, Template }.Select(static d => d with
-    {
-        Version = "v1beta2",
-        SchemaName = d.SchemaName.Replace(".v1.", ".v1beta2.", StringComparison.Ordinal),
-        Subresources = [.. d.Subresources.Select(static s => s with { Kind = s.Kind with { Version = "v1beta2" } })],
-        FromStorage = static o => o["apiVersion"] = "resource.k8s.io/v1beta2",
-        ToStorage = static o => o["apiVersion"] = "resource.k8s.io/v1",
-    })];
-
     private static void DefaultClaim(JsonObject? spec)
     {
         foreach (JsonObject request in spec.Object("devices").Items("requests"))

@@ -4,15 +4,14 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>admissionregistration.k8s.io/v1beta1: MutatingAdmissionPolicies and their bindings. Off by default.</summary>
+/// <summary>admissionregistration.k8s.io/v1: MutatingAdmissionPolicies and their bindings.</summary>
 internal static class MutatingPolicyResources
 {
-    private const string Version = "v1beta1";
-    private const string Types = "io.k8s.api.admissionregistration.v1beta1.";
+    private const string Types = "io.k8s.api.admissionregistration.v1.";
 
-    public static ResourceDefinition Policy { get; } = new()
+    public static ResourceDefinition Policy { get; } = ApiVersions.StoredAsBeta(new()
     {
-        Group = AdmissionResources.Group, Version = Version, Kind = "MutatingAdmissionPolicy", Plural = "mutatingadmissionpolicies",
+        Group = AdmissionResources.Group, Version = "v1", Kind = "MutatingAdmissionPolicy", Plural = "mutatingadmissionpolicies",
         Singular = "mutatingadmissionpolicy",
         Categories = ["api-extensions"], Namespaced = false, SchemaName = Types + "MutatingAdmissionPolicy",
         StorageKey = "mutatingadmissionpolicies",
@@ -29,13 +28,13 @@ internal static class MutatingPolicyResources
         Row = static (o, now) =>
             [Columns.NameOf(o), (long)o.Get("spec").Items("mutations").Count(), AdmissionResources.KindOf(o.Get("spec", "paramKind")),
                 HumanDuration.Age(o, now)],
-    };
+    });
 
-    public static ResourceDefinition Binding { get; } = AdmissionResources.Binding with
+    public static ResourceDefinition Binding { get; } = ApiVersions.StoredAsBeta(AdmissionResources.Binding with
     {
-        Version = Version, Kind = "MutatingAdmissionPolicyBinding", Plural = "mutatingadmissionpolicybindings",
+        Kind = "MutatingAdmissionPolicyBinding", Plural = "mutatingadmissionpolicybindings",
         Singular = "mutatingadmissionpolicybinding",
         SchemaName = Types + "MutatingAdmissionPolicyBinding", StorageKey = "mutatingadmissionpolicybindings",
         Validate = PolicyValidation.MutatingBinding,
-    };
+    });
 }

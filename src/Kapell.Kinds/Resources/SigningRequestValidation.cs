@@ -36,7 +36,13 @@ internal static class SigningRequestValidation
         }
 
         Used(errors, spec);
-        Signer(errors, Spec.Child("signerName"), spec.Text("signerName"));
+        SignerName(errors, Spec.Child("signerName"), spec.Text("signerName"));
+        if (spec.Text("signerName") == Signers.LegacyUnknown)
+        {
+            errors.Add(FieldError.Invalid(Spec.Child("signerName"), Signers.LegacyUnknown,
+                "the legacy signerName is not allowed via this API version"));
+        }
+
         if (spec.LongOrNull("expirationSeconds") is < SecondsMin and var seconds)
         {
             errors.Add(FieldError.Invalid(Spec.Child("expirationSeconds"), seconds,
@@ -111,16 +117,13 @@ internal static class SigningRequestValidation
         }
     }
 
-    private static void Signer(List<FieldError> errors, FieldPath path, string name)
+    /// <summary>Validates the name of a signer, such as <c>example.com/signer-name</c>.</summary>
+    public static void SignerName(List<FieldError> errors, FieldPath path, string name)
     {
         string[] parts = name.Split('/');
         if (name.Length == 0)
         {
             errors.Add(FieldError.Required(path, "signerName must be provided"));
-        }
-        else if (name == Signers.LegacyUnknown)
-        {
-            errors.Add(FieldError.Invalid(path, name, "the legacy signerName is not allowed via this API version"));
         }
         else if (parts.Length != 2)
         {

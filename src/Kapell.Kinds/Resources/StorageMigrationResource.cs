@@ -6,8 +6,8 @@ using Kapell.Machinery;
 namespace Kapell.Kinds.Resources;
 
 /// <summary>
-/// storagemigration.k8s.io/v1beta1 StorageVersionMigration: a request to rewrite all objects of a resource with the current storage version
-/// and encryption key. Off by default.
+/// storagemigration.k8s.io/v1 StorageVersionMigration: a request to rewrite all objects of a resource with the current storage version and
+/// encryption key.
 /// </summary>
 /// <remarks>Kubernetes: pkg/apis/storagemigration</remarks>
 internal static class StorageMigrationResource
@@ -16,15 +16,15 @@ internal static class StorageMigrationResource
     private static readonly FieldPath Resource = FieldPath.New("spec", "resource");
     private static readonly FieldPath Status = FieldPath.New("status");
 
-    public static ResourceDefinition Definition { get; } = new()
+    public static ResourceDefinition Definition { get; } = ApiVersions.StoredAsBeta(new()
     {
         Group = "storagemigration.k8s.io",
-        Version = "v1beta1",
+        Version = "v1",
         Kind = "StorageVersionMigration",
         Plural = "storageversionmigrations",
         Singular = "storageversionmigration",
         Namespaced = false,
-        SchemaName = "io.k8s.api.storagemigration.v1beta1.StorageVersionMigration",
+        SchemaName = "io.k8s.api.storagemigration.v1.StorageVersionMigration",
         StorageKey = "storageversionmigrations",
         PrepareForCreate = Strategies.CreateWithSpecAndStatus,
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
@@ -44,7 +44,7 @@ internal static class StorageMigrationResource
             Validating.Immutable(errors, Resource, updated.Object("spec")?["resource"], old.Object("spec")?["resource"]);
             return errors;
         },
-        Subresources = [Strategies.Status("storagemigration.k8s.io/v1beta1 StorageVersionMigration", validate: StatusErrors)],
+        Subresources = [Strategies.Status("storagemigration.k8s.io/v1 StorageVersionMigration", validate: StatusErrors)],
         Columns =
         [
             Columns.Name,
@@ -58,7 +58,7 @@ internal static class StorageMigrationResource
             o.Get("status").Items("conditions").LastOrDefault(static c => c.Text("status") == "True").Text("type"),
             HumanDuration.Age(o, now),
         ],
-    };
+    });
 
     private static List<FieldError> StatusErrors(JsonObject updated, JsonObject old)
     {
