@@ -152,6 +152,17 @@ internal sealed record KubeletOptions
 
     public IReadOnlyList<string> AllowedUnsafeSysctls { get; init; } = [];
 
+    /// <summary>The size of the user namespace of each pod with <c>hostUsers: false</c>.</summary>
+    public long IdsPerPod { get; init; } = 65536;
+
+    /// <summary>The file whose entry for the user <c>kubelet</c>, if any, limits the host IDs of user namespaces.</summary>
+    public string SubordinateUids { get; init; } = "/etc/subuid";
+
+    /// <summary>The OTLP collector for traces; null if tracing is off.</summary>
+    public Uri? TraceCollector { get; init; }
+
+    public int TracesPerMillion { get; init; }
+
     public string StaticPodDir { get; init; } = "";
 
     public string InfraImage { get; init; } = "";
@@ -174,6 +185,8 @@ internal sealed record KubeletOptions
     public string MemoryDir => Path.Combine(RootDir, "memory");
 
     public string PodDir(string uid) => Path.Combine(PodsDir, uid);
+
+    public string EmptyDir(string uid, string volume) => Path.Combine(PodDir(uid), "volumes", "kubernetes.io~empty-dir", volume);
 
     /// <summary>A pod's log folder, named as upstream names it.</summary>
     /// <remarks>Kubernetes: pkg/kubelet/kuberuntime BuildPodLogsDirectory</remarks>

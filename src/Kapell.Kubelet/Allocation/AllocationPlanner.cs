@@ -63,6 +63,10 @@ internal sealed class AllocationPlanner(
         {
             "cpu" => node.Settings.StaticCpus && isGuaranteed && decimal.IsInteger(limit) ? limit : 0,
             "memory" => node.Settings.StaticMemory && isGuaranteed ? limit : 0,
+
+            // A DRA driver provides this extended resource, although a device plugin of that name is known here.
+            _ when pod.Object.Status.Get("extendedResourceClaimStatus").Items("requestMappings")
+                .Any(m => m.Text("containerName") == container.Name && m.Text("resourceName") == name) => 0,
             _ => limit,
         };
     }

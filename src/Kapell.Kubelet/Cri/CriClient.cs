@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.Tracing;
 
 namespace Kapell.Kubelet.Cri;
 
@@ -22,14 +23,17 @@ internal sealed class CriClient : IDisposable
     {
         void Observe(string method, TimeSpan took, bool failed) => Observer?.Invoke(method, took, failed);
         Address = address;
-        Runtime = new RuntimeService.RuntimeServiceClient(new CriTimeouts(runtime, timeout, Observe, time));
-        Images = new ImageService.ImageServiceClient(new CriTimeouts(images, timeout, Observe, time));
+        Runtime = new RuntimeService.RuntimeServiceClient(new CriTimeouts(runtime, timeout, Observe, () => Traces, time));
+        Images = new ImageService.ImageServiceClient(new CriTimeouts(images, timeout, Observe, () => Traces, time));
     }
 
     public string Address { get; }
 
     /// <summary>Called after each CRI call with the method name, the duration, and whether the call failed.</summary>
     public Action<string, TimeSpan, bool>? Observer { get; set; }
+
+    /// <summary>Receives a span for each call within a sampled trace; null if tracing is off.</summary>
+    public KubeletTraces? Traces { get; set; }
 
     public RuntimeService.RuntimeServiceClient Runtime { get; }
 

@@ -1,12 +1,15 @@
+using System.Diagnostics;
 using Grpc.Core;
 using Kapell.Client;
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.Tracing;
 
 namespace Kapell.Kubelet.Cri;
 
 /// <summary>Applies a timeout to CRI calls, so that an unresponsive runtime cannot block the kubelet forever.</summary>
 /// <remarks>Kubernetes: pkg/kubelet/cri/remote/remote_runtime.go, remote_image.go</remarks>
-internal sealed class CriTimeouts(CallInvoker inner, TimeSpan usual, Action<string, TimeSpan, bool> observe, TimeProvider time)
+internal sealed class CriTimeouts(
+    CallInvoker inner, TimeSpan usual, Action<string, TimeSpan, bool> observe, Func<KubeletTraces?> traces, TimeProvider time)
     : UnaryInvoker
 {
     /// <summary>Upstream's default of <c>--runtime-request-timeout</c>.</summary>
@@ -28,6 +31,11 @@ internal sealed class CriTimeouts(CallInvoker inner, TimeSpan usual, Action<stri
     {
         long begun = time.GetTimestamp();
         bool failed = true;
+        using Activity? span = traces()?.BeginCall(method.FullName.TrimStart('/'))?.SetTag("rpc.system", "grpc")
+            .SetTag("rpc.service", method.ServiceName).SetTag("rpc.method", method.Name);
+
+        // The header lets the runtime continue the trace with its own spans.
+        options = span?.Id is { } id ? options.WithHeaders(new Metadata { { "traceparent", id } }) : options;
         try
         {
             TResponse answer = await LimitedAsync(method, options, request);
@@ -36,6 +44,7 @@ internal sealed class CriTimeouts(CallInvoker inner, TimeSpan usual, Action<stri
         }
         finally
         {
+            span?.SetStatus(failed ? ActivityStatusCode.Error : ActivityStatusCode.Unset);
             observe(method.Name, time.GetElapsedTime(begun), failed);
         }
     }

@@ -20,7 +20,10 @@ internal sealed class CsiDriver : IDisposable
 
     public V1.Node.NodeClient Node { get; }
 
-    public NodeGetInfoResponse Info { get; }
+    public NodeGetInfoResponse Info { get; private set; }
+
+    /// <summary>When the driver's volume limit was last considered for an update, and the time until the next.</summary>
+    public (long At, TimeSpan Wait)? LimitChecked { get; set; }
 
     /// <summary>True if the driver stages a volume once per node before publishing it to each pod (STAGE_UNSTAGE_VOLUME).</summary>
     public bool Stages => _abilities.Contains(Ability.StageUnstageVolume);
@@ -47,6 +50,16 @@ internal sealed class CsiDriver : IDisposable
             channel.Dispose();
             throw;
         }
+    }
+
+    /// <summary>Asks the driver again how many volumes this node can have.</summary>
+    /// <returns>True if the limit has changed.</returns>
+    public async Task<bool> UpdateLimitAsync(CancellationToken cancellation)
+    {
+        long before = Info.MaxVolumesPerNode;
+        NodeGetInfoResponse answer = await Node.NodeGetInfoAsync(new NodeGetInfoRequest(), cancellationToken: cancellation);
+        Info = new NodeGetInfoResponse(Info) { MaxVolumesPerNode = answer.MaxVolumesPerNode };
+        return answer.MaxVolumesPerNode != before;
     }
 
     public void Dispose() => _channel.Dispose();

@@ -14,6 +14,9 @@ namespace Kapell.Kubelet.Csi;
 internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Func<string, GrpcChannel> connect, TimeProvider time)
     : IPluginKind
 {
+    public static readonly GroupVersionResource Objects = new("storage.k8s.io", "v1", "csidrivers");
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan UpdatePeriodMin = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan CompareEvery = TimeSpan.FromMinutes(1); // another writer may have deleted or changed the CSINode
     private const string NodeIds = "csi.volume.kubernetes.io/nodeid";
     private static readonly GroupVersionResource CsiNodes = new("storage.k8s.io", "v1", "csinodes");
@@ -40,6 +43,39 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Fun
         {
             await SayAsync(client, cancellation);
             _comparedAt = time.GetTimestamp();
+        }
+
+        foreach (CsiDriver driver in client is null ? [] : _drivers.Values)
+        {
+            driver.LimitChecked ??= (time.GetTimestamp(), UpdatePeriodMin);
+            if (driver.LimitChecked is (long checkedAt, TimeSpan wait) && time.GetElapsedTime(checkedAt) >= wait)
+            {
+                await UpdateLimitAsync(client!, driver, cancellation);
+            }
+        }
+    }
+
+    // KEP-4876: a CSIDriver with nodeAllocatableUpdatePeriodSeconds is asked for its volume limit that often.
+    private async Task UpdateLimitAsync(KubeClient api, CsiDriver driver, CancellationToken stopping)
+    {
+        driver.LimitChecked = (time.GetTimestamp(), CompareEvery);
+        long seconds;
+        try
+        {
+            KubeObject rules = await api.GetAsync(Objects, new ObjectKey("", driver.Name), stopping);
+            seconds = rules.Spec.Long("nodeAllocatableUpdatePeriodSeconds");
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return;
+        }
+
+        if (seconds > 0)
+        {
+            driver.LimitChecked = (time.GetTimestamp(), BoundedTime.Seconds(seconds));
+            using CancellationTokenSource patience = new(Patience, time);
+            using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, patience.Token);
+            _comparedAt = await driver.UpdateLimitAsync(either.Token) ? null : _comparedAt;
         }
     }
 

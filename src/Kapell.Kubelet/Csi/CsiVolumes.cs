@@ -22,7 +22,8 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     VolumeOwnership ownership, KubeClient? client)
 {
     private const string DataFile = "vol_data.json"; // upstream's file name, so that its kubelet can take over the node
-    private static readonly GroupVersionResource DriverObjects = new("storage.k8s.io", "v1", "csidrivers");
+    private const string UnpublishedFile = "vol_data.unpublished.json"; // DataFile's name from unpublishing until unstaging is done
+    private const string TokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
     private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _published = new(StringComparer.Ordinal);
 
@@ -32,7 +33,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     {
         CsiDriver driver = drivers.Find(source.Driver)
             ?? throw new VolumeException($"kubernetes.io/csi: driver name {source.Driver} not found in the list of registered CSI drivers");
-        JsonElement rules = (await objects.GetAsync(DriverObjects, "", source.Driver, cancellation))?.Spec ?? default;
+        JsonElement rules = (await objects.GetAsync(CsiDrivers.Objects, "", source.Driver, cancellation))?.Spec ?? default;
         if (source.IsEphemeral && !rules.Items("volumeLifecycleModes").Any(static m => m.GetString() == "Ephemeral"))
         {
             throw new VolumeException(
@@ -43,14 +44,18 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             target = Path.Combine(folder, "mount");
         try
         {
-            if (_published.ContainsKey(target) && !rules.Bool("requiresRepublish"))
+            bool wasPublished = _published.ContainsKey(target);
+            if (!wasPublished || rules.Bool("requiresRepublish"))
             {
-                await GrowAsync(source, driver, target, cancellation);
-                return target;
+                await PublishAsync(pod, source, driver, rules, folder, target, cancellation);
+                _published[target] = true;
             }
 
-            await PublishAsync(pod, source, driver, rules, folder, target, cancellation);
-            _published[target] = true;
+            if (wasPublished)
+            {
+                await GrowAsync(source, driver, target, cancellation);
+            }
+
             return target;
         }
         catch (RpcException e) when (!cancellation.IsCancellationRequested)
@@ -92,20 +97,25 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     /// </exception>
     public async Task TearDownAsync(string uid, CancellationToken cancellation)
     {
-        foreach (string folder in Folders(uid))
+        foreach (string record in Records(uid))
         {
-            JsonObject data = Read(folder);
+            JsonObject data = Read(record);
+            string folder = Path.GetDirectoryName(record)!, unpublished = Path.Combine(folder, UnpublishedFile); // not null: a file's path
             string name = data.Text("driverName"), handle = data.Text("volumeHandle"), target = Path.Combine(folder, "mount");
             CsiDriver driver = drivers.Find(name)
                 ?? throw new VolumeException($"kubernetes.io/csi: driver name {name} not found in the list of registered CSI drivers");
             try
             {
-                await driver.Node.NodeUnpublishVolumeAsync(
-                    new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = PluginPaths.ForDriver(options.RootDir, target) },
-                    cancellationToken: cancellation);
-                File.Delete(Path.Combine(folder, DataFile));
-                _published.TryRemove(target, out _);
-                if (driver.Stages && !data.Bool("ephemeral") && !InUse().Any(v => v == (name, handle)))
+                if (record != unpublished)
+                {
+                    await driver.Node.NodeUnpublishVolumeAsync(
+                        new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = PluginPaths.ForDriver(options.RootDir, target) },
+                        cancellationToken: cancellation);
+                    File.Move(record, unpublished, overwrite: true);
+                    _published.TryRemove(target, out _);
+                }
+
+                if (driver.Stages && !data.Bool("ephemeral") && !Volumes(publishedOnly: true).Contains((name, handle)))
                 {
                     string stage = StageOf(name, handle);
                     await driver.Node.NodeUnstageVolumeAsync(
@@ -113,6 +123,8 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
                             StagingTargetPath = PluginPaths.ForDriver(options.RootDir, stage) }, cancellationToken: cancellation);
                     RemoveIfEmpty(stage);
                 }
+
+                File.Delete(unpublished);
             }
             catch (RpcException e) when (!cancellation.IsCancellationRequested)
             {
@@ -122,14 +134,16 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     }
 
     /// <summary>The driver name and volume handle of each persistent CSI volume in use on this node.</summary>
-    public IReadOnlyList<(string Driver, string Handle)> InUse() => !Directory.Exists(options.PodsDir) ? [] :
+    public IReadOnlyList<(string Driver, string Handle)> InUse() => Volumes(publishedOnly: false);
+
+    private IReadOnlyList<(string Driver, string Handle)> Volumes(bool publishedOnly) => !Directory.Exists(options.PodsDir) ? [] :
     [
-        .. Directory.EnumerateDirectories(options.PodsDir).SelectMany(p => Folders(Path.GetFileName(p))).Select(Read)
-            .Where(static d => !d.Bool("ephemeral"))
+        .. Directory.EnumerateDirectories(options.PodsDir).SelectMany(p => Records(Path.GetFileName(p)))
+            .Where(r => !publishedOnly || Path.GetFileName(r) == DataFile).Select(Read).Where(static d => !d.Bool("ephemeral"))
             .Select(static d => (d.Text("driverName"), d.Text("volumeHandle"))).Distinct(),
     ];
 
-    private static JsonObject Read(string folder) => JsonNode.Parse(File.ReadAllBytes(Path.Combine(folder, DataFile))) as JsonObject ?? [];
+    private static JsonObject Read(string record) => JsonNode.Parse(File.ReadAllBytes(record)) as JsonObject ?? [];
 
     private static void RemoveIfEmpty(string folder)
     {
@@ -139,11 +153,12 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         }
     }
 
-    private IEnumerable<string> Folders(string uid)
+    /// <summary>The file that describes each CSI volume of the pod that is not torn down completely.</summary>
+    private IEnumerable<string> Records(string uid)
     {
         string all = Path.Combine(options.PodDir(uid), "volumes", "kubernetes.io~csi");
-        return Directory.Exists(all) ? [.. Directory.EnumerateDirectories(all).Where(static f => File.Exists(Path.Combine(f, DataFile)))]
-            : [];
+        return !Directory.Exists(all) ? [] : [.. Directory.EnumerateDirectories(all)
+            .Select(static f => Array.Find([Path.Combine(f, DataFile), Path.Combine(f, UnpublishedFile)], File.Exists)).OfType<string>()];
     }
 
     private string StageOf(string driver, string handle) => Path.Combine(
@@ -191,7 +206,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         };
         Fill(publish.PublishContext, attached);
         Fill(publish.VolumeContext, source.Spec.Get("volumeAttributes"));
-        await AddPodAsync(publish.VolumeContext, pod, source, rules, cancellation);
+        await AddPodAsync(publish, pod, source, rules, cancellation);
         await SecretAsync(publish.Secrets, source.Spec.Get("nodePublishSecretRef"), pod, cancellation);
         await driver.Node.NodePublishVolumeAsync(publish, cancellationToken: cancellation);
         if (!driver.SetsGroup && !publish.Readonly && NeedsGroup(rules.Text("fsGroupPolicy"), source))
@@ -214,9 +229,10 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
                     + $"yet{(found?.Status.Get("attachError").Text("message") is { Length: > 0 } why ? ": " + why : "")}");
     }
 
-    private async Task AddPodAsync(MapField<string, string> context, Pod pod, CsiSource source, JsonElement rules,
+    private async Task AddPodAsync(NodePublishVolumeRequest publish, Pod pod, CsiSource source, JsonElement rules,
         CancellationToken cancellation)
     {
+        MapField<string, string> context = publish.VolumeContext;
         if (rules.Bool("podInfoOnMount"))
         {
             context["csi.storage.k8s.io/pod.name"] = pod.Name;
@@ -237,7 +253,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
 
         if (all.Count > 0)
         {
-            context["csi.storage.k8s.io/serviceAccount.tokens"] = all.ToJsonString();
+            (rules.Bool("serviceAccountTokenInSecrets") ? publish.Secrets : context)[TokensKey] = all.ToJsonString();
         }
     }
 

@@ -25,7 +25,9 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
     /// <exception cref="DeviceException">A claim or a driver is not ready.</exception>
     public async Task PrepareAsync(KubeObject pod, CancellationToken cancellation)
     {
-        IReadOnlyList<PodClaim> wanted = PodClaim.Of(pod);
+        JsonElement extended = pod.Status.Get("extendedResourceClaimStatus");
+        IReadOnlyList<PodClaim> wanted = extended.Text("resourceClaimName") is { Length: > 0 } generated
+            ? [.. PodClaim.Of(pod), new PodClaim(PreparedDevice.Extended, "", generated)] : PodClaim.Of(pod);
         if (wanted.Count == 0 || _prepared.ContainsKey(pod.Uid))
         {
             return;
@@ -44,7 +46,8 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
             Directory.CreateDirectory(Path.Combine(podsDir, pod.Uid));
             await File.WriteAllBytesAsync(FileOf(pod.Uid),
                 JsonBytes.Of(new JsonArray([.. claims.Select(static c => (JsonNode)Describe(c.Claim))])), cancellation);
-            _prepared[pod.Uid] = await AskAsync(claims, cancellation);
+            JsonElement[] mappings = [.. extended.Items("requestMappings")];
+            _prepared[pod.Uid] = [.. (await AskAsync(claims, cancellation)).Select(d => d with { Mappings = mappings })];
         }
         finally
         {

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.Versioning;
 using Kapell.Client;
 using Kapell.Kubelet.Cri;
@@ -5,6 +6,7 @@ using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Runtime;
+using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Eviction;
 
@@ -65,6 +67,7 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
 
     private async Task<decimal> RemoveImagesAsync(decimal bytes, CancellationToken cancellation)
     {
+        using Activity? span = services.Traces?.Begin("Images/GarbageCollect");
         await _turn.WaitAsync(cancellation);
         try
         {
@@ -73,6 +76,8 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
             [
                 .. (await ContainersAsync(cancellation)).SelectMany(static c => (string[])[c.ImageRef, c.ImageId, c.Image?.Image ?? ""]),
                 .. services.Admitted().SelectMany(static p => p.AllContainers).SelectMany(static c => NamesOf(c.Image)),
+                .. services.Admitted().SelectMany(static p => p.ImageVolumes)
+                    .SelectMany(static v => NamesOf(v.Get("image").Text("reference"))),
             ];
             decimal freed = 0;
             foreach (Image image in _ledger.Choose(images.Images, inUse, bytes, services.Time.GetUtcNow()))
@@ -105,6 +110,7 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
             return;
         }
 
+        using Activity? span = services.Traces?.Begin("Containers/GarbageCollect");
         long bornBefore = (services.Time.GetUtcNow() - _settings.ContainerAgeMin - DateTimeOffset.UnixEpoch).Ticks * 100;
         IEnumerable<Container> earlier = (await ContainersAsync(cancellation)).Where(static c => c.Labels.ContainsKey(RuntimeLabels.PodUid))
             .GroupBy(static c => (c.Labels[RuntimeLabels.PodUid], c.Metadata.Name))

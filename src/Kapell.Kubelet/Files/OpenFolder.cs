@@ -19,6 +19,9 @@ internal sealed class OpenFolder : IDisposable
     /// <summary>The maximum recursion depth; each level holds a file descriptor.</summary>
     private const int DepthMax = 64;
 
+    /// <summary>The maximum depth for <see cref="Walk(Action{SafeFileHandle, string, bool})"/>, which may not skip any entry.</summary>
+    private const int WalkDepthMax = 1024;
+
     private OpenFolder(SafeFileHandle handle) => Handle = handle;
 
     public SafeFileHandle Handle { get; }
@@ -138,7 +141,8 @@ internal sealed class OpenFolder : IDisposable
 
     /// <summary>Visits all entries recursively, directories before their contents, without following symlinks.</summary>
     /// <param name="visit">Receives the entry's O_PATH handle, a path to it (null for a symlink), and whether it is a directory.</param>
-    public void Walk(Action<SafeFileHandle, string?, bool> visit) => Walk(Handle, visit);
+    /// <exception cref="IOException">Directories are nested so deeply that the walk could exhaust the stack or the descriptors.</exception>
+    public void Walk(Action<SafeFileHandle, string?, bool> visit) => Walk(Handle, visit, 0);
 
     /// <summary>The disk usage of the tree in bytes. Entries nested deeper than <see cref="DepthMax"/> are not counted.</summary>
     public long BytesUsed() => Used().Bytes;
@@ -180,8 +184,13 @@ internal sealed class OpenFolder : IDisposable
         }
     }
 
-    private static void Walk(SafeFileHandle folder, Action<SafeFileHandle, string?, bool> visit)
+    private static void Walk(SafeFileHandle folder, Action<SafeFileHandle, string?, bool> visit, int depth)
     {
+        if (depth > WalkDepthMax)
+        {
+            throw new IOException($"folders are nested more than {WalkDepthMax} levels deep");
+        }
+
         foreach (byte[] name in FileCalls.List(folder))
         {
             using SafeFileHandle entry = FileCalls.OpenName(folder, name);
@@ -194,7 +203,7 @@ internal sealed class OpenFolder : IDisposable
             visit(entry, (FileCalls.Look(entry).Mode & TypeMask) == SymbolicLink ? null : FileCalls.PathOf(entry), !inner.IsInvalid);
             if (!inner.IsInvalid)
             {
-                Walk(inner, visit);
+                Walk(inner, visit, depth + 1);
             }
         }
     }

@@ -70,6 +70,7 @@ internal sealed class EvictionFlags
     {
         Require(_high.Value is >= 0 and <= 100 && _low.Value >= 0, "the thresholds of image garbage collection are percentages, 0 to 100");
         Require(_low.Value < _high.Value, $"--image-gc-low-threshold={_low.Value} must be below --image-gc-high-threshold={_high.Value}");
+        Require(_imageAgeMin.Value >= TimeSpan.Zero, "--minimum-image-ttl-duration must not be negative");
         Require(_imageAgeMax.Value == TimeSpan.Zero || _imageAgeMax.Value > _imageAgeMin.Value,
             "--maximum-image-ttl-duration must be 0, or more than --minimum-image-ttl-duration");
         return new GarbageSettings

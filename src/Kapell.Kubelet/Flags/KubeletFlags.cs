@@ -31,6 +31,7 @@ internal sealed class KubeletFlags
     private readonly ServerFlags _server;
     private readonly ResourceFlags _resources;
     private readonly EvictionFlags _eviction;
+    private readonly TracingFlags _tracing;
 
     public KubeletFlags()
     {
@@ -80,7 +81,7 @@ internal sealed class KubeletFlags
         _oomScore = table.Int("oom-score-adj", "oomScoreAdj", UpstreamOomScore,
             "The kubelet's own OOM score, -1000 to 1000. The default applies only with --config.", FieldForm.Optional);
 
-        (_pods, _server, _resources, _eviction) = (new(table), new(table), new(table), new(table));
+        (_pods, _server, _resources, _eviction, _tracing) = (new(table), new(table), new(table), new(table), new(table));
         Common = new CommonFlags(_flags, isControlPlane: false);
         foreach ((string field, string flag) in LoggingFlags.Fields.Where(f => _flags.EffectOf(f.Value) != FlagEffect.None))
         {
@@ -116,7 +117,7 @@ internal sealed class KubeletFlags
             new ConfigFiles(Table, Notes).Read(_config.Value, _configDir.Value);
         }
 
-        return _resources.Apply(_server.Apply(_pods.Apply(Node())));
+        return _tracing.Apply(_resources.Apply(_server.Apply(_pods.Apply(Node()))));
     }
 
     private KubeletOptions Node()

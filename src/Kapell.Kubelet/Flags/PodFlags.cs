@@ -1,6 +1,7 @@
 using System.Globalization;
 using Kapell.Base;
 using Kapell.Kubelet.Model;
+using Kapell.Kubelet.Runtime;
 using static Kapell.Kubelet.Flags.FlagText;
 
 namespace Kapell.Kubelet.Flags;
@@ -12,7 +13,7 @@ internal sealed class PodFlags
     private readonly FlagValue<string> _manifests, _logs, _domain, _resolv, _logSize, _infra, _providers, _providerFolder;
     private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority;
     private readonly FlagValue<int> _maxPods, _perCore, _logFiles, _parallel;
-    private readonly FlagValue<long> _pids;
+    private readonly FlagValue<long> _pids, _ids;
     private readonly FlagValue<bool> _seccomp, _serial;
     private readonly FlagValue<TimeSpan> _sync, _logsEvery, _backOff, _shutdown, _shutdownCritical;
 
@@ -26,6 +27,8 @@ internal sealed class PodFlags
         _perCore = table.Int("pods-per-core", "podsPerCore", 0, "Lowers --max-pods to so many pods for each CPU; 0: no such limit.");
         _pids = table.Long("pod-max-pids", "podPidsLimit", -1,
             "How many processes and threads a pod may have; -1: as many as the machine.");
+        _ids = table.Long("user-namespace-ids-per-pod", "userNamespaces.idsPerPod", UserNamespaces.Unit,
+            "How many user and group IDs a pod with hostUsers: false has; a multiple of 65536.", FieldForm.Optional);
         _dns = table.List("cluster-dns", "clusterDNS", [], "DNS servers of pods with dnsPolicy ClusterFirst.");
         _domain = table.String("cluster-domain", "clusterDomain", "cluster.local", "The cluster's DNS domain.");
         _resolv = table.String("resolv-conf", "resolvConf", "/etc/resolv.conf", "The host's resolver settings.", FieldForm.Optional);
@@ -73,6 +76,8 @@ internal sealed class PodFlags
             "--image-credential-provider-config and --image-credential-provider-bin-dir go together");
         Require(_backOff.Value.TotalSeconds is >= 1 and <= 300, "--max-container-restart-period must be from 1s to 5m");
         Require(_maxPods.Value >= 0 && _perCore.Value >= 0, "--max-pods and --pods-per-core must not be negative");
+        Require(_ids.Value is > 0 and <= int.MaxValue && _ids.Value % UserNamespaces.Unit == 0,
+            "--user-namespace-ids-per-pod must be a multiple of 65536 below 2^31");
         return options with
         {
             StaticPodDir = _manifests.Value, MaxPods = _maxPods.Value, PodsPerCore = _perCore.Value, PodPidsMax = _pids.Value,
@@ -82,7 +87,7 @@ internal sealed class PodFlags
             ContainerLogBytesMax = ResourceAmounts.Whole(logBytes), ContainerLogFilesMax = Math.Max(2, _logFiles.Value),
             ContainerLogsEvery = Positive("container-log-monitor-interval", _logsEvery.Value), InfraImage = _infra.Value,
             RegistryPullMax = _serial.Value ? 1 : Math.Max(1, _parallel.Value), CredentialProviderConfig = _providers.Value,
-            CredentialProviderDir = _providerFolder.Value, ShutdownStages = Stages(),
+            CredentialProviderDir = _providerFolder.Value, ShutdownStages = Stages(), IdsPerPod = _ids.Value,
         };
     }
 

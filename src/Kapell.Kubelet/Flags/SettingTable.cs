@@ -76,7 +76,7 @@ internal sealed class SettingTable(FlagSet flags)
     /// <summary>The effective values of all supported settings, as a KubeletConfiguration.</summary>
     public JsonObject Configuration()
     {
-        JsonObject root = [];
+        JsonObject root = new() { ["apiVersion"] = "kubelet.config.k8s.io/v1beta1", ["kind"] = "KubeletConfiguration" };
         foreach (Setting setting in _settings.Where(static s => s.Field.Length > 0 && s.Current is not null))
         {
             string[] path = setting.Field.Split('.');

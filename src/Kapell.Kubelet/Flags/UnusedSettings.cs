@@ -35,19 +35,17 @@ internal static class UnusedSettings
         table.NoEffect("/configMapAndSecretChangeDetectionStrategy", "config maps and secrets of volumes are read again every 30s");
         table.NoEffect("/containerLogMaxWorkers", "logs are rotated one after another");
         table.NoEffect("/showHiddenMetricsForVersion", "no metrics are hidden");
-        table.NoEffect("/memoryThrottlingFactor /memoryReservationPolicy qos-reserved/qosReserved",
-            "upstream needs an alpha feature gate for it, and those features are missing");
-        table.NoEffect("/userNamespaces.idsPerPod", "pods with user namespaces are refused");
+        table.NoEffect("/memoryThrottlingFactor /memoryReservationPolicy", "memory.high, memory.low and memory.min are never set");
+        table.NoEffect("qos-reserved/qosReserved", "upstream needs an alpha feature gate for it, and that feature is missing");
         table.NoEffect("/singleProcessOOMKill", "the runtime decides whether an OOM kill takes the whole container");
         table.NoEffect("/preloadedImagesVerificationAllowlist", "every pod may use any image that is on the node");
-        table.NoEffect("/tracing", "the kubelet sends no traces");
         table.NoEffect("/tlsCurvePreferences", "the system's TLS library chooses the curves");
         table.NoEffect("/logging.flushFrequency /logging.options.json.infoBufferSize /logging.options.text.infoBufferSize",
             "each line of the log is written at once");
         table.NoEffect("/logging.vmodule", "its patterns name upstream's source files");
 
         table.Flags.Group("Refused");
-        
+
         table.Refused("cgroups-per-qos?/cgroupsPerQOS", "every pod gets a cgroup below that of its class", "true", "1", "t");
         table.Refused("cpu-cfs-quota-period/cpuCFSQuotaPeriod", "another period is an alpha feature upstream, and missing here", "100ms");
         table.Refused("enable-controller-attach-detach?/enableControllerAttachDetach",

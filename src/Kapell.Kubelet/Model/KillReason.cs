@@ -7,4 +7,5 @@ internal enum KillReason
     Startup,
     DefinitionChanged,
     Unknown,
+    RestartAll,
 }

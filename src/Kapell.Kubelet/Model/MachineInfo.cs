@@ -32,13 +32,14 @@ internal sealed record MachineInfo
 
     public string Architecture { get; init; } = "amd64";
 
-    public static MachineInfo Read(string rootDir)
+    public static MachineInfo Read(string rootDir, string cgroups = "/sys/fs/cgroup")
     {
         Dictionary<string, string> os = Lines("/etc/os-release").Select(l => l.Split('=', 2)).Where(p => p.Length == 2)
             .GroupBy(p => p[0], StringComparer.Ordinal).ToDictionary(g => g.Key, g => g.First()[1].Trim('"'), StringComparer.Ordinal);
         return new MachineInfo
         {
-            MemoryBytes = Memory(), Cpus = CpuLimit(), StorageBytes = new DriveInfo(rootDir).TotalSize, OomScoreMin = LowestScore(),
+            MemoryBytes = Memory(cgroups), Cpus = CpuLimit(cgroups), StorageBytes = new DriveInfo(rootDir).TotalSize,
+            OomScoreMin = LowestScore(),
             Pids = Number(Lines("/proc/sys/kernel/pid_max").FirstOrDefault()),
             MachineId = Lines("/etc/machine-id").FirstOrDefault("").Trim(),
             BootId = Lines("/proc/sys/kernel/random/boot_id").FirstOrDefault("").Trim(),
@@ -50,18 +51,19 @@ internal sealed record MachineInfo
     }
 
     // The machine's memory, or the root cgroup's memory limit if that is lower.
-    private static decimal Memory()
+    private static decimal Memory(string cgroups)
     {
         decimal total = Number(Lines("/proc/meminfo").FirstOrDefault(l => l.StartsWith("MemTotal:", StringComparison.Ordinal), "")
             .Split(' ', StringSplitOptions.RemoveEmptyEntries).ElementAtOrDefault(1)) * 1024;
-        decimal limit = Number(Lines("/sys/fs/cgroup/memory/memory.limit_in_bytes").FirstOrDefault());
+        decimal limit = Number(Lines(cgroups + "/memory.max").Concat(Lines(cgroups + "/memory/memory.limit_in_bytes")).FirstOrDefault());
         return limit > 0 && limit < total ? limit : total;
     }
 
-    private static decimal CpuLimit()
+    private static decimal CpuLimit(string cgroups)
     {
-        decimal quota = Number(Lines("/sys/fs/cgroup/cpu/cpu.cfs_quota_us").FirstOrDefault());
-        decimal period = Number(Lines("/sys/fs/cgroup/cpu/cpu.cfs_period_us").FirstOrDefault());
+        string[]? unified = Lines(cgroups + "/cpu.max").FirstOrDefault()?.Split(' '); // cgroup v2: "QUOTA PERIOD", or "max PERIOD"
+        decimal quota = Number(unified?[0] ?? Lines(cgroups + "/cpu/cpu.cfs_quota_us").FirstOrDefault());
+        decimal period = Number(unified?[^1] ?? Lines(cgroups + "/cpu/cpu.cfs_period_us").FirstOrDefault());
         decimal cpus = Environment.ProcessorCount;
         return quota > 0 && period > 0 && quota / period < cpus ? quota / period : cpus;
     }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
@@ -56,6 +57,12 @@ internal sealed class ContainerSpec
     /// </summary>
     public string ImagePullPolicy => Json.Text("imagePullPolicy") is { Length: > 0 } policy ? policy
         : ImageName.TagOf(Image) is "latest" ? "Always" : "IfNotPresent";
+
+    /// <summary>This container with the image and pull policy of an image volume, so that the volume is pulled in its name.</summary>
+    public ContainerSpec WithImageOf(JsonElement volume) => new(KubeObject.From(new JsonObject
+    {
+        ["name"] = Name, ["image"] = volume.Get("image").Text("reference"), ["imagePullPolicy"] = volume.Get("image").Text("pullPolicy"),
+    }).Root, Kind);
 
     /// <summary>Whether a container's hash annotation matches this spec, in the current format or that of an earlier release.</summary>
     public bool HasHash(string hash) => hash == Hash || hash == Fnv(Name + "\0" + Image);
@@ -150,6 +157,11 @@ internal sealed class Pod
 
     // Static pods have no status.qosClass, so theirs is computed from the spec.
     public QosClass Qos => Enum.TryParse(Object.Status.Text("qosClass"), out QosClass known) ? known : QosClasses.Of(Spec);
+
+    /// <summary>True if the pod has a user namespace of its own (<c>hostUsers: false</c>).</summary>
+    public bool HasOwnUsers => !Spec.Bool("hostUsers", absent: true);
+
+    public IEnumerable<JsonElement> ImageVolumes => Spec.Items("volumes").Where(static v => v.Has("image"));
 
     public ContainerSpec? Find(string container) => AllContainers.FirstOrDefault(c => c.Name == container);
 }

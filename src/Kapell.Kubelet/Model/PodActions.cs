@@ -44,6 +44,13 @@ internal static class PodPlanner
         return changed ? PlanNewSandbox(pod, runtime, attempt, sandbox) : PlanInSandbox(pod, runtime, verdicts, attempt, sandbox);
     }
 
+    /// <summary>The IDs of the containers to supersede if an exit has just matched a RestartAllContainers rule; otherwise empty.</summary>
+    public static string[] ToSupersede(Pod pod, RuntimePod runtime) =>
+        runtime.ReadySandbox is not null && pod.InitContainers.Concat(pod.Containers).Any(
+            c => runtime.Latest(c.Name) is { State: RunState.Exited, IsSuperseded: false } last && !IsOfOldSandbox(last, runtime)
+                && ContainerRestarts.RestartsAll(c.Json, last.ExitCode))
+            ? [.. runtime.Containers.Where(c => pod.Find(c.Name)?.Kind != ContainerKind.Ephemeral).Select(static c => c.Id)] : [];
+
     /// <summary>Whether a container that is not running should be started.</summary>
     public static bool ShouldRestart(Pod pod, ContainerSpec spec, RuntimePod runtime)
     {
@@ -58,7 +65,7 @@ internal static class PodPlanner
             null => true,
             RunState.Running => false,
             RunState.Unknown or RunState.Created => true,
-            _ => ContainerRestarts.After(spec.Json, pod.RestartPolicy, last.ExitCode),
+            _ => last.IsSuperseded || ContainerRestarts.After(spec.Json, pod.RestartPolicy, last.ExitCode),
         };
     }
 
@@ -66,7 +73,7 @@ internal static class PodPlanner
     public static bool IsInitialized(Pod pod, RuntimePod runtime, Func<string, ProbeVerdicts> verdicts)
     {
         // Once a regular container exists, initialization is complete, even if the init containers were garbage-collected.
-        if (pod.Containers.Any(c => runtime.Latest(c.Name) is not null))
+        if (pod.Containers.Any(c => runtime.Latest(c.Name) is { IsSuperseded: false }))
         {
             return true;
         }
@@ -77,7 +84,7 @@ internal static class PodPlanner
             bool done = init.IsSidecar
                 ? info is { State: RunState.Running } && IsStarted(init, info, verdicts)
                 : info is { State: RunState.Exited, ExitCode: 0 };
-            if (!done)
+            if (!done || info!.IsSuperseded)
             {
                 return false;
             }
@@ -85,6 +92,13 @@ internal static class PodPlanner
 
         return true;
     }
+
+    private static bool IsOfOldSandbox(ContainerInfo container, RuntimePod runtime) =>
+        runtime.Sandboxes.Skip(1).Any(s => s.Id == container.SandboxId);
+
+    // A container that has not exited is killed together with its sandbox.
+    private static bool RunsInNewSandbox(Pod pod, ContainerSpec spec, ContainerInfo last) => last.IsSuperseded
+        || ContainerRestarts.After(spec.Json, pod.RestartPolicy, last.State == RunState.Exited ? last.ExitCode : Killed);
 
     private static (bool Changed, uint Attempt, string Id) SandboxChange(Pod pod, RuntimePod runtime)
     {
@@ -102,18 +116,16 @@ internal static class PodPlanner
     private static PodActions PlanNewSandbox(Pod pod, RuntimePod runtime, uint attempt, string sandbox)
     {
         PodActions actions = new() { KillPod = true, CreateSandbox = true, SandboxId = sandbox, Attempt = attempt };
-        // With restartPolicy Never, a pod that has already run gets no new sandbox when its sandbox dies.
-        if (pod.RestartPolicy == "Never" && attempt != 0 && runtime.Containers.Count > 0)
+        // With restartPolicy Never, a pod that has already run gets no new sandbox, unless a container's own rules restart it.
+        if (pod.RestartPolicy == "Never" && attempt != 0 && runtime.Containers.Count > 0
+            && !pod.InitContainers.Concat(pod.Containers).Any(
+                c => !c.IsSidecar && runtime.Latest(c.Name) is { } last && RunsInNewSandbox(pod, c, last)))
         {
             return actions with { CreateSandbox = false };
         }
 
         List<ContainerSpec> start =
-        [
-            .. pod.Containers.Where(
-                c => runtime.Latest(c.Name) is not { State: RunState.Exited } last || last.ExitCode != 0
-                    || ContainerRestarts.After(c.Json, pod.RestartPolicy, 0)),
-        ];
+            [.. pod.Containers.Where(c => runtime.Latest(c.Name) is not { } last || RunsInNewSandbox(pod, c, last))];
         if (start.Count == 0)
         {
             return actions with { CreateSandbox = false };
@@ -131,11 +143,20 @@ internal static class PodPlanner
             Attempt = attempt, SandboxId = sandbox,
             EphemeralToStart = [.. pod.EphemeralContainers.Where(c => runtime.Latest(c.Name) is null)],
         };
-        List<KillPlan> kill = [];
+        List<KillPlan> kill =
+        [
+            .. runtime.Containers.Where(static c => c is { IsSuperseded: true, State: RunState.Running or RunState.Unknown })
+                .Select(c => new KillPlan(c, pod.Find(c.Name), $"Stopping container {c.Name} to restart all", KillReason.RestartAll)),
+        ];
+        if (kill.Count > 0)
+        {
+            return actions with { ToKill = kill };
+        }
+
         // Init containers run again in each new sandbox, so ignore the containers of older sandboxes (such as before a reboot).
         RuntimePod here = runtime with
         {
-            Containers = [.. runtime.Containers.Where(c => !runtime.Sandboxes.Skip(1).Any(s => s.Id == c.SandboxId))],
+            Containers = [.. runtime.Containers.Where(c => !c.IsSuperseded && !IsOfOldSandbox(c, runtime))],
         };
         bool initialized = PlanInit(pod, here, verdicts, kill, out IReadOnlyList<ContainerSpec> initStart, out bool failed);
         if (failed)

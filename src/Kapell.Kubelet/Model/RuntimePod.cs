@@ -57,6 +57,9 @@ internal sealed record ContainerInfo
     public int RestartCount { get; init; }
 
     public string LogPath { get; init; } = "";
+
+    /// <summary>True if a RestartAllContainers rule fired after this instance was created: it is replaced however it ends.</summary>
+    public bool IsSuperseded { get; init; }
 }
 
 /// <summary>The sandboxes and containers that the runtime has for one pod, each list newest first.</summary>
@@ -72,6 +75,10 @@ internal sealed record RuntimePod
 
     public bool AnyAlive => Sandboxes.Any(s => s.Ready)
         || Containers.Any(c => c.State is RunState.Running or RunState.Created or RunState.Unknown);
+
+    /// <summary>This state with the given containers marked as <see cref="ContainerInfo.IsSuperseded"/>.</summary>
+    public RuntimePod Superseding(IReadOnlyCollection<string> ids) =>
+        ids.Count == 0 ? this : this with { Containers = [.. Containers.Select(c => c with { IsSuperseded = ids.Contains(c.Id) })] };
 
     /// <summary>The newest container of that name.</summary>
     public ContainerInfo? Latest(string name) => Containers.FirstOrDefault(c => c.Name == name);

@@ -222,6 +222,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             try
             {
                 await services.CsiVolumes.TearDownAsync(uid, stopping);
+                await services.Devices.TakeBackAsync(uid, stopping);
                 services.Volumes.Remove(uid);
             }
             catch (Exception e)

@@ -12,7 +12,7 @@ namespace Kapell.Kubelet.Node;
 /// <remarks>Kubernetes: pkg/kubelet/nodestatus/setters.go</remarks>
 internal static class NodeObject
 {
-    
+
     private const int NamesPerImageMax = 5;
 
     public static JsonObject New(KubeletOptions options, MachineInfo machine)
@@ -128,6 +128,7 @@ internal static class NodeObject
             ["images"] = Images(images, options.StatusImagesMax),
             ["features"] = new JsonObject { ["supplementalGroupsPolicy"] = abilities.SupplementalGroupsPolicy },
             ["runtimeHandlers"] = Handlers(abilities),
+            ["declaredFeatures"] = new JsonArray([.. FeatureAdmission.Declared.Select(static f => (JsonNode)f)]),
         };
     }
 

@@ -42,7 +42,9 @@ internal static class PodServicesFactory
             (key, cancellation) => objects.GetAsync(Claims, key.Namespace, key.Name, cancellation));
         CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client);
         NfsVolumes nfs = new(options, files);
-        VolumeManager volumes = new(options, new VolumePayloads(objects, tokens, options, Allocatable),
+        VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
+            new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
+        VolumeManager volumes = new(options, payloads,
             new ClaimedVolumes(objects, ownership, driven, nfs), driven, nfs, files, meters, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
@@ -64,13 +66,13 @@ internal static class PodServicesFactory
             Statuses = new StatusManager(client, time, log),
             Runtime = new PodRuntime(
                 cri, reader, images, new EnvironmentBuilder(objects, options, Allocatable), mounts, devices, features, handlers,
-                runtimeHandlers, allocations, events, options, machine, time, log),
+                runtimeHandlers, allocations, new UserNamespaces(options), events, options, machine, time, log),
             Allocatable = Allocatable, Cgroups = cgroups, RuntimeAbilities = features,
             Features = new FeatureAdmission(features, host.HasAppArmor),
             QosCgroups = new QosCgroups(cgroups, options, machine), Events = events, Machine = machine,
             DevicePlugins = plugins, Allocations = allocations, NodeChanged = changed, Pressure = new NodePressure(options.Eviction, time),
-            Signals = () => host.Signals(options, features.ImageFolder), NodeUsage = host.Usage, 
-            FileSystem = host.FileSystem, Meters = meters, Time = time, Logger = log,
+            Signals = () => host.Signals(options, features.ImageFolder), NodeUsage = host.Usage,
+            FileSystem = host.FileSystem, Meters = meters, Traces = cri.Traces, Time = time, Logger = log,
         };
     }
 }

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
-using System.Text;
 using System.Text.Json;
+using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Client;
@@ -120,8 +120,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         using GrpcChannel channel = GrpcChannel.ForAddress($"http://{host}:{grpc.Long("port")}");
         Marshaller<byte[]> bytes = Marshallers.Create(static b => b, static b => b);
         Method<byte[], byte[]> method = new(MethodType.Unary, "grpc.health.v1.Health", "Check", bytes, bytes);
-        byte[] service = Encoding.UTF8.GetBytes(grpc.Text("service"));
-        byte[] request = service.Length is 0 or > 127 ? [] : [0x0A, (byte)service.Length, .. service];
+        byte[] request = new Google.Protobuf.WellKnownTypes.StringValue { Value = grpc.Text("service") }.ToByteArray(); // also field 1
         try
         {
             byte[] answer = await channel.CreateCallInvoker().AsyncUnaryCall(method, null, new CallOptions(cancellationToken: cancellation),

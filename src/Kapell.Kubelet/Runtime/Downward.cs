@@ -48,7 +48,7 @@ internal static class Downward
         decimal amount = ResourceAmounts.Of(spec.Json.Get("resources", list), what);
         if (amount == 0 && list == "limits" && what is "cpu" or "memory" or "ephemeral-storage")
         {
-            amount = allocatable(what);
+            amount = ResourceAmounts.Of(pod.Spec.Get("resources", list), what) is > 0 and var ofPod ? ofPod : allocatable(what);
         }
 
         decimal divisor = ResourceAmounts.Of(selector, "divisor");

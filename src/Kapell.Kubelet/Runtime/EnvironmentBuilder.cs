@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
 using Kapell.Client;
@@ -9,6 +10,7 @@ namespace Kapell.Kubelet.Runtime;
 
 /// <summary>Builds a container's environment variables.</summary>
 /// <remarks>Kubernetes: pkg/kubelet/kubelet_pods.go makeEnvironmentVariables, pkg/kubelet/envvars</remarks>
+[SupportedOSPlatform("linux")]
 internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions options, Func<string, decimal> allocatable)
 {
     private const string ConfigError = "CreateContainerConfigError";
@@ -69,7 +71,7 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
 
         if (from.Has("fileKeyRef"))
         {
-            throw new StartException(ConfigError, "this kubelet does not read variables from files of a volume (fileKeyRef)");
+            return EnvFile.Read(pod, from.Get("fileKeyRef"), options);
         }
 
         bool secret = from.Has("secretKeyRef");

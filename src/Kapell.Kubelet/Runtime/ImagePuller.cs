@@ -49,6 +49,18 @@ internal sealed class ImagePuller(
         return await PullAsync(pod, spec, name, sandbox, cancellation);
     }
 
+    /// <summary>Drops the back-off state of a pod's images.</summary>
+    public void Forget(string uid)
+    {
+        lock (_lock)
+        {
+            foreach (string key in _lastFailure.Keys.Where(k => k.StartsWith(uid + "_", StringComparison.Ordinal)).ToArray())
+            {
+                Reset(key);
+            }
+        }
+    }
+
     public async Task<Image?> StatusAsync(string name, CancellationToken cancellation) =>
         (await cri.Images.ImageStatusAsync(new ImageStatusRequest { Image = new ImageSpec { Image = name } },
             cancellationToken: cancellation)).Image;
@@ -85,9 +97,7 @@ internal sealed class ImagePuller(
                     spec);
             lock (_lock)
             {
-                _backOff.Forget(key);
-                _lastError.Remove(key);
-                _lastFailure.Remove(key);
+                Reset(key);
             }
 
             return image;
@@ -114,6 +124,14 @@ internal sealed class ImagePuller(
 
     private readonly Dictionary<string, DateTimeOffset> _lastFailure = new(StringComparer.Ordinal); // under _lock
     private readonly Dictionary<string, string> _lastError = new(StringComparer.Ordinal); // under _lock
+
+    // The caller holds _lock.
+    private void Reset(string key)
+    {
+        _backOff.Forget(key);
+        _lastError.Remove(key);
+        _lastFailure.Remove(key);
+    }
 
     private static TimeSpan Milliseconds(TimeSpan t) => TimeSpan.FromMilliseconds(Math.Round(t.TotalMilliseconds));
 

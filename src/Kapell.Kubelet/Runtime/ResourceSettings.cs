@@ -31,7 +31,7 @@ internal static class ResourceSettings
         LinuxContainerResources result = new()
         {
             CpuShares = Shares(cpuRequest == 0 && limits.Has("cpu") && !requests.Has("cpu") ? cpuLimit : cpuRequest),
-            OomScoreAdj = Math.Max(oomScoreMin, OomScore(pod, ResourceAmounts.Of(requests, "memory"), memoryCapacity)),
+            OomScoreAdj = Math.Max(oomScoreMin, OomScore(pod, ResourceAmounts.Of(requests, "memory") + MemoryShare(pod), memoryCapacity)),
         };
         if (cpuLimit > 0 && cpuQuota)
         {
@@ -81,6 +81,15 @@ internal static class ResourceSettings
 
     /// <summary>A pod-level request or limit from spec.resources; 0 if it is not set.</summary>
     private static decimal PodLevel(Pod pod, string list, string name) => ResourceAmounts.Of(pod.Spec.Get("resources").Get(list), name);
+
+    /// <summary>Each container's equal share of the pod-level memory request that no container requests itself.</summary>
+    private static decimal MemoryShare(Pod pod)
+    {
+        decimal request = PodLevel(pod, "requests", "memory");
+        return request == 0 ? 0 : Math.Max(0, request - ResourceAmounts.Of(
+            PodAmounts.OfContainers(pod.Spec, static c => PodAmounts.Read(c.Get("resources", "requests"))), "memory"))
+            / (pod.Containers.Count + pod.InitContainers.Count);
+    }
 
     private static bool HasAll(Pod pod, string name) => PodLevel(pod, "limits", name) > 0
         || pod.InitContainers.Concat(pod.Containers).All(c => ResourceAmounts.Of(c.Json.Get("resources", "limits"), name) > 0);

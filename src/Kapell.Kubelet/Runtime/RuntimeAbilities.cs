@@ -6,6 +6,9 @@ namespace Kapell.Kubelet.Runtime;
 /// <summary>The features that the container runtime reports. An unreported feature is treated as unsupported.</summary>
 internal sealed class RuntimeAbilities
 {
+    /// <summary>The name that the simulated runtime reports.</summary>
+    public const string Simulated = "simulated";
+
     private volatile StatusResponse _said = new();
     private volatile VersionResponse _version = new();
 
@@ -15,13 +18,19 @@ internal sealed class RuntimeAbilities
     public IReadOnlyList<RuntimeHandler> Handlers => _said.RuntimeHandlers;
 
     /// <summary>Whether the runtime injects CDI devices itself. containerd does by default since version 2.</summary>
-    public bool InjectsDevices => _version.RuntimeName switch
-    {
-        "containerd" => System.Version.TryParse(_version.RuntimeVersion.TrimStart('v').Split('-', '~', '+')[0], out System.Version? version)
-            && version.Major >= 2,
-        "cri-o" => true,
-        _ => false,
-    };
+    public bool InjectsDevices => IsAtLeast("containerd", 2, 0) || _version.RuntimeName == "cri-o";
+
+    /// <summary>
+    /// Whether the runtime mounts image volumes. The CRI does not report this feature, and older runtimes ignore the mount's image, so the
+    /// version decides.
+    /// </summary>
+    public bool MountsImages => IsAtLeast("containerd", 2, 1) || IsAtLeast("cri-o", 1, 31) || _version.RuntimeName == Simulated;
+
+    /// <summary>Whether the runtime honors the subPath of an image volume; otherwise it would mount the whole image.</summary>
+    public bool MountsImageParts => IsAtLeast("containerd", 2, 2) || IsAtLeast("cri-o", 1, 33) || _version.RuntimeName == Simulated;
+
+    /// <summary>The runtime's name and version, for messages.</summary>
+    public string Description => $"{_version.RuntimeName} {_version.RuntimeVersion}";
 
     public void Update(StatusResponse status, VersionResponse version) => (_said, _version) = (status, version);
 
@@ -29,9 +38,17 @@ internal sealed class RuntimeAbilities
     /// <param name="handler">The handler's name; empty for the runtime's default.</param>
     public bool RecursiveReadOnly(string handler) => Handlers.Any(h => h.Name == handler && h.Features?.RecursiveReadOnlyMounts == true);
 
+    /// <summary>Whether a runtime handler supports user namespaces.</summary>
+    /// <param name="handler">The handler's name; empty for the runtime's default, null for any handler.</param>
+    public bool UserNamespaces(string? handler) => Handlers.Any(h => (handler ?? h.Name) == h.Name && h.Features?.UserNamespaces == true);
+
     /// <summary>The mount point of the image file system; empty if the runtime does not report it.</summary>
     public string ImageFolder { get; set; } = "";
 
     /// <summary>The disk usage of images and writable layers, as last reported by the runtime.</summary>
     public StorageUse ImageUse { get; set; }
+
+    private bool IsAtLeast(string runtime, int major, int minor) => _version.RuntimeName == runtime
+        && System.Version.TryParse(_version.RuntimeVersion.TrimStart('v').Split('-', '~', '+')[0], out System.Version? version)
+        && version >= new System.Version(major, minor);
 }

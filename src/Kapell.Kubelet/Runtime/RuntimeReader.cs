@@ -55,8 +55,12 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
         {
             Sandboxes = [.. boxes.OfType<SandboxInfo>().OrderByDescending(s => s.CreatedAt)],
             Containers = [.. infos.OfType<ContainerInfo>().OrderByDescending(c => c.CreatedAt)],
-        };
+        }.Superseding(Superseded(uid));
     }
+
+    /// <summary>Records the containers that a RestartAllContainers rule replaces, so that a restarted kubelet finishes the work.</summary>
+    public void Supersede(string uid, IEnumerable<string> ids) =>
+        AtomicFile.Write(SupersededFile(uid), Encoding.UTF8.GetBytes(string.Join('\n', ids)));
 
     /// <summary>Lists all sandboxes and containers that have a pod UID label, grouped by that UID.</summary>
     public async Task<IReadOnlyDictionary<string, RuntimeEntry>> AllAsync(CancellationToken cancellation)
@@ -99,6 +103,10 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
     }
 
     public void Forget(string containerId) => _dead.TryRemove(containerId, out _);
+
+    private string SupersededFile(string uid) => Path.Combine(options.PodDir(uid), "superseded-containers");
+
+    private string[] Superseded(string uid) => File.Exists(SupersededFile(uid)) ? File.ReadAllLines(SupersededFile(uid)) : [];
 
     private async Task<SandboxInfo?> SandboxAsync(PodSandbox sandbox, CancellationToken cancellation)
     {

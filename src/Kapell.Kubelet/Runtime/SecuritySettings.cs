@@ -9,6 +9,8 @@ namespace Kapell.Kubelet.Runtime;
 /// <remarks>Kubernetes: pkg/kubelet/kuberuntime/security_context.go</remarks>
 internal static class SecuritySettings
 {
+    private const string UsualRoot = "/var/lib/kubelet";
+
     private static readonly string[] MaskedPaths =
     [
         "/proc/asound", "/proc/acpi", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
@@ -36,7 +38,7 @@ internal static class SecuritySettings
     }
 
     public static LinuxContainerSecurityContext For(Pod pod, ContainerSpec spec, Image? image, string targetContainerId,
-        bool seccompDefault = false)
+        bool seccompDefault = false, string rootDir = UsualRoot)
     {
         JsonElement podContext = pod.Spec.Get("securityContext");
         JsonElement own = spec.SecurityContext;
@@ -46,7 +48,7 @@ internal static class SecuritySettings
             Privileged = privileged, ReadonlyRootfs = own.Bool("readOnlyRootFilesystem"),
             NoNewPrivs = !own.Bool("allowPrivilegeEscalation", absent: true),
             NamespaceOptions = SandboxConfigs.Namespaces(pod, targetContainerId),
-            Seccomp = Seccomp(podContext, own, privileged, seccompDefault),
+            Seccomp = Seccomp(podContext, own, privileged, seccompDefault, rootDir),
         };
         (long? user, long? group) = UserAndGroup(podContext, own);
         CheckNonRoot(pod, spec, podContext, own, user, image);
@@ -136,7 +138,11 @@ internal static class SecuritySettings
         }
     }
 
-    private static SecurityProfile Seccomp(JsonElement pod, JsonElement own, bool privileged, bool byDefault)
+    // Earlier releases looked only in the usual root, and installers of profiles write there, so it stays the fallback.
+    private static string ProfilePath(string rootDir, string name) =>
+        Path.Combine(File.Exists(Path.Combine(rootDir, "seccomp", name)) ? rootDir : UsualRoot, "seccomp", name);
+
+    private static SecurityProfile Seccomp(JsonElement pod, JsonElement own, bool privileged, bool byDefault, string rootDir)
     {
         JsonElement profile = own.Has("seccompProfile") ? own.Get("seccompProfile") : pod.Get("seccompProfile");
         SecurityProfile result = new() { ProfileType = SecurityProfile.Types.ProfileType.Unconfined };
@@ -148,7 +154,7 @@ internal static class SecuritySettings
                 break;
             case "Localhost":
                 result.ProfileType = SecurityProfile.Types.ProfileType.Localhost;
-                result.LocalhostRef = Path.Combine("/var/lib/kubelet/seccomp", profile.Text("localhostProfile"));
+                result.LocalhostRef = ProfilePath(rootDir, profile.Text("localhostProfile"));
                 break;
         }
 

@@ -18,6 +18,7 @@ using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Probing;
 using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Shutdown;
+using Kapell.Kubelet.Tracing;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Server;
@@ -35,7 +36,10 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         using ApiConnection? api = options.Api.Kubeconfig.Length == 0 ? null
             : new ApiConnection(options.Api, options.NodeName, KubeClient.OpenTransport, time, random.Split(), logs);
         Directory.CreateDirectory(options.RootDir);
+        using KubeletTraces? traces = options.TraceCollector is { } collector
+            ? new KubeletTraces(collector, options.TracesPerMillion, options.NodeName) : null;
         using CriClient cri = host.Connect(options, time);
+        cri.Traces = traces;
         VersionResponse version = await ConnectAsync(cri, time, stopping);
         options = await host.FitAsync(options, cri, _log, stopping);
         MachineInfo machine = host.Look(options);

@@ -39,6 +39,7 @@ internal sealed class StatsEndpoints(UsageReader usage, NodeReadings readings, P
                     container["startTime"] = PodStatusBuilder.Time(one.StartedAt);
                 }
 
+                one.Stalls.AddTo(container, now);
                 containers.Add((JsonNode)container);
             }
 
@@ -58,6 +59,7 @@ internal sealed class StatsEndpoints(UsageReader usage, NodeReadings readings, P
             ["node"] = new JsonObject { ["nodeName"] = services.Options.NodeName, ["cpu"] = Cpu(node.CpuSeconds, null, now),
                 ["memory"] = memory }, ["pods"] = pods,
         };
+        node.Stalls.AddTo(summary.ObjectOrNew("node"), now);
         if (context.Request.Query["only_cpu_and_memory"] is not ["true", ..])
         {
             await new SummaryDetails(usage, readings, services, now).AddAsync(summary, all, context.RequestAborted);

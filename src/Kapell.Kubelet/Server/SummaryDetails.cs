@@ -40,6 +40,7 @@ internal sealed class SummaryDetails(UsageReader usage, NodeReadings readings, P
             {
                 ContainerUsage[] own = [.. containers.Where(c => c.PodUid == pod.Uid)];
                 AddStorage(entry, usage.StorageOf(pod, own), claims.Where(c => c.Pod.Uid == pod.Uid), root, images);
+                usage.OfPod(pod)?.Stalls.AddTo(entry, now);
                 entry["process_stats"] = new JsonObject { ["process_count"] = own.Sum(static c => c.Kernel?.Processes ?? 0) };
                 entry["network"] = Network(sandboxes.FirstOrDefault(s => s.Namespace == pod.Namespace && s.Pod == pod.Name)?.Network ?? []);
             }

@@ -17,7 +17,7 @@ namespace Kapell.Kubelet.Simulation;
 /// </summary>
 internal sealed class SimulatedRuntime(SimulationRules rules, IPNetwork podRange, TimeProvider time) : UnaryInvoker
 {
-    public const string Name = "simulated";
+    public const string Name = Runtime.RuntimeAbilities.Simulated;
     private static readonly TimeSpan StopLook = TimeSpan.FromSeconds(1);
     private readonly Lock _lock = new();
     private readonly Dictionary<string, SimulatedSandbox> _sandboxes = new(StringComparer.Ordinal); // under _lock, like all fields below
@@ -149,7 +149,10 @@ internal sealed class SimulatedRuntime(SimulationRules rules, IPNetwork podRange
             Conditions = { new RuntimeCondition { Type = "RuntimeReady", Status = true },
                 new RuntimeCondition { Type = "NetworkReady", Status = true } },
         },
-        RuntimeHandlers = { new RuntimeHandler { Features = new RuntimeHandlerFeatures { RecursiveReadOnlyMounts = true } } },
+        RuntimeHandlers =
+        {
+            new RuntimeHandler { Features = new RuntimeHandlerFeatures { RecursiveReadOnlyMounts = true, UserNamespaces = true } },
+        },
         Features = new RuntimeFeatures { SupplementalGroupsPolicy = true },
     };
 

@@ -24,6 +24,7 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
         Cpu(text, entries);
         Memory(text, entries);
         Disks(text, entries);
+        Stalls(text, entries);
         text.Gauges("container_fs_usage_bytes", "Bytes that the container's writable layer takes.",
             containers.Where(c => c.Stats.WritableLayer is not null).Select(c => (Labels(c), c.Layer.Bytes)));
         Network(text, sandboxes);
@@ -85,6 +86,22 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
         Counter("container_fs_writes_total", "Cumulative count of writes completed", d => d.Writes);
     }
 
+    private static void Stalls(MetricsText text, List<Entry> entries)
+    {
+        void Counters(string resource, Func<StallTimes, Cri.V1.PsiStats?> psi)
+        {
+            Entry[] measured = [.. entries.Where(e => psi(e.Usage.Stalls) is not null)];
+            text.Add($"container_pressure_{resource}_stalled_seconds_total", "counter", $"Time in which all tasks waited for {resource}.",
+                measured.Select(e => (e.Labels, (psi(e.Usage.Stalls)!.Full?.Total ?? 0) / 1e9)));
+            text.Add($"container_pressure_{resource}_waiting_seconds_total", "counter", $"Time in which some task waited for {resource}.",
+                measured.Select(e => (e.Labels, (psi(e.Usage.Stalls)!.Some?.Total ?? 0) / 1e9)));
+        }
+
+        Counters("cpu", static s => s.Cpu);
+        Counters("memory", static s => s.Memory);
+        Counters("io", static s => s.Io);
+    }
+
     private static void Network(MetricsText text, IReadOnlyList<SandboxUsage> sandboxes)
     {
         void Counter(string name, string help, Func<NetworkUsage, long> value) => text.Add(name, "counter", help, sandboxes.SelectMany(
@@ -105,7 +122,7 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
     private static Entry Of(ContainerUsage c) => new(Labels(c), c.Kernel ?? new CgroupUsage
     {
         CpuSeconds = c.CpuSeconds, WorkingSetBytes = (long)c.WorkingSetBytes, MemoryBytes = (long)(c.Stats.Memory?.UsageBytes?.Value ?? 0),
-        RssBytes = (long)(c.Stats.Memory?.RssBytes?.Value ?? 0),
+        RssBytes = (long)(c.Stats.Memory?.RssBytes?.Value ?? 0), Stalls = c.Stalls,
     });
 
     private static string Labels(ContainerUsage c) => Labels(c.Name, c.Cgroup, c.Image, c.Id, c.Namespace, c.Pod);

@@ -40,4 +40,6 @@ internal sealed record CgroupUsage
     public long Processes { get; init; }
 
     public IReadOnlyList<DiskUsage> Disks { get; init; } = [];
+
+    public StallTimes Stalls { get; init; } = StallTimes.None;
 }

@@ -4,9 +4,10 @@ using Kapell.Kubelet.Model;
 namespace Kapell.Kubelet.Usage;
 
 /// <summary>Reads a cgroup's usage statistics, on cgroup v1 or v2.</summary>
-internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
+internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup", string proc = "/proc")
 {
     private const double TicksPerSecond = 100; // USER_HZ, the same on every architecture that .NET runs on
+    private const int SectorBytes = 512; // the unit of /proc/diskstats, whatever the device's own
     private const long NoLimit = 1L << 62; // cgroup v1 reports "no limit" as the largest page-aligned long
     private readonly bool _unified = File.Exists(Path.Combine(mount, "cgroup.controllers"));
 
@@ -15,8 +16,13 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
     public CgroupUsage? Read(string path)
     {
         string any = _unified ? mount + path : Path.Combine(mount, "memory") + path;
-        return !Directory.Exists(any) ? null : _unified ? ReadUnified(any) : ReadSplit(path);
+        CgroupUsage? usage = !Directory.Exists(any) ? null : _unified ? ReadUnified(any) : ReadSplit(path);
+        return usage is null || path != "/" ? usage
+            : usage with { Stalls = MachineStalls(), Disks = usage.Disks.Count > 0 ? usage.Disks : MountedDisks() };
     }
+
+    /// <summary>The PSI of the whole machine, which the kernel also reports with cgroup v1.</summary>
+    public StallTimes MachineStalls() => StallTimes.Read(resource => Lines($"{proc}/pressure/{resource}"));
 
     /// <summary>
     /// The memory available below the cgroup's limit; null without a limit. The page cache counts as available, as in MemAvailable, because
@@ -24,7 +30,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
     /// </summary>
     public NodeSignal? MemoryLeft(string path)
     {
-        
+
         string folder = (_unified ? mount : Path.Combine(mount, "memory")) + path, all = _unified ? "" : "total_";
         long limit = First(folder + (_unified ? "/memory.max" : "/memory.limit_in_bytes"));
         if (limit is 0 or > NoLimit)
@@ -90,7 +96,7 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
             MappedBytes = stat.GetValueOrDefault("file_mapped"),
             SwapBytes = First(folder + "/memory.swap.current"), MemoryFailures = events.GetValueOrDefault("max"),
             OomKills = events.GetValueOrDefault("oom_kill"), Processes = First(folder + "/pids.current"),
-            Disks = UnifiedDisks(folder + "/io.stat"),
+            Disks = UnifiedDisks(folder + "/io.stat"), Stalls = StallTimes.Read(resource => Lines($"{folder}/{resource}.pressure")),
         };
     }
 
@@ -124,6 +130,20 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup")
         }
 
         return disks;
+    }
+
+    // As cAdvisor does, the root cgroup reports the devices that hold a mounted file system. A line of diskstats is "MAJOR MINOR NAME
+    // reads merged sectors ms writes merged sectors ...". btrfs shows an anonymous device number in mountinfo, so names count too.
+    private List<DiskUsage> MountedDisks()
+    {
+        HashSet<string> mounted = [.. Lines(proc + "/self/mountinfo").SelectMany(static l => l.Split(' '))];
+        return
+        [
+            .. Lines(proc + "/diskstats").Select(static l => l.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+                .Where(w => w.Length >= 10 && (mounted.Contains($"{w[0]}:{w[1]}") || mounted.Contains("/dev/" + w[2])))
+                .Select(static w => new DiskUsage(
+                    "/dev/" + w[2], Number(w[5]) * SectorBytes, Number(w[3]), Number(w[9]) * SectorBytes, Number(w[7]))),
+        ];
     }
 
     private static string DeviceName(string numbers) =>

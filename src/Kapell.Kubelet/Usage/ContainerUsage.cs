@@ -11,6 +11,9 @@ internal sealed record ContainerUsage(
 
     public double WorkingSetBytes => Kernel is { } kernel ? kernel.WorkingSetBytes : Stats.Memory?.WorkingSetBytes?.Value ?? 0;
 
+    /// <summary>The container's PSI from its cgroup, or else from the runtime.</summary>
+    public StallTimes Stalls => Kernel is { Stalls.Cpu: not null } ? Kernel.Stalls : new(Stats.Cpu?.Psi, Stats.Memory?.Psi, Stats.Io?.Psi);
+
     /// <summary>The container's writable layer, as the runtime last measured it.</summary>
     public StorageUse Layer => new((long)(Stats.WritableLayer?.UsedBytes?.Value ?? 0), (long)(Stats.WritableLayer?.InodesUsed?.Value ?? 0));
 }

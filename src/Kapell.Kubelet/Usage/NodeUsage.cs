@@ -7,6 +7,8 @@ internal sealed record NodeUsage(double CpuSeconds, double WorkingSetBytes, doub
 {
     private const double TicksPerSecond = 100; // USER_HZ
 
+    public StallTimes Stalls { get; init; } = StallTimes.None;
+
     /// <summary>Reads this machine's usage from /proc.</summary>
     public static NodeUsage Read()
     {
@@ -14,7 +16,10 @@ internal sealed record NodeUsage(double CpuSeconds, double WorkingSetBytes, doub
         double[] ticks = [.. File.ReadLines("/proc/stat").First().Split(' ', StringSplitOptions.RemoveEmptyEntries).Skip(1).Select(Number)];
         double busy = ticks.Take(8).Where((_, i) => i is not (3 or 4)).Sum();
         double available = Memory("MemAvailable:");
-        return new NodeUsage(busy / TicksPerSecond, Math.Max(0, Memory("MemTotal:") - available), available);
+        return new NodeUsage(busy / TicksPerSecond, Math.Max(0, Memory("MemTotal:") - available), available)
+        {
+            Stalls = new CgroupUsageReader().MachineStalls(),
+        };
     }
 
     private static double Memory(string name) =>

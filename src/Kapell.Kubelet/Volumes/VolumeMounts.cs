@@ -15,7 +15,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
 {
     private const string ConfigError = "CreateContainerConfigError";
 
-    /// <param name="volumes">The host path of each volume, by name.</param>
+    /// <param name="volumes">The host path of each volume, or the image ID of an image volume, by name.</param>
     /// <exception cref="StartException">A mount cannot be prepared. The message contains no host path.</exception>
     public async Task<IReadOnlyList<Mount>> ForAsync(
         Pod pod, ContainerSpec spec, IReadOnlyDictionary<string, string> volumes, IReadOnlyDictionary<string, string> environment,
@@ -31,12 +31,22 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
                 throw new StartException(ConfigError, $"cannot find volume \"{name}\" to mount into container \"{spec.Name}\"");
             }
 
+            string path = mount.Text("mountPath") is ['/', ..] absolute ? absolute : "/" + mount.Text("mountPath");
+            if (VolumeOf(pod, name).Get("image") is { ValueKind: JsonValueKind.Object } image)
+            {
+                mounts.Add(new Mount
+                {
+                    ContainerPath = path, Readonly = true, ImageSubPath = ImagePart(mount, environment),
+                    Image = new ImageSpec { Image = source, UserSpecifiedImage = image.Text("reference") },
+                });
+                continue;
+            }
+
             // Volumes that the kubelet writes are always mounted read-only, or a container could plant symlinks for the next write.
             bool fromApi = IsObjectVolume(pod, name);
-            string path = mount.Text("mountPath");
             mounts.Add(new Mount
             {
-                ContainerPath = path.StartsWith('/') ? path : "/" + path,
+                ContainerPath = path,
                 Readonly = fromApi || mount.Bool("readOnly") || IsClaimedToRead(pod, name),
                 RecursiveReadOnly = IsRecursive(mount, name, recursive),
                 HostPath = Part(pod, spec, mount, mounts.Count, source, fromApi, environment),
@@ -63,12 +73,19 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
         _ => false,
     };
 
+    private static string SubPathOf(JsonElement mount, IReadOnlyDictionary<string, string> environment) =>
+        mount.Text("subPathExpr") is { Length: > 0 } expression
+            ? Expansion.Expand("the subPathExpr " + expression, expression, environment) : mount.Text("subPath");
+
+    private static string ImagePart(JsonElement mount, IReadOnlyDictionary<string, string> environment) =>
+        SubPathOf(mount, environment) is var part && !Path.IsPathRooted(part) && !part.Split('/').Contains("..") ? part
+            : throw new StartException(ConfigError, $"subPath '{part}' must be a relative path without '..'");
+
     private string Part(
         Pod pod, ContainerSpec spec, JsonElement mount, int index, string source, bool fromApi,
         IReadOnlyDictionary<string, string> environment)
     {
-        string part = mount.Text("subPathExpr") is { Length: > 0 } expression
-            ? Expansion.Expand("the subPathExpr " + expression, expression, environment) : mount.Text("subPath");
+        string part = SubPathOf(mount, environment);
         if (part.Length == 0)
         {
             return source;

@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
 using Kapell.Client;
@@ -8,7 +9,9 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Volumes;
 
 /// <summary>Builds the files of configMap, secret, downwardAPI and projected volumes.</summary>
-internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, KubeletOptions options, Func<string, decimal> allocatable)
+[SupportedOSPlatform("linux")]
+internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, TrustBundles bundles, PodCertificates certificates,
+    KubeletOptions options, Func<string, decimal> allocatable)
 {
     private const long DefaultMode = 0x1A4; // 0644
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
@@ -35,10 +38,17 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, K
         }
 
         long mode = projected.Long("defaultMode", DefaultMode);
-        foreach (JsonElement source in projected.Items("sources"))
+        foreach ((int index, JsonElement source) in projected.Items("sources").Index())
         {
-            foreach (string field in (string[])["configMap", "secret", "downwardAPI", "serviceAccountToken", "clusterTrustBundle",
-                "podCertificate"])
+            if (source.Get("podCertificate") is { ValueKind: JsonValueKind.Object } wanted)
+            {
+                (string key, string chain) = await certificates.GetAsync(pod, volume.Text("name"), index, wanted, cancellation);
+                AddCredential(pod, wanted.Text("credentialBundlePath"), key + chain, mode, files);
+                AddCredential(pod, wanted.Text("keyPath"), key, mode, files);
+                AddCredential(pod, wanted.Text("certificateChainPath"), chain, mode, files);
+            }
+
+            foreach (string field in (string[])["configMap", "secret", "downwardAPI", "serviceAccountToken", "clusterTrustBundle"])
             {
                 if (source.Has(field))
                 {
@@ -51,7 +61,23 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, K
         return files;
     }
 
-    public void Forget(string uid) => tokens.Forget(uid);
+    public void Forget(string uid)
+    {
+        tokens.Forget(uid);
+        certificates.Forget(uid);
+    }
+
+    /// <param name="path">Empty if the projection does not ask for this file.</param>
+    private static void AddCredential(Pod pod, string path, string content, long mode, Dictionary<string, PayloadFile> files)
+    {
+        if (path.Length > 0)
+        {
+            // With a known user or an fsGroup the file gets mode 0600; applying the fsGroup later adds group read access.
+            int? user = CommonUser(pod);
+            bool narrow = user is not null || pod.Spec.Get("securityContext").Has("fsGroup");
+            files[path] = new PayloadFile(Encoding.UTF8.GetBytes(content), narrow ? Private : (UnixFileMode)mode, user);
+        }
+    }
 
     private async Task AddAsync(
         Pod pod, string field, JsonElement source, string name, long mode, Dictionary<string, PayloadFile> files,
@@ -76,10 +102,10 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, K
                 break;
             case "serviceAccountToken":
                 string token = await tokens.GetAsync(pod, source.Text("audience"), source.Long("expirationSeconds", 3600), cancellation);
-                int? user = CommonUser(pod);
-                // With a known user or an fsGroup the token gets mode 0600; applying the fsGroup later adds group read access.
-                bool narrow = user is not null || pod.Spec.Get("securityContext").Has("fsGroup");
-                files[source.Text("path")] = new PayloadFile(Encoding.UTF8.GetBytes(token), narrow ? Private : (UnixFileMode)mode, user);
+                AddCredential(pod, source.Text("path"), token, mode, files);
+                break;
+            case "clusterTrustBundle":
+                AddCredential(pod, source.Text("path"), await bundles.GetAsync(source, cancellation), mode, files);
                 break;
             default:
                 throw new VolumeException($"projected source \"{field}\" is not supported by this kubelet");

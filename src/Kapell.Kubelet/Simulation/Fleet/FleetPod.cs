@@ -18,6 +18,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
     private readonly Dictionary<string, FleetContainer> _latest = new(StringComparer.Ordinal);
     private readonly Dictionary<string, StartError> _errors = new(StringComparer.Ordinal);
     private readonly BackOff _backOff = BackOff.ForContainers();
+    private string[] _superseded = [];
     private bool _stopping;
 
     public string Ip { get; } = ip;
@@ -109,6 +110,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
         DateTimeOffset? next = null;
         for (int step = 0; step < StepsMax; step++)
         {
+            _superseded = PodPlanner.ToSupersede(pod, Runtime(pod, now)) is { Length: > 0 } ids ? ids : _superseded;
             PodActions actions = PodPlanner.Plan(pod, Runtime(pod, now), id => Verdicts(id, now));
             foreach (KillPlan kill in actions.ToKill)
             {
@@ -123,7 +125,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
                 next = Earlier(next, wait);
             }
 
-            if (!started)
+            if (!started && !actions.ToKill.Any(static k => k.Reason == KillReason.RestartAll))
             {
                 break;
             }
@@ -171,7 +173,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
         return null;
     }
 
-    private RuntimePod Runtime(Pod pod, DateTimeOffset now) => new()
+    private RuntimePod Runtime(Pod pod, DateTimeOffset now) => new RuntimePod
     {
         Sandboxes =
         [
@@ -179,7 +181,7 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
                 HostNetwork = pod.HostNetwork },
         ],
         Containers = [.. _latest.Values.Select(c => c.Info(now))],
-    };
+    }.Superseding(_superseded);
 
     private ProbeVerdicts Verdicts(string id, DateTimeOffset now)
     {
