@@ -10,6 +10,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
 
+[Collection(nameof(SteppedTime))]
 public sealed class ImagePullerTests
 {
     [Fact]
@@ -35,6 +36,21 @@ public sealed class ImagePullerTests
         Image image = await puller.EnsureAsync(pod, pod.Containers[0], new PodSandboxConfig(), TestContext.Current.CancellationToken);
         Assert.Equal("r.example/app:1", image.Id);
         Assert.Equal(["old", "new"], registry.Asked);
+    }
+
+    [Fact]
+    public async Task The_back_off_of_a_removed_pod_is_forgotten()
+    {
+        await using KubeletFixture kubelet = new(new Kapell.Kubelet.Simulation.SimulationRules().ForImage("busybox", "pull-error=denied"));
+        Pod pod = PodFixtures.Simple();
+        async Task<string> ReasonAsync() => (await Assert.ThrowsAsync<StartException>(() => kubelet.Services.Runtime.StartContainerAsync(
+            pod, pod.Containers[0], RuntimePod.Nothing, "", new(), [], new Dictionary<string, string>(),
+            TestContext.Current.CancellationToken))).Reason;
+        Assert.Equal(("ErrImagePull", "ImagePullBackOff"), (await ReasonAsync(), await ReasonAsync()));
+        kubelet.Agent.Update(KubeletFixture.Deleted(pod));
+        kubelet.Agent.Remove(pod.Uid);
+        await kubelet.Clock.UntilAsync(() => !kubelet.Agent.Pods.Any());
+        Assert.Equal("ErrImagePull", await ReasonAsync());
     }
 
     /// <summary>A fake runtime whose registry accepts only one user.</summary>

@@ -11,6 +11,7 @@ using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Probing;
 using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Simulation;
+using Kapell.Kubelet.Tracing;
 using Kapell.Machinery;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -24,7 +25,7 @@ internal sealed class KubeletFixture : IAsyncDisposable
     private readonly List<Task> _parts = [];
     private readonly IHandlers _handlers;
 
-    public KubeletFixture(SimulationRules? rules = null, Func<KubeletOptions, KubeletOptions>? change = null)
+    public KubeletFixture(SimulationRules? rules = null, Func<KubeletOptions, KubeletOptions>? change = null, KubeletTraces? traces = null)
     {
         KubeletOptions options = new()
         {
@@ -34,6 +35,7 @@ internal sealed class KubeletFixture : IAsyncDisposable
         options = change?.Invoke(options) ?? options;
         Node = new SimulatedNode(rules ?? new SimulationRules(), IPNetwork.Parse("10.1.2.0/24"), Clock);
         Cri = Node.Connect(options, Clock);
+        Cri.Traces = traces;
         MachineInfo machine = Node.Look(options);
         _handlers = Node.Handlers(Cri, Clock);
         Services = PodServicesFactory.Create(

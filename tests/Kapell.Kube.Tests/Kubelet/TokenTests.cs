@@ -23,7 +23,8 @@ public sealed class TokenTests
     [InlineData("""{"fsGroup":9}""", "{}", 0x180, null)]
     public async Task The_file_belongs_to_the_one_user_of_all_containers(string pod, string second, int mode, int? user)
     {
-        VolumePayloads payloads = new(_objects, Cache(),
+        VolumePayloads payloads = new(_objects, Cache(), new TrustBundles(null, TimeProvider.System),
+            new PodCertificates(null, "n", new Kapell.Kubelet.Runtime.KubeletEvents(null, "n", new TestLog()), TimeProvider.System),
             new KubeletOptions { NodeName = "n", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "" }, _ => 0);
         Pod source = PodFixtures.Pod(
             $$"""{"securityContext":{{pod}},"containers":[{"name":"a"},{"name":"b","securityContext":{{second}}}]}""");
