@@ -12,10 +12,10 @@ public enum NameRule
     /// <summary>RFC 1123 subdomain, at most 253 characters: most resources.</summary>
     Dns1123Subdomain,
 
-    /// <summary>RFC 1123 label, at most 63 characters: namespaces.</summary>
+    /// <summary>RFC 1123 label, at most 63 characters: namespaces and services.</summary>
     Dns1123Label,
 
-    /// <summary>RFC 1035 label: services.</summary>
+    /// <summary>RFC 1035 label: like <see cref="Dns1123Label"/>, but it begins with a letter.</summary>
     Dns1035Label,
 
     /// <summary>Any valid URL path segment: RBAC objects.</summary>
@@ -125,7 +125,7 @@ public sealed record ResourceDefinition
     /// <summary>Returns warnings about a valid object, which are sent as <c>Warning: 299</c> headers.</summary>
     public Func<JsonObject, List<string>>? Warnings { get; init; }
 
-    /// <summary>True if a PUT creates a missing object, as for leases, endpoints, events and RBAC.</summary>
+    /// <summary>True if a PUT creates a missing object, as for services, leases, endpoints, events and RBAC.</summary>
     /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest AllowCreateOnUpdate</remarks>
     public bool CreateOnUpdate { get; init; }
 

@@ -148,23 +148,30 @@ internal static class Validating
     public static bool IsEmptySelector(JsonObject selector) =>
         selector.Object("matchLabels") is not { Count: > 0 } && !selector.HasItems("matchExpressions");
 
-    public static void IP(List<FieldError> errors, FieldPath path, string value)
-    {
-        if (!IsIP(value, out _))
-        {
-            errors.Add(FieldError.Invalid(path, value, BadIP));
-        }
-    }
+    /// <summary>Validates an IP address, and refuses the forms that programs read in different ways.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation IsValidIPForLegacyField</remarks>
+    public static void IP(List<FieldError> errors, FieldPath path, string value) => Messages(errors, path, value,
+        !IsIP(value, out _) ? [BadIP]
+        : HasLeadingZeros(value) ? ["must not have leading 0s"]
+        : AddressOf(value).IsIPv4MappedToIPv6 ? ["must not be an IPv4-mapped IPv6 address"]
+        : []);
 
-    /// <summary>Validates a CIDR as Go's net.ParseCIDR does.</summary>
-    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation IsValidCIDR</remarks>
-    public static void Cidr(List<FieldError> errors, FieldPath path, string value)
-    {
-        if (!TryCidr(value, out _))
-        {
-            errors.Add(FieldError.Invalid(path, value, "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"));
-        }
-    }
+    /// <summary>Validates the CIDR of a network, as strictly as <see cref="IP"/>.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation IsValidCIDRForLegacyField</remarks>
+    public static void Cidr(List<FieldError> errors, FieldPath path, string value) => Messages(errors, path, value,
+        !TryCidr(value, out System.Net.IPNetwork network) ? ["must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"]
+        : value.Split('/').Any(HasLeadingZeros) ? ["must not have leading 0s in IP or prefix length"]
+        : AddressOf(value.Split('/')[0]) is var address && address.IsIPv4MappedToIPv6 ? ["must not have an IPv4-mapped IPv6 address"]
+        : !address.Equals(network.BaseAddress) ? ["must not have bits set beyond the prefix length"]
+        : []);
+
+    /// <summary>Validates an address with the prefix length of its network, in canonical form.</summary>
+    /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation IsValidInterfaceAddress</remarks>
+    public static void InterfaceAddress(List<FieldError> errors, FieldPath path, string value) => Messages(errors, path, value,
+        !TryCidr(value, out System.Net.IPNetwork network) ? ["must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)"]
+        : $"{AddressOf(value.Split('/')[0])}/{network.PrefixLength}" is var canonical && canonical != value
+            ? [$"must be in canonical form (\"{canonical}\")"]
+        : []);
 
     /// <summary>Parses a CIDR and clears its host bits.</summary>
     public static bool TryCidr(string value, out System.Net.IPNetwork network)
@@ -191,9 +198,9 @@ internal static class Validating
     /// <remarks>Kubernetes: pkg/apis/core/validation/validation.go ValidateNonSpecialIP</remarks>
     public static void NotSpecialIP(List<FieldError> errors, FieldPath path, string value)
     {
+        IP(errors, path, value);
         if (!IsIP(value, out _))
         {
-            IP(errors, path, value);
             return;
         }
 
@@ -215,8 +222,8 @@ internal static class Validating
     }
 
     /// <summary>
-    /// True for an IPv4 address of four decimal parts or an IPv6 address without a zone. Leading zeros are accepted, as in upstream's older
-    /// fields: <c>010.0.0.1</c> is 10.0.0.1.
+    /// True for an IPv4 address of four decimal parts or an IPv6 address without a zone. Leading zeros are accepted, because stored objects
+    /// can have them: <c>010.0.0.1</c> is 10.0.0.1.
     /// </summary>
     /// <remarks>Kubernetes: k8s.io/utils/net ParseIPSloppy</remarks>
     public static bool IsIP(string value, out bool v6)
@@ -232,6 +239,9 @@ internal static class Validating
             && parts.All(static p => p.Length is >= 1 and <= 9 && p.All(char.IsAsciiDigit)
                 && int.Parse(p, CultureInfo.InvariantCulture) <= 255);
     }
+
+    private static bool HasLeadingZeros(string value) =>
+        !value.Contains(':', StringComparison.Ordinal) && value.Split('.').Any(static part => part is ['0', _, ..]);
 
     // IPv4 is parsed by hand, because .NET reads a part with a leading zero as octal.
     private static System.Net.IPAddress AddressOf(string value) =>

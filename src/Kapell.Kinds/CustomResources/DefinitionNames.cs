@@ -7,7 +7,7 @@ namespace Kapell.Kinds.CustomResources;
 /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/controller/status, controller/establish</remarks>
 internal static class DefinitionNames
 {
-    /// <summary>Updates acceptedNames and the NamesAccepted and Established conditions.</summary>
+    /// <summary>Updates acceptedNames, observedGeneration and the NamesAccepted and Established conditions.</summary>
     /// <param name="others">The other definitions of the same group.</param>
     public static void Settle(JsonObject crd, IEnumerable<JsonObject> others, DateTimeOffset now)
     {
@@ -59,6 +59,13 @@ internal static class DefinitionNames
         else if (!CustomDefinitions.IsEstablished(crd))
         {
             Condition(status, "Established", false, "NotAccepted", "not all names are accepted", now);
+        }
+
+        long generation = crd.Object("metadata").Long("generation");
+        status["observedGeneration"] = generation;
+        foreach (JsonObject condition in status.Items("conditions").Where(static c => c.Text("type") is "NamesAccepted" or "Established"))
+        {
+            condition["observedGeneration"] = generation;
         }
     }
 

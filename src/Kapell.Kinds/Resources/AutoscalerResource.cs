@@ -26,8 +26,8 @@ internal static class AutoscalerResource
         SchemaName = "io.k8s.api.autoscaling.v2.HorizontalPodAutoscaler",
         StorageKey = "horizontalpodautoscalers",
         Default = Default,
-        PrepareForCreate = static (o, _) => o["status"] = EmptyStatus(),
-        PrepareForUpdate = Strategies.UpdateWithoutStatus,
+        PrepareForCreate = Strategies.CreateWithStatus(EmptyStatus),
+        PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = AutoscalerValidation.Validate,
         Subresources = [Strategies.Status("autoscaling/v2 HorizontalPodAutoscaler", validate: ValidateStatus)],
         Columns =
@@ -97,12 +97,17 @@ internal static class AutoscalerResource
         }
     }
 
-    private static List<FieldError> ValidateStatus(JsonObject updated, JsonObject old)
+    public static List<FieldError> ValidateStatus(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = [];
         foreach (string field in new[] { "currentReplicas", "desiredReplicas" })
         {
             Validating.NotNegativeNumber(errors, FieldPath.New("status"), updated.Object("status"), field);
+        }
+
+        foreach ((int i, JsonObject condition) in updated.Object("status").Items("conditions").Index())
+        {
+            Validating.NotNegativeNumber(errors, FieldPath.New("status", "conditions").Index(i), condition, "observedGeneration");
         }
 
         return errors;

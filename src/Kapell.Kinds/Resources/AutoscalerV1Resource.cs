@@ -27,14 +27,14 @@ internal static class AutoscalerV1Resource
                 o.Object("spec")!.Default("targetCPUUtilizationPercentage", 80);
             }
         },
-        PrepareForCreate = static (o, _) => o["status"] = new JsonObject { ["currentReplicas"] = 0L, ["desiredReplicas"] = 0L },
-        Validate = static o =>
+        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["currentReplicas"] = 0L, ["desiredReplicas"] = 0L }),
+        PrepareForUpdate = static (updated, old, _) =>
         {
-            JsonObject stored = o.DeepClone().AsObject();
-            ToStorage(stored);
-            return AutoscalerResource.Definition.Validate!(stored);
+            updated.TakeFrom("status", old);
+            Strategies.CountGeneration(updated, old, AsStored(updated)["spec"].SameAs(AsStored(old)["spec"]));
         },
-        Subresources = [Strategies.Status("autoscaling/v1 HorizontalPodAutoscaler")],
+        Validate = static o => AutoscalerValidation.Validate(AsStored(o)),
+        Subresources = [Strategies.Status("autoscaling/v1 HorizontalPodAutoscaler", validate: AutoscalerResource.ValidateStatus)],
         Columns =
         [
             Columns.Name, Columns.Text("Reference", "The workload that is scaled."),
@@ -59,6 +59,13 @@ internal static class AutoscalerV1Resource
         FromStorage = FromStorage,
         ToStorage = ToStorage,
     };
+
+    private static JsonObject AsStored(JsonObject o)
+    {
+        JsonObject stored = o.DeepClone().AsObject();
+        ToStorage(stored);
+        return stored;
+    }
 
     private static void FromStorage(JsonObject o)
     {

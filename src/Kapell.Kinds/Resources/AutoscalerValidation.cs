@@ -20,14 +20,11 @@ internal static class AutoscalerValidation
         List<FieldError> errors = [];
         JsonObject? spec = o.Object("spec");
         long max = spec.Long("maxReplicas");
-        if (spec.LongOrNull("minReplicas") is < 1 and var min)
-        {
-            errors.Add(FieldError.Invalid(Spec.Child("minReplicas"), min, "must be greater than or equal to 1"));
-        }
-
+        Validating.NotNegativeNumber(errors, Spec, spec, "minReplicas");
         if (max < 1)
         {
-            errors.Add(FieldError.Invalid(Spec.Child("maxReplicas"), max, "must be greater than 0"));
+            errors.Add(max == 0 ? FieldError.Required(Spec.Child("maxReplicas"), "")
+                : FieldError.Invalid(Spec.Child("maxReplicas"), max, "must be greater than or equal to 1"));
         }
 
         if (spec.LongOrNull("minReplicas") > max)
@@ -40,6 +37,13 @@ internal static class AutoscalerValidation
         foreach (JsonObject metric in spec.Items("metrics"))
         {
             Metric(errors, metric, Spec.Child("metrics").Index(i++));
+        }
+
+        // The other metrics are measured on pods, so they could never scale up from zero.
+        if (spec.LongOrNull("minReplicas") == 0 && !spec.Items("metrics").Any(static m => m.Text("type") is "Object" or "External"))
+        {
+            errors.Add(FieldError.Forbidden(Spec.Child("metrics"),
+                "must specify at least one Object or External metric to support scaling to zero replicas"));
         }
 
         foreach (string direction in new[] { "scaleUp", "scaleDown" })

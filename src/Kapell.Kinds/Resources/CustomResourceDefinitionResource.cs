@@ -35,8 +35,19 @@ internal static class CustomResourceDefinitionResource
             metadata["finalizers"] = new JsonArray([.. metadata.Texts("finalizers").Append(Cleanup).Distinct().Select(f => (JsonNode)f)]);
         },
         Subresources = [Strategies.Status("apiextensions.k8s.io/v1 CustomResourceDefinition")],
-        Columns = [Columns.Name, new("Created At", "date", "When the server created the object.")],
-        Row = static (o, _) => [Columns.NameOf(o), o.Get("metadata").Text("creationTimestamp")],
+        Columns =
+        [
+            Columns.Name, Columns.Text("Scope", "Whether the objects are namespaced or cluster-scoped."),
+            Columns.Text("Versions", "The served versions."), new("Created At", "date", "When the server created the object."),
+            Columns.Text("Group", "The API group of the objects.", 1),
+        ],
+        Row = static (o, _) =>
+        [
+            Columns.NameOf(o), o.Get("spec").Text("scope"),
+            Columns.OrNone(string.Join(',', o.Get("spec").Items("versions").Where(static v => v.Bool("served"))
+                .Select(static v => v.Text("name") + (v.Bool("storage") ? "(storage)" : "")).Order(StringComparer.Ordinal))),
+            o.Get("metadata").Text("creationTimestamp"), o.Get("spec").Text("group"),
+        ],
     };
 
     private static void Default(JsonObject crd)

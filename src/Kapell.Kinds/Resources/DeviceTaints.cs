@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
@@ -24,7 +25,7 @@ internal static class DeviceTaints
     {
         Validating.Messages(errors, path.Child("key"), taint.Text("key"), Names.IsQualifiedName(taint.Text("key")));
         Validating.Optional(errors, path, taint, "value", Names.IsLabelValue);
-        Pods.PodSpecValidation.Choice(errors, path.Child("effect"), taint.Text("effect"), Effects);
+        PodSpecValidation.Choice(errors, path.Child("effect"), taint.Text("effect"), Effects);
     }
 
     public static void Tolerations(List<FieldError> errors, FieldPath path, JsonObject holder) =>
@@ -36,7 +37,7 @@ internal static class DeviceTaints
                 Validating.Messages(errors, at.Child("key"), key, Names.IsQualifiedName(key));
             }
 
-            Pods.PodSpecValidation.Choice(errors, at.Child("operator"), comparison, "Equal", "Exists");
+            PodSpecValidation.Choice(errors, at.Child("operator"), comparison, "Equal", "Exists");
             Validating.Messages(errors, at.Child("value"), value,
                 comparison == "Exists" && value.Length > 0 ? ["must be empty for operator `Exists`"] : Names.IsLabelValue(value));
             if (toleration.Text("effect") is { Length: > 0 } effect)

@@ -55,7 +55,12 @@ internal static class JobValidation
             Validating.Immutable(errors, Spec.Child(field), now?[field], before?[field]);
         }
 
-        Template(errors, now?["template"], before?["template"], before.Bool("suspend") && !old.Object("status").Has("startTime"));
+        JsonObject? template = now.Object("template"), stored = before.Object("template");
+        if (!IsAtRest(old) || !WithoutMutableFields(template).SameAs(WithoutMutableFields(stored)))
+        {
+            Validating.Immutable(errors, Spec.Child("template"), template, stored);
+        }
+
         return errors;
     }
 
@@ -231,26 +236,29 @@ internal static class JobValidation
         }
     }
 
-    /// <summary>
-    /// The pod template is immutable, except for scheduling directives of a suspended job that has never started (KEP-2926).
-    /// </summary>
-    private static void Template(List<FieldError> errors, JsonNode? now, JsonNode? before, bool neverStarted)
+    /// <summary>True for a suspended job that has no active pods, and that has never started or is reported as suspended.</summary>
+    private static bool IsAtRest(JsonObject job)
     {
-        if (neverStarted && now?.DeepClone() is JsonObject comparable && before is JsonObject old)
-        {
-            comparable.ObjectOrNew("metadata").TakeFrom("labels", old.Object("metadata") ?? []);
-            comparable.ObjectOrNew("metadata").TakeFrom("annotations", old.Object("metadata") ?? []);
-            foreach (string field in new[] { "nodeSelector", "tolerations", "schedulingGates", "affinity" })
-            {
-                comparable.ObjectOrNew("spec").TakeFrom(field, old.Object("spec") ?? []);
-            }
+        JsonObject? status = job.Object("status");
+        return job.Object("spec").Bool("suspend") && status.Long("active") == 0 && (!status.Has("startTime")
+            || status.Items("conditions").Any(static c => c.Text("type") == "Suspended" && c.Text("status") == "True"));
+    }
 
-            if (comparable.SameAs(old))
-            {
-                return;
-            }
+    /// <summary>
+    /// Returns the part of a pod template that is immutable even while the job is at rest: all but the scheduling directives (KEP-2926) and
+    /// the containers' resources (KEP-5440).
+    /// </summary>
+    private static JsonObject WithoutMutableFields(JsonObject? template)
+    {
+        JsonObject rest = template?.DeepClone().AsObject() ?? [], metadata = rest.ObjectOrNew("metadata"), pod = rest.ObjectOrNew("spec");
+        Array.ForEach(["labels", "annotations"], field => metadata.Remove(field));
+        Array.ForEach(["nodeSelector", "tolerations", "schedulingGates"], field => pod.Remove(field));
+        pod.ObjectOrNew("affinity").Remove("nodeAffinity");
+        foreach (JsonObject container in pod.Items("containers").Concat(pod.Items("initContainers")))
+        {
+            container.Remove("resources");
         }
 
-        Validating.Immutable(errors, Spec.Child("template"), now, before);
+        return rest;
     }
 }

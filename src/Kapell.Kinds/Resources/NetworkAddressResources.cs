@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
@@ -116,11 +115,6 @@ internal static class NetworkAddressResources
         for (int i = 0; i < cidrs.Length; i++)
         {
             Validating.Cidr(errors, path.Index(i), cidrs[i]);
-            if (Validating.TryCidr(cidrs[i], out IPNetwork network)
-                && !network.BaseAddress.Equals(System.Net.IPAddress.Parse(cidrs[i].Split('/')[0])))
-            {
-                errors.Add(FieldError.Invalid(path.Index(i), cidrs[i], "must not have bits set beyond the prefix length"));
-            }
         }
 
         if (errors.Count == 0 && cidrs.Length == 2 && cidrs[0].Contains(':') == cidrs[1].Contains(':'))

@@ -29,7 +29,7 @@ internal static class NetworkingResources
         Validate = NetworkingValidation.Ingress,
         ValidateCreate = NetworkingValidation.NewIngress,
         Warnings = NetworkingValidation.IngressWarnings,
-        Subresources = [Strategies.Status("networking.k8s.io/v1 Ingress")],
+        Subresources = [Strategies.Status("networking.k8s.io/v1 Ingress", validate: StatusValidation.Ingress)],
         Columns =
         [
             Columns.Name,

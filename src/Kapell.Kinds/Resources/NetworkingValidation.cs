@@ -211,7 +211,7 @@ internal static class NetworkingValidation
             return;
         }
 
-        Validating.RequiredName(errors, path.Child("service", "name"), service.Text("name"), Names.IsDns1035Label);
+        Validating.RequiredName(errors, path.Child("service", "name"), service.Text("name"), Names.IsDns1123Label);
         FieldPath port = path.Child("service", "port");
         string name = service.Object("port").Text("name");
         long number = service.Object("port").Long("number");

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
@@ -13,7 +14,6 @@ internal static class PodCertificateValidation
     private const string Inconsistent = "must be present and consistent with the issued certificate";
     private const int UidMax = 128;
     private const int ChainBytesMax = 100 * 1024;
-    private const int AnnotationBytesMax = 256 * 1024;
     private const long SecondsMin = 60 * 60, KubernetesSecondsMax = 24 * SecondsMin, SecondsMax = 91 * KubernetesSecondsMax;
     private static readonly TimeSpan ClockSkewMax = TimeSpan.FromMinutes(5), RefreshMargin = TimeSpan.FromMinutes(10);
     private static readonly FieldPath Spec = FieldPath.New("spec"), StatusPath = FieldPath.New("status");
@@ -25,8 +25,12 @@ internal static class PodCertificateValidation
     {
         List<FieldError> errors = [];
         JsonObject? spec = o.Object("spec");
-        SigningRequestValidation.SignerName(errors, Spec.Child("signerName"), spec.Text("signerName"));
-        UserAnnotations(errors, Spec.Child("unverifiedUserAnnotations"), spec.Object("unverifiedUserAnnotations"));
+        SignerNames.Validate(errors, Spec.Child("signerName"), spec.Text("signerName"));
+        JsonObject annotations = spec.Object("unverifiedUserAnnotations") ?? [];
+        FieldPath annotationsPath = Spec.Child("unverifiedUserAnnotations");
+        errors.AddRange(ObjectMetaValidation.ValidateAnnotations(annotations, annotationsPath));
+        errors.AddRange(annotations.Where(static a => !a.Key.Contains('/', StringComparison.Ordinal))
+            .Select(a => FieldError.Invalid(annotationsPath, a.Key, "must be a domain-prefixed key (such as \"acme.io/foo\")")));
         foreach (string owner in (string[])["pod", "serviceAccount", "node"])
         {
             string name = spec.Text(owner + "Name"), uid = spec.Text(owner + "UID");
@@ -46,23 +50,6 @@ internal static class PodCertificateValidation
         }
 
         return StubRequest.ErrorOf(spec.Text("stubPKCS10Request")) is { } error ? [.. errors, error] : errors;
-    }
-
-    /// <summary>Validates the annotations for a signer: as in metadata, but every key needs a domain prefix.</summary>
-    public static void UserAnnotations(List<FieldError> errors, FieldPath path, JsonObject? annotations)
-    {
-        long bytes = 0;
-        foreach ((string key, JsonNode? value) in annotations ?? [])
-        {
-            Validating.Messages(errors, path, key, key.Contains('/', StringComparison.Ordinal)
-                ? Names.IsQualifiedName(key.ToLowerInvariant()) : ["must be a domain-prefixed key (such as \"acme.io/foo\")"]);
-            bytes += key.Length + System.Text.Encoding.UTF8.GetByteCount(value.AsText() ?? "");
-        }
-
-        if (bytes > AnnotationBytesMax)
-        {
-            errors.Add(FieldError.TooLong(path, AnnotationBytesMax));
-        }
     }
 
     public static List<FieldError> Status(JsonObject updated, JsonObject old)

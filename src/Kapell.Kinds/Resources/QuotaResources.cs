@@ -68,6 +68,7 @@ internal static class QuotaResources
         SchemaName = "io.k8s.api.core.v1.LimitRange",
         StorageKey = "limitranges",
         ReturnDeletedObject = true,
+        CreateOnUpdate = true,
         Default = LimitDefault,
         // As upstream, a LimitRange without a name gets a UUID as its name.
         PrepareForCreate = static (o, facts) => o.ObjectOrNew("metadata").DefaultText("name", facts.NewUid()),

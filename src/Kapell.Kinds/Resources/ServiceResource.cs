@@ -24,11 +24,13 @@ internal static class ServiceResource
         SchemaName = "io.k8s.api.core.v1.Service",
         StorageKey = "services/specs",
         ReturnDeletedObject = true,
-        NameRule = NameRule.Dns1035Label,
+        NameRule = NameRule.Dns1123Label,
+        CreateOnUpdate = true,
         Default = Default,
         PrepareForCreate = static (o, _) => o["status"] = new JsonObject { ["loadBalancer"] = new JsonObject() },
         PrepareForUpdate = Update,
         Validate = ServiceValidation.Service,
+        Warnings = ServiceWarnings.Of,
         ValidateUpdate = ServiceValidation.ServiceUpdate,
         Subresources =
         [

@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Core.Certificates;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
@@ -12,7 +13,6 @@ namespace Kapell.Kinds.Resources;
 internal static class SigningRequestValidation
 {
     private const int SecondsMin = 600;
-    private const int SignerMax = 571;
 
     private static readonly FieldPath Spec = FieldPath.New("spec");
     private static readonly FieldPath Conditions = FieldPath.New("status", "conditions");
@@ -36,7 +36,7 @@ internal static class SigningRequestValidation
         }
 
         Used(errors, spec);
-        SignerName(errors, Spec.Child("signerName"), spec.Text("signerName"));
+        SignerNames.Validate(errors, Spec.Child("signerName"), spec.Text("signerName"));
         if (spec.Text("signerName") == Signers.LegacyUnknown)
         {
             errors.Add(FieldError.Invalid(Spec.Child("signerName"), Signers.LegacyUnknown,
@@ -114,42 +114,6 @@ internal static class SigningRequestValidation
             {
                 errors.Add(FieldError.Duplicate(path, usages[i]));
             }
-        }
-    }
-
-    /// <summary>Validates the name of a signer, such as <c>example.com/signer-name</c>.</summary>
-    public static void SignerName(List<FieldError> errors, FieldPath path, string name)
-    {
-        string[] parts = name.Split('/');
-        if (name.Length == 0)
-        {
-            errors.Add(FieldError.Required(path, "signerName must be provided"));
-        }
-        else if (parts.Length != 2)
-        {
-            errors.Add(FieldError.Invalid(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"));
-        }
-        else
-        {
-            Labels(errors, path, parts[0], Names.IsDns1123Label);
-            if (!parts[0].Contains('.', StringComparison.Ordinal))
-            {
-                errors.Add(FieldError.Invalid(path, parts[0], "should be a domain with at least two segments separated by dots"));
-            }
-
-            Labels(errors, path, parts[1], Names.IsDns1123Subdomain);
-            if (name.Length > SignerMax)
-            {
-                errors.Add(FieldError.TooLong(path, SignerMax));
-            }
-        }
-    }
-
-    private static void Labels(List<FieldError> errors, FieldPath path, string text, Func<string, IReadOnlyList<string>> rule)
-    {
-        if (text.Split('.').FirstOrDefault(l => rule(l).Count > 0) is { } wrong)
-        {
-            errors.AddRange(rule(wrong).Select(m => FieldError.Invalid(path, text, $"validating label \"{wrong}\": {m}")));
         }
     }
 

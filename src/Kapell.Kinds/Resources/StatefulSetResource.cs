@@ -66,11 +66,13 @@ internal static class StatefulSetResource
         if (strategy.Text("type").Length == 0)
         {
             strategy["type"] = "RollingUpdate";
-            strategy.ObjectOrNew("rollingUpdate").Default("partition", 0);
+            strategy.ObjectOrNew("rollingUpdate");
         }
-        else if (strategy.Text("type") == "RollingUpdate")
+
+        if (strategy.Text("type") == "RollingUpdate" && strategy.Object("rollingUpdate") is { } rolling)
         {
-            strategy.Object("rollingUpdate")?.Default("partition", 0);
+            rolling.Default("partition", 0);
+            rolling.Default("maxUnavailable", 1);
         }
 
         JsonObject retention = spec.ObjectOrNew("persistentVolumeClaimRetentionPolicy");

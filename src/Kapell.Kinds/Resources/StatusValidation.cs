@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>Validates the status updates of workloads and PodDisruptionBudgets.</summary>
+/// <summary>Validates the status updates of workloads, PodDisruptionBudgets, Services and Ingresses.</summary>
 /// <remarks>Kubernetes: pkg/apis/{apps,batch,policy}/validation</remarks>
 internal static class StatusValidation
 {
@@ -96,6 +96,23 @@ internal static class StatusValidation
             }
 
             Hostname(errors, at.Child("hostname"), ingress.Text("hostname"));
+        }
+
+        return errors;
+    }
+
+    public static List<FieldError> Ingress(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = [];
+        foreach ((int i, JsonObject ingress) in updated.Object("status", "loadBalancer").Items("ingress").Index())
+        {
+            FieldPath path = Status.Child("loadBalancer", "ingress").Index(i);
+            if (ingress.Text("ip") is { Length: > 0 } ip)
+            {
+                Validating.IP(errors, path.Child("ip"), ip);
+            }
+
+            Hostname(errors, path.Child("hostname"), ingress.Text("hostname"));
         }
 
         return errors;

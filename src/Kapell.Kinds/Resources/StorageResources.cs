@@ -31,6 +31,7 @@ internal static class StorageResources
         ReturnDeletedObject = true,
         Default = static o =>
         {
+            o.Object("status")?.Remove("healthStatus"); // As upstream: its feature gate is off.
             VolumeDefaults.ClaimSpec(o.ObjectOrNew("spec"));
             o.ObjectOrNew("status").DefaultText("phase", "Pending");
         },
@@ -195,6 +196,7 @@ internal static class StorageResources
         ReturnDeletedObject = true,
         Default = static o =>
         {
+            o.Remove("status"); // As upstream: its feature gate is off.
             if (o.ObjectOrNew("spec")["drivers"] is null)
             {
                 o["spec"]!["drivers"] = new JsonArray();
@@ -246,12 +248,12 @@ internal static class StorageResources
             spec.Default(on, true);
         }
 
-        foreach (string off in new[] { "podInfoOnMount", "storageCapacity", "requiresRepublish", "seLinuxMount" })
+        foreach (string off in new[]
+            { "podInfoOnMount", "storageCapacity", "requiresRepublish", "seLinuxMount", "preventPodSchedulingIfMissing" })
         {
             spec.Default(off, false);
         }
 
-        spec.Remove("nodeAllocatableUpdatePeriodSeconds"); // As upstream: its feature gate is off.
         spec.Default("fsGroupPolicy", "ReadWriteOnceWithFSType");
         if (!spec.HasItems("volumeLifecycleModes"))
         {

@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources;
@@ -52,7 +53,7 @@ internal static class TrustBundleResource
             : Names.IsDns1123Subdomain(name[prefix.Length..]));
         if (signer.Length > 0)
         {
-            SigningRequestValidation.SignerName(errors, Spec.Child("signerName"), signer);
+            SignerNames.Validate(errors, Spec.Child("signerName"), signer);
         }
 
         return errors;

@@ -11,10 +11,6 @@ internal static class WorkloadValidation
     private const string RollingUpdate = "RollingUpdate";
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
-    private static readonly string[] StatefulSetMutable =
-        ["replicas", "ordinals", "template", "updateStrategy", "persistentVolumeClaimRetentionPolicy", "minReadySeconds",
-            "revisionHistoryLimit"];
-
     public static List<FieldError> Deployment(JsonObject o)
     {
         List<FieldError> errors = [];
@@ -96,17 +92,13 @@ internal static class WorkloadValidation
 
     public static List<FieldError> StatefulSetUpdate(JsonObject updated, JsonObject old)
     {
-        JsonObject now = updated.Object("spec")?.DeepClone().AsObject() ?? [];
-        JsonObject before = old.Object("spec")?.DeepClone().AsObject() ?? [];
-        foreach (string field in StatefulSetMutable)
+        List<FieldError> errors = [];
+        foreach (string field in (string[])["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"])
         {
-            now.Remove(field);
-            before.Remove(field);
+            Validating.Immutable(errors, Spec.Child(field), updated.Object("spec")?[field], old.Object("spec")?[field]);
         }
 
-        return now.SameAs(before) ? [] : [FieldError.Forbidden(Spec, "updates to statefulset spec for fields other than 'replicas', "
-            + "'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and "
-            + "'minReadySeconds' are forbidden")];
+        return errors;
     }
 
     public static List<FieldError> SelectorIsImmutable(JsonObject updated, JsonObject old)
@@ -276,6 +268,18 @@ internal static class WorkloadValidation
                 break;
             case RollingUpdate:
                 Validating.NotNegativeNumber(errors, path.Child("rollingUpdate"), rolling, "partition");
+                if (rolling?["maxUnavailable"] is { } unavailable)
+                {
+                    FieldPath at = path.Child("rollingUpdate", "maxUnavailable");
+                    Validating.NotNegativeIntOrPercent(errors, at, unavailable);
+                    if (Validating.IntOrPercentValue(unavailable) == 0)
+                    {
+                        errors.Add(FieldError.Invalid(at, unavailable, "cannot be 0"));
+                    }
+
+                    Validating.NotOver100Percent(errors, at, unavailable);
+                }
+
                 break;
             default:
                 errors.Add(FieldError.Invalid(path, strategy, "must be 'RollingUpdate' or 'OnDelete'"));

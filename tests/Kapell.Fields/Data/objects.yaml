@@ -611,6 +611,16 @@ spec:
   pool: { name: a, generation: 1, resourceSliceCount: 1 }
   devices: [{ name: a, attributes: { a: { string: b }, c: { int: 1 } }, capacity: { memory: { value: 1Gi } } }]
 ---
+apiVersion: resource.k8s.io/v1
+kind: DeviceTaintRule
+metadata: { name: a }
+spec: { deviceSelector: { driver: a.example.org, pool: a, device: a }, taint: { key: a, value: b, effect: NoSchedule } }
+---
+apiVersion: storagemigration.k8s.io/v1
+kind: StorageVersionMigration
+metadata: { name: a }
+spec: { resource: { group: apps, resource: deployments } }
+---
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata: { name: a }
