@@ -58,7 +58,7 @@ internal sealed class ControllerManagerFlags
             "How long a node may miss heartbeats before it is marked unhealthy.");
         _startupGrace = Set.Duration("node-startup-grace-period", TimeSpan.FromMinutes(1), "Grace period for a node that never reported.");
         _allocateCidrs = Set.Bool("allocate-node-cidrs", false, "Give each node a range of --cluster-cidr for its pods.");
-        _clusterCidr = Set.String("cluster-cidr", "", "The range of pod addresses.");
+        _clusterCidr = Set.String("cluster-cidr", "", "The range of pod addresses, or one of each IP family.");
         _maskSize = Set.Int("node-cidr-mask-size", 24, "Prefix length of a node's IPv4 range; also --node-cidr-mask-size-ipv4.");
         Set.Alias("node-cidr-mask-size-ipv4", "node-cidr-mask-size");
         _rootCaFile = Set.String("root-ca-file", "", "CA certificate published to every namespace as kube-root-ca.crt.");

@@ -1,6 +1,8 @@
 using Kapell.Base;
 using Kapell.Controllers.Deployments;
+using Kapell.Controllers.DeviceTaints;
 using Kapell.Controllers.Namespaces;
+using Kapell.Controllers.PodGroups;
 using Kapell.Controllers.ReplicaSets;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.ServiceAccounts;
@@ -46,9 +48,15 @@ internal static class ControllerRegistry
         ("persistentvolume-attach-detach-controller", "attachdetach", Volumes.VolumeAttacher.Create),
         ("ephemeral-volume-controller", "ephemeral-volume", Volumes.EphemeralVolumeController.Create),
         ("resourceclaim-controller", "resource-claim-controller", ResourceClaims.ResourceClaimController.Create),
+        (DeviceTaintEvictionController.ControllerName, DeviceTaintEvictionController.ControllerName, DeviceTaintEvictionController.Create),
+        (PodGroupProtection.ControllerName, PodGroupProtection.ControllerName, PodGroupProtection.Create),
         ("certificatesigningrequest-approving-controller", "csrapproving", Certificates.CertificateApprovingController.Create),
         ("certificatesigningrequest-signing-controller", "csrsigning", Certificates.CertificateSigningController.Create),
         ("certificatesigningrequest-cleaner-controller", "csrcleaner", Certificates.CertificateCleaner.Create),
+        (Certificates.PodCertificateCleaner.ControllerName, Certificates.PodCertificateCleaner.ControllerName,
+            Certificates.PodCertificateCleaner.Create),
+        (Certificates.TrustBundlePublisher.ControllerName, Certificates.TrustBundlePublisher.ControllerName,
+            c => c.Options.RootCa.Length > 0 ? Certificates.TrustBundlePublisher.Create(c) : null),
         ("storage-version-migrator-controller", "storage-version-migrator-controller", StorageMigrations.StorageMigrationController.Create),
         ("bootstrap-signer-controller", "bootstrapsigner", BootstrapTokens.ClusterInfoSigner.Create),
         ("token-cleaner-controller", "tokencleaner", BootstrapTokens.TokenCleaner.Create),
@@ -77,9 +85,8 @@ internal static class ControllerRegistry
     /// <summary>Upstream controllers that Kapell lacks. Disabling one is accepted; enabling one is an error.</summary>
     private static readonly string[] Missing =
     [
-        "device-taint-eviction-controller", "kube-apiserver-serving-clustertrustbundle-publisher-controller",
         "legacy-serviceaccount-token-cleaner-controller", "legacy-service-account-token-cleaner",
-        "podcertificaterequest-cleaner-controller", "selinux-warning-controller", "validatingadmissionpolicy-status-controller",
+        "selinux-warning-controller", "validatingadmissionpolicy-status-controller",
     ];
 
     /// <summary>Checks the names in --controllers.</summary>

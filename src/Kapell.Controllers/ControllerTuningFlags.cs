@@ -20,6 +20,12 @@ internal static class ControllerTuningFlags
             "Replication controllers synced at once.");
         Func<int> ephemeral = Count(flags, "concurrent-ephemeralvolume-syncs", Usual.ConcurrentEphemeralVolumeSyncs, WorkersMax,
             "Pods whose ephemeral volumes get their claims at once.");
+        Func<int> taints = Count(flags, "concurrent-device-taint-eviction-syncs", Usual.ConcurrentDeviceTaintSyncs, WorkersMax,
+            "Claims with tainted devices, and device taint rules, synced at once.");
+        Func<int> budgets = Count(flags, "concurrent-disruption-syncs", Usual.ConcurrentDisruptionSyncs, WorkersMax,
+            "Pod disruption budgets synced at once.");
+        Func<int> claims = Count(flags, "concurrent-resourceclaim-syncs", Usual.ConcurrentResourceClaimSyncs, WorkersMax,
+            "Resource claims created or released at once.");
         Func<int> mask = Count(flags, "node-cidr-mask-size-ipv6", Usual.NodeCidrMaskSizeIpv6, 128, "Prefix length of a node's IPv6 range.");
         Func<TimeSpan> quotas = Period(flags, "resource-quota-sync-period", Usual.QuotaSyncPeriod, "How often quota usage is recomputed.");
         FlagValue<bool> garbage = flags.Bool("enable-garbage-collector", true, "Delete objects whose owners are gone.");
@@ -31,7 +37,8 @@ internal static class ControllerTuningFlags
         {
             ConcurrentRcSyncs = replication(), ConcurrentEphemeralVolumeSyncs = ephemeral(), NodeCidrMaskSizeIpv6 = mask(),
             QuotaSyncPeriod = quotas(), CollectsGarbage = garbage.Value, ProvisionsVolumes = provisions.Value, Autoscaling = autoscaling(),
-            Evictions = evictions(),
+            Evictions = evictions(), ConcurrentDeviceTaintSyncs = taints(), ConcurrentDisruptionSyncs = budgets(),
+            ConcurrentResourceClaimSyncs = claims(),
         };
     }
 

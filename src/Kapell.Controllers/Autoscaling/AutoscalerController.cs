@@ -7,6 +7,7 @@ using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
+using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Autoscaling;
@@ -15,6 +16,7 @@ namespace Kapell.Controllers.Autoscaling;
 /// <remarks>Kubernetes: pkg/controller/podautoscaler</remarks>
 internal sealed class AutoscalerController : IReconciler<ObjectKey>
 {
+    private const string ScaledToZero = "ScaledToZero";
     private static readonly GroupVersionResource Autoscalers = new("autoscaling", "v2", "horizontalpodautoscalers");
     private readonly AutoscalingOptions _options;
     private readonly KubeClient _client;
@@ -33,7 +35,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         _time = context.Time;
         _options = context.Options.Autoscaling;
         _targets = new ScaleTargets(_client, context.Time);
-        _metrics = new MetricValues(new MetricReader(_client), _targets);
+        _metrics = new MetricValues(new MetricReader(_client, context.Time), _targets);
         _pods = context.Informers.For(Resources.Pods);
         _autoscalers = context.Informers.For(Autoscalers);
         _autoscalers.AddHandler(new InformerHandler
@@ -70,7 +72,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         JsonObject status = json.Child("status");
         try
         {
-            await ScaleAsync(autoscaler, status, cancellation);
+            await ScaleAsync(autoscaler, json, cancellation);
         }
         catch (StatusException e) when (!e.IsConflict)
         {
@@ -83,6 +85,11 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
 
         async Task WriteAsync()
         {
+            foreach (JsonObject observer in (status["conditions"] as JsonArray ?? []).OfType<JsonObject>().Append(status))
+            {
+                observer.SetOrRemove("observedGeneration", autoscaler.Generation); // API servers before 1.37 keep no generation
+            }
+
             if (!JsonNode.DeepEquals(status, autoscaler.Status.Object()))
             {
                 await _client.UpdateStatusAsync(Autoscalers, key, json, cancellation);
@@ -90,8 +97,9 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         }
     }
 
-    private async Task ScaleAsync(KubeObject autoscaler, JsonObject status, CancellationToken cancellation)
+    private async Task ScaleAsync(KubeObject autoscaler, JsonObject json, CancellationToken cancellation)
     {
+        JsonObject status = json.Child("status");
         KubeObject scale;
         ScaleTarget target;
         try
@@ -111,7 +119,14 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         Say(status, "AbleToScale", "True", "SucceededGetScale", "the HPA controller was able to get the target's current scale");
         long current = scale.Spec.Long("replicas"), min = autoscaler.Spec.Long("minReplicas", 1), max = autoscaler.Spec.Long("maxReplicas");
         status["currentReplicas"] = scale.Status.Long("replicas");
-        if (current == 0 && min != 0)
+        bool scaledToZero = autoscaler.Condition(ScaledToZero).Text("status") == "True";
+        if (scaledToZero && current > 0)
+        {
+            SayNotZero(status);
+        }
+
+        // Without the condition ScaledToZero, zero replicas mean that a user has paused the workload.
+        if (current == 0 && !scaledToZero)
         {
             status["desiredReplicas"] = 0L;
             Say(status, "ScalingActive", "False", "ScalingDisabled", "scaling is disabled since the replica count of the target is zero");
@@ -126,6 +141,14 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         if (wanted < 0)
         {
             return; // The ScalingActive condition holds the reason.
+        }
+
+        if (wanted == 0 && current > 0)
+        {
+            // The condition is stored first: if it were lost after the scaling, the workload would look paused and never start again.
+            Say(status, ScaledToZero, "True", ScaledToZero, "the HPA controller scaled the workload to zero");
+            KubeObject stored = await _client.UpdateStatusAsync(Autoscalers, autoscaler.Key, json, cancellation);
+            json.Child("metadata")["resourceVersion"] = stored.ResourceVersion;
         }
 
         if (wanted != current)
@@ -217,7 +240,14 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         Say(status, "AbleToScale", "True", "SucceededRescale", $"the HPA controller was able to update the target scale to {wanted}");
         _events.Normal(autoscaler, "SuccessfulRescale", $"New size: {wanted}; reason: {why}");
         status["lastScaleTime"] = Times.Text(_time.GetUtcNow());
+        if (wanted > 0)
+        {
+            SayNotZero(status);
+        }
     }
+
+    private void SayNotZero(JsonObject status) =>
+        Say(status, ScaledToZero, "False", "NotScaledToZero", "the HPA controller did not scale the workload to zero");
 
     private void Say(JsonObject status, string type, string value, string reason, string message) =>
         Conditions.Replace(status, type, value, reason, message, _time.GetUtcNow(), withUpdateTime: false);

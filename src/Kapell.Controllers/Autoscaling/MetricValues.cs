@@ -68,12 +68,18 @@ internal sealed class MetricValues(MetricReader reader, ScaleTargets targets)
             new JsonObject { ["type"] = char.ToUpperInvariant(field[0]) + field[1..], [field] = status });
     }
 
-    /// <summary>Sums each pod's requests. A utilization target needs a request on every container.</summary>
+    /// <summary>Sums each pod's requests. A utilization target needs a pod-level request, or one on every container.</summary>
     private static Dictionary<string, long> Requests(IReadOnlyList<KubeObject> pods, string resource, string only)
     {
         Dictionary<string, long> requests = new(StringComparer.Ordinal);
         foreach (KubeObject pod in pods)
         {
+            if (only.Length == 0 && pod.Spec.Get("resources", "requests").Text(resource) is { Length: > 0 } whole)
+            {
+                requests[pod.Name] = MetricReader.Milli(whole) + MetricReader.Milli(pod.Spec.Get("overhead").Text(resource));
+                continue;
+            }
+
             long sum = 0;
             IEnumerable<JsonElement> sidecars = pod.Spec.Items("initContainers").Where(static c => c.Text("restartPolicy") == "Always");
             foreach (JsonElement container in pod.Spec.Items("containers").Concat(sidecars)

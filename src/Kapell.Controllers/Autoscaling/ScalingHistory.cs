@@ -88,7 +88,8 @@ internal sealed class ScalingHistory(long initial, DateTimeOffset since)
             long changed = _changes.Where(c => c.At > now.AddSeconds(-p.Seconds)).Sum(static c => c.Change);
             long before = current - changed;
             return p.Type == "Pods" ? before + (isUp ? p.Value : -p.Value)
-                : isUp ? (long)Math.Ceiling(before * (1 + (p.Value / 100.0))) : (long)(before * (1 - (p.Value / 100.0)));
+                : isUp ? Math.Max(1, (long)Math.Ceiling(before * (1 + (p.Value / 100.0)))) // a percentage must be able to leave zero
+                : (long)(before * (1 - (p.Value / 100.0)));
         })];
         // The policy that allows the largest change wins, unless selectPolicy is Min.
         return isUp == (select != "Min") ? bounds.Max() : bounds.Min();

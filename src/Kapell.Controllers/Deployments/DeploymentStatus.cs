@@ -26,6 +26,7 @@ internal static class DeploymentStatus
         status.SetOrRemove("updatedReplicas", fresh?.Status.Long("replicas") ?? 0);
         status.SetOrRemove("readyReplicas", all.Sum(s => s.Status.Long("readyReplicas")));
         status.SetOrRemove("availableReplicas", available);
+        status.SetOrRemove("terminatingReplicas", all.Sum(s => s.Status.Long("terminatingReplicas")));
         status.SetOrRemove("unavailableReplicas", Math.Max(0, all.Sum(s => s.Spec.Long("replicas", 1)) - available));
         if (available >= bounds.MinAvailable)
         {

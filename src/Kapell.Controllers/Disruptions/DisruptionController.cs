@@ -23,11 +23,13 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly EventRecorder _events;
     private readonly TimeProvider _time;
+    private readonly WorkloadScales _scales;
 
     private DisruptionController(ControllerContext context)
     {
         _client = context.ClientFor("disruption-controller");
         _time = context.Time;
+        _scales = new WorkloadScales(_client);
         _budgets = context.Informers.For(Resources.PodDisruptionBudgets);
         _pods = context.Informers.For(Resources.Pods);
         _replicaSets = context.Informers.For(Resources.ReplicaSets);
@@ -58,8 +60,8 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     {
         DisruptionController c = new(context);
         return new QueueController<ObjectKey>(
-            c, c._queue, 1, [c._budgets, c._pods, c._replicaSets, c._deployments, c._statefulSets, c._replicationControllers],
-            context.LogFor(c.Name));
+            c, c._queue, context.Options.ConcurrentDisruptionSyncs,
+            [c._budgets, c._pods, c._replicaSets, c._deployments, c._statefulSets, c._replicationControllers], context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
@@ -80,7 +82,17 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         long wanted = 0;
         if (BudgetPlan.CountsWorkloads(budget))
         {
-            (wanted, string? fault) = Wanted(budget, pods);
+            string? fault;
+            try
+            {
+                (wanted, fault) = await WantedAsync(budget, pods, cancellation);
+            }
+            catch (StatusException e)
+            {
+                await UpdateStatusAsync(budget, BudgetPlan.Failed(budget, e.Message, now), cancellation);
+                throw;
+            }
+
             if (fault is not null)
             {
                 _events.Warning(budget, "CalculateExpectedPodCountFailed", "Failed to calculate the number of expected pods: " + fault);
@@ -98,7 +110,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     }
 
     /// <summary>Sums spec.replicas of the pods' workloads, counting each workload once.</summary>
-    private (long Wanted, string? Fault) Wanted(KubeObject budget, KubeObject[] pods)
+    private async Task<(long Wanted, string? Fault)> WantedAsync(KubeObject budget, KubeObject[] pods, CancellationToken cancellation)
     {
         Dictionary<string, long> scales = new(StringComparer.Ordinal);
         List<string> unmanaged = [];
@@ -115,18 +127,22 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
                 continue;
             }
 
-            if (Scaled(pod.Namespace, owner) is not { } workload)
+            scales[owner.Uid] = 0; // a deleted workload counts as zero, because its pods will be deleted too
+            if (InformerOf(owner) is not null)
             {
-                if (owner.Kind is "ReplicaSet" or "StatefulSet" or "Deployment" or "ReplicationController")
+                if (Scaled(pod.Namespace, owner) is { } workload)
                 {
-                    continue; // The workload was deleted, and its pods will be too.
+                    scales[workload.Uid] = workload.Spec.Long("replicas", 1);
                 }
-
+            }
+            else if (await _scales.FindAsync(owner, cancellation) is { } resource)
+            {
+                scales[owner.Uid] = await _scales.ReplicasAsync(resource, pod.Namespace, owner, cancellation) ?? 0;
+            }
+            else
+            {
                 return (0, $"{owner.Kind.ToLowerInvariant()}s.{owner.ApiVersion.Split('/')[0]} does not implement the scale subresource");
             }
-
-            scales[owner.Uid] = 0;
-            scales[workload.Uid] = workload.Spec.Long("replicas", 1);
         }
 
         if (unmanaged.Count > 0)
@@ -144,22 +160,24 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     // For a ReplicaSet that a Deployment owns, the Deployment's replica count is used instead.
     private KubeObject? Scaled(string ns, OwnerReference owner)
     {
-        Informer? from = owner.Kind switch
-        {
-            "ReplicaSet" => _replicaSets,
-            "StatefulSet" => _statefulSets,
-            "ReplicationController" => _replicationControllers,
-            "Deployment" => _deployments,
-            _ => null,
-        };
-        KubeObject? found = from?.Get(new ObjectKey(ns, owner.Name));
+        KubeObject? found = InformerOf(owner)?.Get(new ObjectKey(ns, owner.Name));
         if (found is null || found.Uid != owner.Uid)
         {
             return null;
         }
 
-        return owner.Kind == "ReplicaSet" && Owners.ControllerOf(found) is { Kind: "Deployment" } above ? Scaled(ns, above) : found;
+        return owner.Kind == "ReplicaSet" && Owners.ControllerOf(found) is { } above && InformerOf(above) == _deployments
+            ? Scaled(ns, above) : found;
     }
+
+    private Informer? InformerOf(OwnerReference owner) => (owner.ApiVersion.Split('/')[0], owner.Kind) switch
+    {
+        ("apps" or "extensions", "ReplicaSet") => _replicaSets,
+        ("apps" or "extensions", "Deployment") => _deployments,
+        ("apps", "StatefulSet") => _statefulSets,
+        ("v1", "ReplicationController") => _replicationControllers,
+        _ => null,
+    };
 
     private async Task UpdateStatusAsync(KubeObject budget, JsonObject status, CancellationToken cancellation)
     {

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Controllers.Shared;
+using Kapell.Core.Services;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
@@ -15,7 +16,7 @@ internal static class MirrorPlan
     private const string SkipMirror = "endpointslice.kubernetes.io/skip-mirror";
     private const string Leader = "control-plane.alpha.kubernetes.io/leader";
 
-    private static readonly string[] NotMirrored = [TriggerTime.Annotation,
+    private static readonly string[] NotMirrored = [EndpointAnnotations.TriggerTime,
         "kubectl.kubernetes.io/last-applied-configuration"];
 
     /// <summary>

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Controllers.Shared;
 using Kapell.Core.Pods;
+using Kapell.Core.Services;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
@@ -12,8 +13,6 @@ namespace Kapell.Controllers.Endpoints;
 /// <remarks>Kubernetes: staging/src/k8s.io/endpointslice/util/trigger_time_tracker.go</remarks>
 internal static class TriggerTime
 {
-    public const string Annotation = "endpoints.kubernetes.io/last-change-trigger-time";
-
     /// <summary>Sets the annotation in the slices to be written, or removes it where no pod's readiness has changed.</summary>
     /// <param name="before">The service's slices as they are now.</param>
     public static void Stamp(SliceChanges changes, KubeObject service, IReadOnlyList<KubeObject> pods, IReadOnlyList<KubeObject> before)
@@ -33,11 +32,11 @@ internal static class TriggerTime
             JsonObject metadata = slice.Child("metadata");
             if (earliest is { } time)
             {
-                metadata.Child("annotations")[Annotation] = KubeTime.Format(time);
+                metadata.Child("annotations")[EndpointAnnotations.TriggerTime] = KubeTime.Format(time);
             }
             else
             {
-                metadata.Object("annotations")?.Remove(Annotation);
+                metadata.Object("annotations")?.Remove(EndpointAnnotations.TriggerTime);
             }
         }
     }

@@ -80,6 +80,10 @@ internal sealed class JobStatusWriter(KubeClient client, FinalizerRemovals freed
         {
             status["startTime"] ??= Times.Text(now);
         }
+        else if (p.End is null)
+        {
+            status.Remove("startTime"); // lets users change the resources and scheduling directives of a suspended Job
+        }
 
         status.SetOrRemove("active", p.Active.Count);
         status["ready"] = p.End is null ? p.Count.Ready : 0;

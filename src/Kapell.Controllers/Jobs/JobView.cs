@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using Kapell.Controllers.Shared;
+using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
@@ -55,19 +56,22 @@ internal static class JobView
         pod.Annotations.TryGetValue(IndexAnnotation, out string? text)
             && int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int i) ? i : -1;
 
-    /// <summary>Returns when the pod's last container terminated, or the pod's creation time if that is unknown.</summary>
+    /// <summary>
+    /// Returns the first known of these times: when all containers and sidecars had terminated, when the pod became unready, when its
+    /// deletion was requested, and when it was created.
+    /// </summary>
     /// <remarks>Kubernetes: pkg/controller/job/backoff_utils.go getFinishedTime</remarks>
     public static DateTimeOffset FinishedAt(this KubeObject pod)
     {
-        DateTimeOffset last = DateTimeOffset.MinValue;
-        foreach (JsonElement c in pod.Status.Items("containerStatuses"))
-        {
-            if (Times.TryParse(c.Get("state").Get("terminated").Text("finishedAt"), out DateTimeOffset t) && t > last)
-            {
-                last = t;
-            }
-        }
-
-        return last > DateTimeOffset.MinValue ? last : pod.Created();
+        static DateTimeOffset? Time(string text) => Times.TryParse(text, out DateTimeOffset time) ? time : null;
+        IEnumerable<JsonElement> sidecars = pod.Status.Items("initContainerStatuses").Where(s =>
+            pod.Spec.Items("initContainers").Any(c => c.Text("name") == s.Text("name") && c.Text("restartPolicy") == "Always"));
+        DateTimeOffset?[] ends = [.. pod.Status.Items("containerStatuses").Concat(sidecars)
+            .Select(static c => Time(c.Get("state", "terminated").Text("finishedAt")))];
+        JsonElement ready = pod.Condition("Ready");
+        return (Array.TrueForAll(ends, static e => e is not null) ? ends.Max() : null)
+            ?? (ready.Text("status") == "False" ? Time(ready.Text("lastTransitionTime")) : null)
+            ?? Time(pod.Metadata.Text("deletionTimestamp"))?.PlusSeconds(-pod.Metadata.Long("deletionGracePeriodSeconds"))
+            ?? pod.Created();
     }
 }

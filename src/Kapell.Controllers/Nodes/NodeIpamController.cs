@@ -9,7 +9,7 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Nodes;
 
 /// <summary>
-/// Allocates a pod CIDR to each node from the cluster CIDR. It runs a single worker, which treats the CIDRs of cached nodes and its own
+/// Allocates to each node one pod CIDR from each cluster CIDR. It runs a single worker, which treats the CIDRs of cached nodes and its own
 /// recent allocations as used.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/nodeipam</remarks>
@@ -19,11 +19,11 @@ internal sealed class NodeIpamController : IReconciler<ObjectKey>
     private readonly EventRecorder _events;
     private readonly Informer _nodes;
     private readonly WorkQueue<ObjectKey> _queue;
-    private readonly CidrBlocks _blocks;
+    private readonly CidrBlocks[] _blocks;
     // Allocations not yet in the cache; used only by the worker.
-    private readonly Dictionary<string, string> _given = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, string[]> _given = new(StringComparer.Ordinal);
 
-    private NodeIpamController(ControllerContext context, CidrBlocks blocks)
+    private NodeIpamController(ControllerContext context, CidrBlocks[] blocks)
     {
         _client = context.ClientFor("node-controller");
         _events = context.RecorderFor("cidrAllocator", _client);
@@ -37,11 +37,19 @@ internal sealed class NodeIpamController : IReconciler<ObjectKey>
 
     public static IController? Create(ControllerContext context)
     {
-        // Dual-stack CIDRs are comma-separated. Only the first is allocated from.
-        string range = context.Options.ClusterCidr.Split(',')[0].Trim();
-        int mask = range.Contains(':', StringComparison.Ordinal) ? context.Options.NodeCidrMaskSizeIpv6 : context.Options.NodeCidrMaskSize;
-        CidrBlocks blocks = CidrBlocks.Parse(range, mask)
-            ?? throw new Base.FlagException($"--cluster-cidr={range}: no range that can be cut into blocks of /{mask}");
+        static bool IsIpv6(string range) => range.Contains(':', StringComparison.Ordinal);
+        string[] ranges = context.Options.ClusterCidr.Split(',', StringSplitOptions.TrimEntries);
+        if (ranges.DistinctBy(IsIpv6).Count() < ranges.Length)
+        {
+            throw new Base.FlagException($"--cluster-cidr={context.Options.ClusterCidr}: give one range, or one of IPv4 and one of IPv6");
+        }
+
+        CidrBlocks[] blocks = Array.ConvertAll(ranges, range =>
+        {
+            int mask = IsIpv6(range) ? context.Options.NodeCidrMaskSizeIpv6 : context.Options.NodeCidrMaskSize;
+            return CidrBlocks.Parse(range, mask)
+                ?? throw new Base.FlagException($"--cluster-cidr={range}: no range that can be cut into blocks of /{mask}");
+        });
         NodeIpamController c = new(context, blocks);
         return new QueueController<ObjectKey>(c, c._queue, 1, [c._nodes], context.LogFor(c.Name));
     }
@@ -60,19 +68,23 @@ internal sealed class NodeIpamController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        HashSet<string> taken = [.. _nodes.List().Select(n => n.Spec.Text("podCIDR")), .. _given.Values];
-        string? block = _given.GetValueOrDefault(key.Name) ?? _blocks.FirstFree(taken);
-        if (block is null)
+        HashSet<string> taken = [.. _nodes.List().Select(n => n.Spec.Text("podCIDR")), .. _given.Values.SelectMany(static g => g),
+            .. _nodes.List().SelectMany(static n => n.Spec.Items("podCIDRs")).Select(static c => c.GetString() ?? "")];
+        string[] blocks = _given.GetValueOrDefault(key.Name) ?? [.. _blocks.Select(b => b.FirstFree(taken)).OfType<string>()];
+        if (blocks.Length < _blocks.Length) // podCIDRs is immutable, so a node gets all families at once
         {
             _events.Normal(node, "CIDRNotAvailable", $"Node {node.Name} status is now: CIDRNotAvailable");
             return ReconcileResult.After(TimeSpan.FromSeconds(30));
         }
 
-        _given[key.Name] = block;
+        _given[key.Name] = blocks;
         JsonObject patch = new()
         {
             ["metadata"] = new JsonObject { ["uid"] = node.Uid },
-            ["spec"] = new JsonObject { ["podCIDR"] = block, ["podCIDRs"] = new JsonArray(block) },
+            ["spec"] = new JsonObject
+            {
+                ["podCIDR"] = blocks[0], ["podCIDRs"] = new JsonArray([.. blocks.Select(static b => (JsonNode?)b)]),
+            },
         };
         try
         {

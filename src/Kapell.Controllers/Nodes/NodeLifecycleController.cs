@@ -22,6 +22,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
     private const string LeaseNamespace = "kube-node-lease";
     private static readonly string[] Watched = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
     private readonly KubeClient _client;
+    private readonly KubeClient _leaseReader;
     private readonly EventRecorder _events;
     private readonly Informer _nodes;
     private readonly Informer _leases;
@@ -35,11 +36,13 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
     private readonly Dictionary<string, (string Beat, long At)> _beats = new(StringComparer.Ordinal);
     private readonly Dictionary<string, KubeObject> _greeted = new(StringComparer.Ordinal); // under _gate
     private readonly Dictionary<string, HashSet<string>> _marked = new(StringComparer.Ordinal); // under _gate; node to uids of pods
+    private readonly Dictionary<string, string> _liveRenewals = new(StringComparer.Ordinal); // under _gate; by node
     private long _lookedAt; // under _gate
 
     private NodeLifecycleController(ControllerContext context)
     {
         _client = context.ClientFor("node-controller");
+        _leaseReader = context.RootClientFor("node-controller"); // the role node-controller of older servers cannot read leases
         _events = context.RecorderFor("node-controller", _client);
         _time = context.Time;
         _options = context.Options;
@@ -91,6 +94,11 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         TimeSpan silent = Silence(node);
         if (silent > grace && SilentStatus(node, _time.GetUtcNow()) is { } status)
         {
+            if (await IsRenewedAsync(node, cancellation))
+            {
+                return ReconcileResult.Done;
+            }
+
             JsonObject json = node.ToNode();
             json["status"] = status;
             node = await _client.UpdateStatusAsync(Resources.Nodes, key, json, cancellation);
@@ -172,6 +180,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         lock (_gate)
         {
             _beats.Remove(name);
+            _liveRenewals.Remove(name);
             _marked.Remove(name);
             _greeted.Remove(name, out gone);
         }
@@ -190,6 +199,29 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         IReadOnlyList<KubeObject> all = _nodes.List();
         bool anyUp = all.Any(n => n.Name != node.Name && ObjectConditions.IsReady(n));
         return anyUp && (node.Spec.Items("taints").Any(static t => NodeTaints.DrivesAway(t)) || _evictions.Allows(node, all));
+    }
+
+    /// <summary>
+    /// Reads the node's Lease from the API server, because a stalled watch makes healthy nodes look silent. A renewal that has not been
+    /// seen yet starts the grace period again.
+    /// </summary>
+    private async Task<bool> IsRenewedAsync(KubeObject node, CancellationToken cancellation)
+    {
+        KubeList live = await _leaseReader.ListAsync(Resources.Leases, LeaseNamespace,
+            new ListOptions { FieldSelector = "metadata.name=" + node.Name }, cancellation);
+        string renewed = live.Items.Count > 0 ? live.Items[0].Spec.Text("renewTime") : "";
+        string? cached = _leases.Get(new ObjectKey(LeaseNamespace, node.Name))?.Spec.Text("renewTime");
+        lock (_gate)
+        {
+            if (renewed.Length == 0 || renewed == cached || renewed == _liveRenewals.GetValueOrDefault(node.Name))
+            {
+                return false;
+            }
+
+            _liveRenewals[node.Name] = renewed;
+            _beats.Remove(node.Name);
+            return true;
+        }
     }
 
     private TimeSpan Silence(KubeObject node)

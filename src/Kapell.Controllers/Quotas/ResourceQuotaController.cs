@@ -20,6 +20,8 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     private const string NamespaceIndex = "namespace";
     private static readonly TimeSpan RecountAddedAfter = TimeSpan.FromSeconds(1);
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
+    private static readonly GroupVersionResource DeviceClaims = new("resource.k8s.io", "v1", "resourceclaims");
+    private static readonly GroupVersionResource DeviceClasses = new("resource.k8s.io", "v1", "deviceclasses");
 
     // Pods, Services and claims are cached in full, because their usage depends on their fields. Other resources need only metadata.
     private static readonly GroupVersionResource[] Whole = [Resources.Pods, Resources.Services, Resources.PersistentVolumeClaims];
@@ -103,6 +105,11 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             }
         }
 
+        if (hard.Keys.Any(ExtendedDeviceQuota.Counts) && !quota.Spec.Has("scopes") && !quota.Spec.Has("scopeSelector"))
+        {
+            await AddDevicesAsync(used, key.Namespace, cancellation);
+        }
+
         JsonObject status = new() { ["hard"] = Texts(hard), ["used"] = Texts(used) };
         if (!JsonNode.DeepEquals(Documents.Canonical(status), Documents.Canonical(quota.Status.Object())))
         {
@@ -112,6 +119,25 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         }
 
         return ReconcileResult.After(_recountEvery);
+    }
+
+    /// <summary>Adds the devices of the namespace's ResourceClaims to the usage of the extended resources that they provide.</summary>
+    private async Task AddDevicesAsync(Dictionary<string, Quantity> used, string ns, CancellationToken cancellation)
+    {
+        if (await InformerOfAsync(DeviceClaims.GroupResource, cancellation) is not { } claims)
+        {
+            return;
+        }
+
+        Informer classes = _informers.For(DeviceClasses with { Version = claims.Resource.Version });
+        Informer pods = _counted[Resources.Pods.GroupResource];
+        await classes.WaitForSyncAsync(cancellation);
+        foreach ((string line, Quantity amount) in claims.Store.ByIndex(NamespaceIndex, ns)
+            .SelectMany(c => ExtendedDeviceQuota.Of(c, n => classes.Get(new ObjectKey("", n)), n => pods.Get(new ObjectKey(ns, n))))
+            .Where(u => used.ContainsKey(u.Key)))
+        {
+            used[line] = used[line].Add(amount);
+        }
     }
 
     private async Task<Informer?> InformerOfAsync(GroupResource resource, CancellationToken cancellation)
@@ -127,8 +153,14 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             return null;
         }
 
-        Informer informer = _informers.For(found.Resource, MetadataOnly);
-        _onDemand.Add(found.Resource);
+        // The devices of ResourceClaims are counted from their spec. Other controllers share that informer, so it is never stopped.
+        bool isWhole = resource == DeviceClaims.GroupResource;
+        Informer informer = _informers.For(found.Resource, isWhole ? InformerOptions.Everything : MetadataOnly);
+        if (!isWhole)
+        {
+            _onDemand.Add(found.Resource);
+        }
+
         Follow(resource, informer);
         await informer.WaitForSyncAsync(cancellation);
         return informer;

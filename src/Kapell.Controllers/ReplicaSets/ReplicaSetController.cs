@@ -182,6 +182,12 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
     {
         // If this sync did not try to scale, the existing ReplicaFailure condition is kept.
         JsonObject status = ReplicaSetStatus.Of(rs, pods, counted ? failure : Failure(rs), _time.GetUtcNow());
+        if (_kind == ReplicaKind.ReplicaSet)
+        {
+            status.SetOrRemove("terminatingReplicas",
+                _pods.Store.ByIndex(Owners.ControllerIndexName, rs.Uid).Count(static p => p.IsDeleting && !p.IsFinished()));
+        }
+
         if (JsonNode.DeepEquals(status, rs.Status.Object()))
         {
             return null;

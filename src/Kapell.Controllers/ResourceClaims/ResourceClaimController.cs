@@ -53,6 +53,12 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
             {
                 queue.Add(new ClaimWork(false, new ObjectKey(pod.Namespace, claim.Claim!)));
             }
+
+            // The scheduler's claims for extended resources are not in the pod's spec.
+            foreach (KubeObject claim in _claims.Store.ByIndex(Owner, pod.Uid))
+            {
+                queue.Add(new ClaimWork(false, claim.Key));
+            }
         }
     }
 
@@ -62,7 +68,8 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
     {
         WorkQueue<ClaimWork> queue = new(context.Time);
         ResourceClaimController c = new(context, queue);
-        return new QueueController<ClaimWork>(c, queue, 1, [c._pods, c._claims, c._templates], context.LogFor(c.Name));
+        return new QueueController<ClaimWork>(c, queue, context.Options.ConcurrentResourceClaimSyncs, [c._pods, c._claims, c._templates],
+            context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ClaimWork key, CancellationToken cancellation)

@@ -67,7 +67,9 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
             throw new CryptographicException($"the signer has expired: NotAfter={end:u}");
         }
 
-        TimeSpan life = seconds <= 0 ? longest : TimeSpan.FromSeconds(Math.Clamp(seconds, Shortest.TotalSeconds, longest.TotalSeconds));
+        // The signer's maximum wins over the minimum of ten minutes.
+        TimeSpan life = seconds <= 0 ? longest
+            : TimeSpan.FromSeconds(Math.Min(Math.Max(seconds, Shortest.TotalSeconds), longest.TotalSeconds));
         DateTimeOffset until = now + life - (life < ShortLived ? TimeSpan.Zero : Backdate);
         byte[] serial = new byte[16];
         lock (_gate)

@@ -61,6 +61,12 @@ internal sealed record ControllerOptions
 
     public int ConcurrentEphemeralVolumeSyncs { get; init; } = 1;
 
+    public int ConcurrentDeviceTaintSyncs { get; init; } = 8;
+
+    public int ConcurrentDisruptionSyncs { get; init; } = 1;
+
+    public int ConcurrentResourceClaimSyncs { get; init; } = 50;
+
     public int NodeCidrMaskSizeIpv6 { get; init; } = 64;
 
     public int EndpointsPerSliceMax { get; init; } = 100;

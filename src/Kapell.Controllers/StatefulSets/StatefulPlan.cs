@@ -17,8 +17,8 @@ internal sealed record StatefulStep
     /// <summary>The ordinals of pending pods, whose claims may be missing.</summary>
     public List<int> Pending { get; } = [];
 
-    /// <summary>The pod in <see cref="Delete"/> that a rolling update replaces, if any.</summary>
-    public KubeObject? Updated { get; set; }
+    /// <summary>The pods in <see cref="Delete"/> that a rolling update replaces.</summary>
+    public List<KubeObject> Updated { get; } = [];
 }
 
 /// <summary>Plans the ordered creation, deletion and update of a StatefulSet's pods. Pure.</summary>
@@ -97,10 +97,10 @@ internal static class StatefulPlan
             }
         }
 
-        atCurrent -= step.Updated is not null && StatefulPods.RevisionOf(step.Updated) == current.Name ? 1 : 0;
+        atCurrent -= step.Updated.Count(p => StatefulPods.RevisionOf(p) == current.Name);
         string currentName = current.Name;
         bool rolling = set.Spec.Get("updateStrategy").Text("type") != "OnDelete";
-        if (rolling && updated == replicas && ready == replicas && replicas == set.Spec.Long("replicas", 1) && step.Updated is null)
+        if (rolling && updated == replicas && ready == replicas && replicas == set.Spec.Long("replicas", 1) && step.Updated.Count == 0)
         {
             (atCurrent, currentName) = (updated, update.Name);
         }
@@ -207,46 +207,19 @@ internal static class StatefulPlan
         JsonElement rolling = set.Spec.Get("updateStrategy", "rollingUpdate");
         long partition = Math.Max(0, rolling.Long("partition"));
         long max = Math.Max(1, IntOrPercent.Scale(rolling.Get("maxUnavailable"), set.Spec.Long("replicas", 1), roundUp: false, absent: 1));
-        if (max == 1)
-        {
-            UpdateOne(set, replicas, update, partition, now, step);
-            return;
-        }
 
         // Pods beyond this sync's range do not exist yet, so they are unavailable.
         long beyond = set.Spec.Long("replicas", 1) - replicas.Length;
         long left = max - beyond - replicas.Count(p => p is null || !IsAvailable(set, p, now));
-        for (int i = replicas.Length - 1; i >= partition && left > 0; i--)
-        {
-            if (replicas[i] is { IsDeleting: false } pod && StatefulPods.RevisionOf(pod) != update.Name && !step.Delete.Contains(pod))
-            {
-                step.Delete.Add(pod);
-                step.Updated = pod;
-                left--;
-            }
-        }
-    }
-
-    private static void UpdateOne(KubeObject set, KubeObject?[] replicas, KubeObject update, long partition, DateTimeOffset now,
-        StatefulStep step)
-    {
         for (int i = replicas.Length - 1; i >= partition; i--)
         {
-            if (replicas[i] is not { } pod)
-            {
-                return;
-            }
-
-            if (StatefulPods.RevisionOf(pod) != update.Name && !pod.IsDeleting)
+            // An outdated pod that is unavailable is replaced at once: that costs no availability, and a broken revision could otherwise
+            // never be rolled back. With OrderedReady, such a pod has already stopped the sync.
+            if (replicas[i] is { IsDeleting: false } pod && StatefulPods.RevisionOf(pod) != update.Name && !pod.IsFinished()
+                && (!IsAvailable(set, pod, now) || left-- > 0))
             {
                 step.Delete.Add(pod);
-                step.Updated = pod;
-                return;
-            }
-
-            if (!IsAvailable(set, pod, now))
-            {
-                return;
+                step.Updated.Add(pod);
             }
         }
     }

@@ -17,37 +17,55 @@ namespace Kapell.Controllers.StorageMigrations;
 /// <remarks>Kubernetes: pkg/controller/storageversionmigrator</remarks>
 internal sealed class StorageMigrationController : IReconciler<ObjectKey>
 {
+    private const string ControllerName = "storage-version-migrator-controller";
     private const string Reason = "StorageVersionMigration";
     private const int PageSize = 500;
     private const int FaultsNamed = 3;
 
     // How long to wait for an unknown resource: a CRD that was just created may not be served yet.
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-    private static readonly GroupVersionResource Migrations = new("storagemigration.k8s.io", "v1beta1", "storageversionmigrations");
+
+    // The pauses between the passes over objects whose rewrite the server answered with 429 or 5xx.
+    private static readonly int[] RetrySeconds = [1, 2, 4, 8, 16];
+    private readonly GroupVersionResource _resource;
     private readonly KubeClient _client;
     private readonly Informer _migrations;
     private readonly TimeProvider _time;
     private readonly StoredVersions _versions;
 
-    private StorageMigrationController(ControllerContext context, KubeClient client, WorkQueue<ObjectKey> queue)
+    private StorageMigrationController(ControllerContext context, GroupVersionResource resource, KubeClient client,
+        WorkQueue<ObjectKey> queue)
     {
+        _resource = resource;
         _client = client;
         _time = context.Time;
         _versions = new StoredVersions(client);
-        _migrations = context.Informers.For(Migrations);
-        _migrations.AddHandler(InformerHandler.ForAll(m => queue.Add(m.Key)));
+        _migrations = context.Informers.For(resource);
+        _migrations.AddHandler(new InformerHandler
+        {
+            OnAdded = m => queue.Add(m.Key),
+            OnUpdated = (old, m) =>
+            {
+                // The spec is immutable, and the controller's own status updates must not cut its back-off short.
+                if (IsOver(old))
+                {
+                    queue.Add(m.Key);
+                }
+            },
+        });
     }
 
-    public string Name => "storage-version-migrator-controller";
+    public string Name => ControllerName;
 
     public static IController Create(ControllerContext context)
     {
-        KubeClient client = context.ClientFor("storage-version-migrator-controller");
-        return new OptionalController(client, $"/apis/{Migrations.Group}/{Migrations.Version}", context.Time,
-            context.LogFor("storage-version-migrator-controller"), () =>
+        KubeClient client = context.ClientFor(ControllerName);
+        GroupVersionResource[] versions =
+            [Resources.StorageVersionMigrations, Resources.StorageVersionMigrations with { Version = "v1beta1" }];
+        return new OptionalController(client, versions, context.Time, context.LogFor(ControllerName), resource =>
         {
             WorkQueue<ObjectKey> queue = context.Queue();
-            StorageMigrationController c = new(context, client, queue);
+            StorageMigrationController c = new(context, resource, client, queue);
             return new QueueController<ObjectKey>(c, queue, 1, [c._migrations], context.LogFor(c.Name));
         });
     }
@@ -60,7 +78,7 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
         }
 
         // Check the live object, because the cache may not show our own final status yet.
-        if (IsOver(await _client.GetAsync(Migrations, key, cancellation)))
+        if (IsOver(await _client.GetAsync(_resource, key, cancellation)))
         {
             return ReconcileResult.Done;
         }
@@ -78,14 +96,20 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
         }
 
         KubeObject? definition = await _versions.DefinitionAsync(resource, cancellation);
-        (List<StoredState> all, string version) = await ListAsync(resource, cancellation);
-        await SayAsync(key, "Running", "InProgress", "", version, cancellation);
-        List<string> faults = [];
-        foreach (StoredState one in all)
+        List<StoredState> all;
+        string version;
+        try
         {
-            await RewriteAsync(resource, one, faults, cancellation);
+            (all, version) = await ListAsync(resource, cancellation);
+        }
+        catch (StatusException e)
+        {
+            await SayAsync(key, "Running", "InProgress", "the objects cannot be listed, trying again: " + e.Message, "", cancellation);
+            throw;
         }
 
+        await SayAsync(key, "Running", "InProgress", "", version, cancellation);
+        List<string> faults = await RewriteAllAsync(key, resource, all, cancellation);
         if (faults.Count > 0)
         {
             string named = string.Join("; ", faults.Take(FaultsNamed));
@@ -155,30 +179,65 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
         return (all, page.ResourceVersion);
     }
 
-    /// <summary>
-    /// Rewrites one object with UID and resourceVersion preconditions. An object that changed since the list has been rewritten already.
-    /// </summary>
-    private async Task RewriteAsync(GroupVersionResource resource, StoredState one, List<string> faults, CancellationToken cancellation)
+    /// <summary>Rewrites all objects and reports the progress. An object that fails does not hold up the others.</summary>
+    /// <returns>A message for each object that could not be rewritten.</returns>
+    private async Task<List<string>> RewriteAllAsync(ObjectKey migration, GroupVersionResource resource, List<StoredState> all,
+        CancellationToken cancellation)
+    {
+        List<string> faults = [];
+        List<StoredState> left = all;
+        int done = 0;
+        for (int pass = 0; left.Count > 0; pass++)
+        {
+            if (pass > 0)
+            {
+                await _time.DelayAsync(TimeSpan.FromSeconds(RetrySeconds[pass - 1]), cancellation);
+            }
+
+            List<StoredState> again = [];
+            foreach (StoredState one in left)
+            {
+                StatusException? failure = await RewriteAsync(resource, one, cancellation);
+                if (failure is { Code: 429 or >= 500 } && pass < RetrySeconds.Length)
+                {
+                    again.Add(one);
+                }
+                else if (failure is not null)
+                {
+                    faults.Add($"{one.Key}: {failure.Message}");
+                }
+                else if (++done % PageSize == 0)
+                {
+                    await SayAsync(migration, "Running", "InProgress", $"{done} of {all.Count} objects are migrated", "", cancellation);
+                }
+            }
+
+            left = again;
+        }
+
+        return faults;
+    }
+
+    /// <summary>Rewrites one object with UID and resourceVersion preconditions.</summary>
+    /// <returns>The server's error; null if the object was rewritten, here or by another client since the list, or is deleted.</returns>
+    private async Task<StatusException?> RewriteAsync(GroupVersionResource resource, StoredState one, CancellationToken cancellation)
     {
         JsonObject same = new() { ["metadata"] = new JsonObject { ["uid"] = one.Uid, ["resourceVersion"] = one.ResourceVersion } };
         try
         {
             await _client.PatchAsync(resource, one.Key, PatchKind.Merge, same, new RequestOptions { FieldManager = Name }, cancellation);
+            return null;
         }
-        catch (StatusException e) when (e.IsNotFound || e.IsConflict)
+        catch (StatusException e)
         {
-            // The object was deleted, or another client has rewritten it.
-        }
-        catch (StatusException e) when (e.Code is >= 400 and < 500 and not 429)
-        {
-            faults.Add($"{one.Key}: {e.Message}");
+            return e.IsConflict || e.IsGoneOrReplaced ? null : e;
         }
     }
 
     private async Task SayAsync(ObjectKey key, string state, string reason, string message, string resourceVersion,
         CancellationToken cancellation)
     {
-        JsonObject json = (await _client.GetAsync(Migrations, key, cancellation)).ToNode();
+        JsonObject json = (await _client.GetAsync(_resource, key, cancellation)).ToNode();
         JsonObject status = json.ObjectOrNew("status");
         if (resourceVersion.Length > 0 && !status.ContainsKey("resourceVersion"))
         {
@@ -190,8 +249,8 @@ internal sealed class StorageMigrationController : IReconciler<ObjectKey>
             Conditions.Set(status, "Running", "False", Reason + reason, "", _time.GetUtcNow(), withUpdateTime: false);
         }
 
-        Conditions.Set(status, state, "True", Reason + reason, message, _time.GetUtcNow(), withUpdateTime: false);
-        await _client.UpdateStatusAsync(Migrations, key, json, cancellation);
+        Conditions.Replace(status, state, "True", Reason + reason, message, _time.GetUtcNow(), withUpdateTime: false);
+        await _client.UpdateStatusAsync(_resource, key, json, cancellation);
     }
 
     private readonly record struct StoredState(ObjectKey Key, string Uid, string ResourceVersion);

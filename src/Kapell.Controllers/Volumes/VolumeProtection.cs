@@ -11,13 +11,15 @@ namespace Kapell.Controllers.Volumes;
 
 /// <summary>
 /// Removes the protection finalizer, which admission adds, from a deleted claim once no pod uses it, and from a deleted volume once it is
-/// no longer bound.
+/// no longer bound. It also keeps the condition Unused of bound claims.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/volume/pvcprotection, pkg/controller/volume/pvprotection</remarks>
 internal sealed class VolumeProtection : IReconciler<ObjectKey>
 {
     private const string PodIndex = "claim";
+    private static readonly TimeSpan ForbiddenPause = TimeSpan.FromMinutes(10);
     private readonly KubeClient _client;
+    private readonly TimeProvider _time;
     private readonly GroupVersionResource _resource;
     private readonly string _finalizer;
     private readonly Informer _objects;
@@ -28,12 +30,13 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
     {
         Name = name;
         _client = context.ClientFor(name);
+        _time = context.Time;
         _resource = resource;
         _finalizer = finalizer;
         _objects = context.Informers.For(resource);
         _objects.AddHandler(InformerHandler.ForAll(o =>
         {
-            if (o.IsDeleting)
+            if (o.IsDeleting || resource == Resources.PersistentVolumeClaims)
             {
                 queue.Add(o.Key);
             }
@@ -44,7 +47,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
             _pods.AddIndex(PodIndex, static p => ClaimsOf(p).Select(c => c.ToString()));
             _pods.AddHandler(InformerHandler.ForAll(p =>
             {
-                foreach (ObjectKey claim in ClaimsOf(p).Where(c => _objects.Get(c) is { IsDeleting: true }))
+                foreach (ObjectKey claim in ClaimsOf(p))
                 {
                     queue.Add(claim);
                 }
@@ -62,6 +65,11 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
+        if (_pods is not null && _objects.Get(key) is { IsDeleting: false } claim && claim.Status.Text("phase") == "Bound")
+        {
+            return await MarkUseAsync(claim, _pods, cancellation);
+        }
+
         if (_objects.Get(key) is not { IsDeleting: true } o || !o.Metadata.Items("finalizers").Any(f => f.GetString() == _finalizer)
             || IsUsed(o))
         {
@@ -82,6 +90,31 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         }
 
         return ReconcileResult.Done;
+    }
+
+    /// <summary>Sets the condition Unused. A pod that is not scheduled yet uses its claims too.</summary>
+    private async Task<ReconcileResult> MarkUseAsync(KubeObject claim, Informer pods, CancellationToken cancellation)
+    {
+        bool unused = pods.Store.ByIndex(PodIndex, claim.Key.ToString()).All(static p => p.IsFinished());
+        if (unused == (claim.Condition("Unused").Text("status") == "True"))
+        {
+            return ReconcileResult.Done;
+        }
+
+        JsonObject json = claim.ToNode();
+        (string value, string reason, string message) = unused ? ("True", "NoPodsUsingPVC", "No pods are currently referencing this PVC")
+            : ("False", "PodUsingPVC", "A pod is currently referencing this PVC");
+        Conditions.Set(json.Child("status"), "Unused", value, reason, message, _time.GetUtcNow(), withUpdateTime: false);
+        try
+        {
+            await _client.UpdateStatusAsync(_resource, claim.Key, json, cancellation);
+            return ReconcileResult.Done;
+        }
+        catch (StatusException e) when (e.Code == 403)
+        {
+            // The default role of an older API server lacks the claims' status. The condition is set after the server's upgrade.
+            return ReconcileResult.After(ForbiddenPause);
+        }
     }
 
     private static QueueController<ObjectKey> Create(ControllerContext context, string name, GroupVersionResource resource,

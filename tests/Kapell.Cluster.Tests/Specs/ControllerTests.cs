@@ -27,7 +27,7 @@ public sealed class ControllerTests(ClusterFixture cluster) : IClassFixture<Clus
     public async Task Every_controller_reconciles_its_objects(string controller)
     {
         ControllerWork work = ControllerWork.All.Single(w => w.Controller == controller);
-        string ns = "of-" + controller;
+        string ns = "of-" + controller.Replace("-controller", "", StringComparison.Ordinal); // at most 63 characters
         await cluster.EnsureNamespaceAsync(ns);
         foreach (string yaml in work.Yaml.Split("---", StringSplitOptions.RemoveEmptyEntries)
             .Where(static y => !string.IsNullOrWhiteSpace(y)))
@@ -82,6 +82,6 @@ public sealed class ControllerTests(ClusterFixture cluster) : IClassFixture<Clus
 
     private static bool HasNamespace(string resource) =>
         resource is not ("namespaces" or "nodes" or "persistentvolumes" or "certificatesigningrequests" or "storageversionmigrations"
-            or "volumeattachments"
+            or "volumeattachments" or "clustertrustbundles" or "devicetaintrules"
             or "volumeattributesclasses");
 }

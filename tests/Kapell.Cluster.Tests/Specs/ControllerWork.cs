@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using Kapell.Client;
 using Kapell.Machinery;
@@ -136,10 +138,23 @@ internal sealed record ControllerWork(string Controller, string Yaml, GroupVersi
         new("certificatesigningrequest-cleaner-controller",
             SigningRequest.Yaml("clean", "kubernetes.io/kube-apiserver-client", "CN=somebody"),
             Resources.CertificateSigningRequests, "clean", null) { Step = TimeSpan.FromHours(25) },
+        new("podcertificaterequest-cleaner-controller",
+            "{apiVersion: certificates.k8s.io/v1, kind: PodCertificateRequest, metadata: {name: r}, spec: {signerName: a.example/pods, "
+                + "podName: p, podUID: u, serviceAccountName: s, serviceAccountUID: u, nodeName: n1, nodeUID: u, stubPKCS10Request: '"
+                + StubRequest() + "'}}",
+            Resources.PodCertificateRequests, "r", null) { Step = TimeSpan.FromMinutes(16) },
+        new("kube-apiserver-serving-clustertrustbundle-publisher-controller", "", Resources.ClusterTrustBundles, "",
+            o => o.Spec.Text("signerName") == "kubernetes.io/kube-apiserver-serving"),
+        new("device-taint-eviction-controller",
+            "{apiVersion: resource.k8s.io/v1, kind: DeviceTaintRule, metadata: {name: r}, spec: {taint: {key: sick, effect: None}}}",
+            Resources.DeviceTaintRules, "r", o => o.Status.Items("conditions").Any(static c => c.Text("type") == "EvictionInProgress")),
+        new("podgroup-protection-controller",
+            "{apiVersion: scheduling.k8s.io/v1beta1, kind: PodGroup, metadata: {name: g}, spec: {schedulingPolicy: {basic: {}}}}",
+            Resources.PodGroups, "g", null) { Deletes = true },
         new("storage-version-migrator-controller",
-            "{apiVersion: storagemigration.k8s.io/v1beta1, kind: StorageVersionMigration, metadata: {name: m}, spec: {resource: {group: "
+            "{apiVersion: storagemigration.k8s.io/v1, kind: StorageVersionMigration, metadata: {name: m}, spec: {resource: {group: "
                 + "apps, resource: deployments}}}",
-            new("storagemigration.k8s.io", "v1beta1", "storageversionmigrations"), "m",
+            Resources.StorageVersionMigrations, "m",
             o => o.Status.Items("conditions").Any(static c => c.Text("type") == "Succeeded")),
         new("deployment-controller",
             $"{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: w}}, spec: {{selector: {{matchLabels: {{app: w}}}}, template: "
@@ -148,6 +163,12 @@ internal sealed record ControllerWork(string Controller, string Yaml, GroupVersi
     ];
 
     private static bool IsThere(KubeObject o) => true;
+
+    private static string StubRequest()
+    {
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        return Convert.ToBase64String(new CertificateRequest("", key, HashAlgorithmName.SHA256).CreateSigningRequest());
+    }
 
     private static string Service(string selector) => $$"""
         {apiVersion: v1, kind: Pod, metadata: {name: p, labels: {app: w} }, spec: {containers: [{name: a, image: web}]} }

@@ -108,9 +108,9 @@ public sealed class StorageTests
         static story => story.Then("secrets are to be written again", static c =>
         {
             c.Create("{apiVersion: v1, kind: Secret, metadata: {name: a}}");
-            c.Create("{apiVersion: storagemigration.k8s.io/v1beta1, kind: StorageVersionMigration, metadata: {name: secrets}, "
+            c.Create("{apiVersion: storagemigration.k8s.io/v1, kind: StorageVersionMigration, metadata: {name: secrets}, "
                 + "spec: {resource: {group: '', resource: secrets}}}");
-        }), server: SharedServer.WithBeta);
+        }));
 
     [Theory]
     [Troubles]
