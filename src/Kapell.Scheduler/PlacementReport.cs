@@ -5,7 +5,6 @@ using Kapell.Machinery;
 using Kapell.Scheduler.Cache;
 using Kapell.Scheduler.Configuration;
 using Kapell.Scheduler.Framework;
-using Kapell.Scheduler.Plugins.DynamicResources;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Scheduler;
@@ -19,8 +18,8 @@ public static class PlacementReport
     {
         InformerFactory informers = new(client, time, new Prng(1), NullLoggerFactory.Instance);
         SchedulerCache cache = new();
-        PluginSources sources = new(client, informers, cache,
-            time) { HasDevices = await DeviceApi.IsServedAsync(client, time, cancellation) };
+        PluginSources sources = new(client, informers, cache, time);
+        await sources.DiscoverAsync(cancellation);
         PluginSet plugins = PluginSet.Of(ProfileSettings.Default(pod.Spec.Text("schedulerName")), sources);
         Informer nodes = informers.For(Resources.Nodes), pods = informers.For(Resources.Pods);
         using CancellationTokenSource reading = CancellationTokenSource.CreateLinkedTokenSource(cancellation);

@@ -5,7 +5,6 @@ using Kapell.Machinery;
 using Kapell.Scheduler.Cache;
 using Kapell.Scheduler.Configuration;
 using Kapell.Scheduler.Framework;
-using Kapell.Scheduler.Plugins.DynamicResources;
 
 namespace Kapell.Scheduler;
 
@@ -28,8 +27,8 @@ public sealed class PlacementTrial
         CancellationToken cancellation)
     {
         SchedulerCache cache = new();
-        PluginSources sources = new(client, informers, cache,
-            time) { HasDevices = await DeviceApi.IsServedAsync(client, time, cancellation) };
+        PluginSources sources = new(client, informers, cache, time);
+        await sources.DiscoverAsync(cancellation);
         return new PlacementTrial(cache, PluginSet.Of(ProfileSettings.Default("default-scheduler"), sources).Filters);
     }
 

@@ -7,6 +7,7 @@ using Kapell.Scheduler.Plugins.DynamicResources;
 using Kapell.Scheduler.Plugins.ImageLocality;
 using Kapell.Scheduler.Plugins.InterPodAffinity;
 using Kapell.Scheduler.Plugins.NodeAffinity;
+using Kapell.Scheduler.Plugins.NodeDeclaredFeatures;
 using Kapell.Scheduler.Plugins.NodeName;
 using Kapell.Scheduler.Plugins.NodePorts;
 using Kapell.Scheduler.Plugins.NodeResources;
@@ -47,6 +48,8 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
                 return new NodeUnschedulablePlugin();
             case "NodeName":
                 return new NodeNamePlugin();
+            case "NodeDeclaredFeatures":
+                return new NodeDeclaredFeaturesPlugin();
             case "TaintToleration":
                 return new TaintTolerationPlugin { Weight = weight };
             case "NodeAffinity":
@@ -56,7 +59,9 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
             case "NodeResourcesFit":
                 return new NodeResourcesFitPlugin { Weight = weight,
                     Ignored = new HashSet<string>(set.IgnoredResources.Concat(from.OwnedByOthers), StringComparer.Ordinal),
-                    Strategy = set.Fit };
+                    Strategy = set.Fit,
+                    IsBackedByDevices = from.HasDevices && profile.Plugins.Has("filter", "DynamicResources")
+                        ? new ExtendedResources(from.Await(DeviceApi.Classes)).IsBacked : null };
             case "NodeResourcesBalancedAllocation":
                 return new NodeResourcesBalancedAllocationPlugin { Weight = weight, Resources = set.BalancedResources };
             case "ImageLocality":
@@ -73,8 +78,11 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
             case "DynamicResources":
                 DeviceSources? devices = from.HasDevices
                     ? new DeviceSources(from.Await(DeviceApi.Claims), from.Await(DeviceApi.Classes), from.Await(DeviceApi.Slices),
-                        from.Reservations) : null;
-                return new DynamicResourcesPlugin(devices, from.Client, set.DeviceFilterTimeout, from.Time) { Weight = weight };
+                        from.TaintRules, from.Reservations) : null;
+                return new DynamicResourcesPlugin(devices, from.Client, set.DeviceFilterTimeout, set.DeviceBindingTimeout, from.Time)
+                {
+                    Weight = weight,
+                };
             default:
                 return MakeForVolumes(name, set, from);
         }
@@ -90,7 +98,8 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
             "VolumeBinding" => new VolumeBindingPlugin(claims, volumes, from.Await(Resources.StorageClasses),
                 new VolumeBindingWait(from.Client, claims, set.VolumeBindTimeout, from.Time)),
             "NodeVolumeLimits" => new NodeVolumeLimitsPlugin(
-                new VolumeSources(from.Await(CsiNodes), from.Await(Attachments), claims, volumes, from.Await(Resources.StorageClasses))),
+                new VolumeSources(from.Await(CsiNodes), from.Await(Attachments), claims, volumes, from.Await(Resources.StorageClasses),
+                    from.CsiDrivers)),
             _ => throw new ArgumentException("no such plugin: " + name, nameof(name)),
         };
     }

@@ -2,6 +2,7 @@ using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Machinery;
 using Kapell.Scheduler.Cache;
+using Kapell.Scheduler.Framework;
 using Kapell.Scheduler.Plugins.DynamicResources;
 
 namespace Kapell.Scheduler;
@@ -20,7 +21,14 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
     public TimeProvider Time => time;
 
     /// <summary>True if the API server serves resource.k8s.io/v1.</summary>
-    public bool HasDevices { get; init; } = true;
+    public bool HasDevices { get; private set; }
+
+    public OptionalInformer TaintRules { get; } = new(Resources.DeviceTaintRules, client, informers, time);
+
+    /// <summary>Optional because the role of a cluster autoscaler that was set up for an earlier release does not allow them.</summary>
+    public OptionalInformer CsiDrivers { get; } = new(new("storage.k8s.io", "v1", "csidrivers"), client, informers, time);
+
+    public OptionalInformer PodGroups { get; } = new(Resources.PodGroups, client, informers, time);
 
     /// <summary>The in-flight device allocations, shared by all profiles.</summary>
     public ClaimReservations Reservations { get; } = new();
@@ -30,6 +38,17 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
 
     /// <summary>The resources besides nodes and pods whose changes can make a pod schedulable.</summary>
     public IReadOnlyCollection<GroupVersionResource> Awaited => _awaited;
+
+    /// <summary>Finds out which of the plugins' optional resources can be read. Call it before the plugins are built.</summary>
+    public async Task DiscoverAsync(CancellationToken stopping)
+    {
+        await CsiDrivers.ProbeAsync(stopping);
+        HasDevices = await DeviceApi.IsServedAsync(client, time, stopping);
+        if (HasDevices)
+        {
+            await TaintRules.ProbeAsync(stopping);
+        }
+    }
 
     /// <summary>Returns the resource's informer, and registers its changes as a reason to retry unschedulable pods.</summary>
     public Informer Await(GroupVersionResource resource)

@@ -8,4 +8,11 @@ namespace Kapell.Scheduler;
 /// <param name="Preemption">Null if preemption is disabled.</param>
 /// <param name="Events">Records events with the scheduler name as their source.</param>
 internal sealed record PodProfile(
-    SchedulingAlgorithm Algorithm, IReadOnlyList<IReservePlugin> Reserves, bool KeepsGated, Preemption? Preemption, EventRecorder Events);
+    SchedulingAlgorithm Algorithm, IReadOnlyList<IReservePlugin> Reserves, bool KeepsGated, Preemption? Preemption, EventRecorder Events)
+{
+    /// <summary>True if pods wait for their PodGroup and gangs are scheduled all or nothing.</summary>
+    public bool KeepsGangs { get; init; }
+
+    /// <summary>The preemption for gangs; null if it is disabled.</summary>
+    public Preemption? GangPreemption { get; init; }
+}

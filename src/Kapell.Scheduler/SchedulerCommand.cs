@@ -8,7 +8,6 @@ using Kapell.Scheduler.Cache;
 using Kapell.Scheduler.Configuration;
 using Kapell.Scheduler.Extenders;
 using Kapell.Scheduler.Framework;
-using Kapell.Scheduler.Plugins.DynamicResources;
 using Kapell.Scheduler.Queue;
 using Microsoft.Extensions.Logging;
 
@@ -82,8 +81,9 @@ public static class SchedulerCommand
             PluginSources sources = new(client, informers, new SchedulerCache(), time)
             {
                 OwnedByOthers = [.. settings.Extenders.SelectMany(static e => e.OwnResources)],
-                HasDevices = await DeviceApi.IsServedAsync(client, time, leading),
             };
+            await sources.DiscoverAsync(leading);
+            await sources.PodGroups.ProbeAsync(leading);
             Promises promises = new();
             Dictionary<string, PodProfile> profiles = settings.Profiles.ToDictionary(static p => p.SchedulerName,
                 p => Profile(p, sources, promises, lots.Split(), events[p.SchedulerName]));
@@ -125,6 +125,10 @@ public static class SchedulerCommand
             Percentage = settings.Percentage };
         return new PodProfile(
             algorithm, plugins.Reserves, settings.Plugins.Has("preEnqueue", "SchedulingGates"),
-            settings.Plugins.Has("postFilter", "DefaultPreemption") ? settings.Arguments.Preemption : null, events);
+            settings.Plugins.Has("postFilter", "DefaultPreemption") ? settings.Arguments.Preemption : null, events)
+        {
+            KeepsGangs = settings.Plugins.Has("permit", "GangScheduling"),
+            GangPreemption = settings.Plugins.Has("podGroupPostFilter", "DefaultPreemption") ? settings.Arguments.Preemption : null,
+        };
     }
 }

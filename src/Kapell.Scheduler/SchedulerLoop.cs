@@ -6,6 +6,7 @@ using Kapell.Machinery;
 using Kapell.Scheduler.Cache;
 using Kapell.Scheduler.Extenders;
 using Kapell.Scheduler.Framework;
+using Kapell.Scheduler.Groups;
 using Kapell.Scheduler.Queue;
 using Microsoft.Extensions.Logging;
 
@@ -31,6 +32,9 @@ internal sealed class SchedulerLoop(
         new BoundedChannelOptions(ChangesMax) { SingleReader = true, FullMode = BoundedChannelFullMode.Wait });
     private readonly SemaphoreSlim _bindings = new(BindingsMax);
     private readonly HashSet<Task> _underWay = [];
+    private readonly GroupStatusWriter _groupStatus = new(sources.Client, sources.PodGroups, sources.Time);
+    private PodGroups? _groups; // created for the first pod of a group, so that a cluster without any pays nothing
+    private CancellationToken _running;
 
     private DateTimeOffset Now => sources.Time.GetUtcNow();
 
@@ -60,7 +64,14 @@ internal sealed class SchedulerLoop(
 
                 PodSeen(old, pod);
             }),
-            OnDeleted = pod => Post(() => PodGone(pod.Uid)),
+            OnDeleted = pod => Post(() =>
+            {
+                PodGone(pod.Uid);
+                if (_groups is not null && PodInfo.GroupOf(pod) is { } group)
+                {
+                    _groups.PodGone(group, pod.Uid, Now);
+                }
+            }),
         });
         foreach (GroupVersionResource resource in sources.Awaited)
         {
@@ -69,6 +80,14 @@ internal sealed class SchedulerLoop(
         }
 
         using CancellationTokenSource own = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        _running = own.Token;
+        OptionalInformer[] optional = sources.HasDevices ? [sources.CsiDrivers, sources.TaintRules] : [sources.CsiDrivers];
+        foreach (OptionalInformer informer in optional)
+        {
+            ClusterChange change = new() { Resource = informer.Resource };
+            Start(FollowAsync(informer, InformerHandler.ForAll(_ => Post(() => queue.Notice(change, Now)))));
+        }
+
         Task feeding = informers.RunAsync(own.Token);
         try
         {
@@ -100,6 +119,37 @@ internal sealed class SchedulerLoop(
         {
             throw new InvalidOperationException("the scheduler's inbox is full: the loop does not keep up with the watch");
         }
+    }
+
+    private async Task FollowAsync(OptionalInformer informer, InformerHandler handler)
+    {
+        try
+        {
+            await informer.FollowAsync(handler, _running);
+        }
+        catch (OperationCanceledException) when (_running.IsCancellationRequested)
+        {
+            // Normal shutdown.
+        }
+    }
+
+    private PodGroups StartGroups()
+    {
+        PodGroups groups = new(sources.PodGroups, _cache, queue, _groupStatus,
+            p => profiles.GetValueOrDefault(p.SchedulerName)?.KeepsGangs == true);
+        Start(_groupStatus.RunAsync(log, _running));
+        Start(FollowAsync(sources.PodGroups, new InformerHandler
+        {
+            OnAdded = group => Post(() => groups.GroupSeen(group.Key, Now)),
+            OnUpdated = (old, group) =>
+            {
+                if (!RawJson.Same(old.Spec, group.Spec))
+                {
+                    Post(() => groups.GroupSeen(group.Key, Now));
+                }
+            },
+        }));
+        return groups;
     }
 
     private async Task StepAsync(CancellationToken stopping)
@@ -157,13 +207,19 @@ internal sealed class SchedulerLoop(
     /// <summary>True if a node update affects scheduling. Heartbeats change only conditions and must not requeue pending pods.</summary>
     private static bool ChangedForScheduling(KubeObject a, KubeObject b) => !RawJson.Same(a.Spec, b.Spec)
         || !RawJson.Same(a.Status.Get("allocatable"), b.Status.Get("allocatable"))
-        || !RawJson.Same(a.Metadata.Get("labels"), b.Metadata.Get("labels"));
+        || !RawJson.Same(a.Metadata.Get("labels"), b.Metadata.Get("labels"))
+        || !RawJson.Same(a.Status.Get("declaredFeatures"), b.Status.Get("declaredFeatures"));
 
     /// <param name="old">The previous state; null for a new pod.</param>
     /// <param name="pod">The current state.</param>
     private void PodSeen(KubeObject? old, KubeObject pod)
     {
         PodInfo info = new(pod);
+        if (info.Group is { } group)
+        {
+            (_groups ??= StartGroups()).PodSeen(group, info, Now);
+        }
+
         if (info.IsTerminal)
         {
             PodGone(pod.Uid);
@@ -264,13 +320,25 @@ internal sealed class SchedulerLoop(
     {
         Placement placement;
         long began = sources.Time.GetTimestamp();
-        (int attempts, DateTimeOffset queued) = queue.HistoryOf(pod.Uid);
-        void Tried(string result)
+        Action<string> tried = Attempt(pod, began);
+        if (pod.Group is { } group && profile.KeepsGangs)
         {
-            SchedulerMeters.Attempted(pod.SchedulerName, result, sources.Time.GetElapsedTime(began));
-            if (result == "scheduled")
+            GroupTurn turn = _groups!.TurnOf(group, pod);
+            if (turn.Obstacle is { } why)
             {
-                SchedulerMeters.Bound(attempts, Now - queued);
+                tried("unschedulable");
+                Withdraw(pod.Uid);
+                _groups.Refused(group, why);
+                queue.PutBack(pod.Uid, retry: false, Now, GroupHint.Only);
+                Start(RefuseAsync(profile, pod, why, null, stopping));
+                return;
+            }
+
+            if (turn.Gang.Count > 0)
+            {
+                await PlaceGangAsync(profile, group, turn, began, stopping);
+                _bindings.Release(); // each pod of the gang has taken a slot of its own
+                return;
             }
         }
 
@@ -283,7 +351,7 @@ internal sealed class SchedulerLoop(
         }
         catch (ExtenderException e)
         {
-            Tried("error");
+            tried("error");
             queue.PutBack(pod.Uid, retry: true, Now);
             Start(RefuseAsync(profile, pod, e.Message, null, stopping));
             return;
@@ -299,15 +367,104 @@ internal sealed class SchedulerLoop(
 
             promises.Remove(pod.Uid);
             _cache.Assume(pod.On(node));
-            Start(BindAsync(profile, pod, node, Tried, stopping));
+            Start(BindAsync(profile, pod, node, tried, stopping));
             return;
         }
 
-        Tried("unschedulable");
+        tried("unschedulable");
+        if (pod.Group is { } key && profile.KeepsGangs)
+        {
+            _groups!.Refused(key, placement.Message);
+        }
+
         PreemptionPlan? plan = PlanFor(profile, pod, candidates);
         // With preemption, any change retries the pod, including the deletion of its victims.
         queue.PutBack(pod.Uid, retry: false, Now, onlyFilters && plan is null ? candidates.Refusers : null);
         Start(RefuseAsync(profile, pod, placement.Message, plan, stopping));
+    }
+
+    /// <summary>Returns the callback that records the result of a pod's scheduling attempt in the metrics.</summary>
+    private Action<string> Attempt(PodInfo pod, long began)
+    {
+        (int attempts, DateTimeOffset queued) = queue.HistoryOf(pod.Uid);
+        return result =>
+        {
+            SchedulerMeters.Attempted(pod.SchedulerName, result, sources.Time.GetElapsedTime(began));
+            if (result == "scheduled")
+            {
+                SchedulerMeters.Bound(attempts, Now - queued);
+            }
+        };
+    }
+
+    /// <summary>Runs one scheduling cycle for all pending pods of a gang: enough of them are bound, or none.</summary>
+    private async Task PlaceGangAsync(PodProfile profile, ObjectKey group, GroupTurn turn, long began, CancellationToken stopping)
+    {
+        foreach (PodInfo pod in turn.Gang.Where(p => queue.IsWaiting(p.Uid)))
+        {
+            queue.Take(pod.Uid);
+        }
+
+        Dictionary<string, string> nodes = [];
+        Dictionary<string, PreemptionPlan> plans = [];
+        string why = "";
+        bool failed = false;
+        try
+        {
+            using GangPlacement gang = new(profile, turn.Gang, turn.Needed, _cache, promises, extenders);
+            if (await gang.PlaceAsync(stopping))
+            {
+                nodes = gang.Placed.ToDictionary(static p => p.Pod.Uid, static p => p.Node);
+                gang.Commit();
+            }
+            else
+            {
+                why = $"pod group \"{group.Name}\" needs nodes for {turn.Needed} pods at once, and only {gang.Placed.Count} would fit; "
+                    + $"for the next one, {gang.Refusal}";
+                plans = await gang.PreemptAsync(sources.Informers.For(Resources.PodDisruptionBudgets).List(), stopping);
+            }
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            (why, failed) = (e.Message, true);
+            if (e is not ExtenderException)
+            {
+                Broke(e, "pod group " + group);
+            }
+        }
+
+        if (nodes.Count == 0)
+        {
+            _groups!.Refused(group, why);
+        }
+
+        if (plans.Count == 0 && turn.Gang.Any(static p => p.NominatedNode.Length > 0))
+        {
+            queue.Notice(new ClusterChange(), Now); // the resources that the nominations held are free again
+        }
+
+        HashSet<string> victims = []; // a pod of a group that is preempted as a whole can be in several plans
+        foreach (PodInfo pod in turn.Gang)
+        {
+            Action<string> tried = Attempt(pod, began);
+            if (nodes.TryGetValue(pod.Uid, out string? node))
+            {
+                await _bindings.WaitAsync(stopping);
+                Start(BindAsync(profile, pod, node, tried, stopping));
+                continue;
+            }
+
+            // A pod that is left over from a placed gang is retried alone, and may then preempt.
+            tried(failed ? "error" : "unschedulable");
+            queue.PutBack(pod.Uid, retry: failed || nodes.Count > 0, Now);
+            if (nodes.Count == 0)
+            {
+                PreemptionPlan? plan = plans.TryGetValue(pod.Uid, out PreemptionPlan? found) ? Nominate(pod, found) : null;
+                plan = plan is null ? null : plan with { Victims = [.. plan.Victims.Where(v => victims.Add(v.Uid))] };
+                await _bindings.WaitAsync(stopping);
+                Start(RefuseAsync(profile, pod, why, plan, stopping));
+            }
+        }
     }
 
     private void Start(Task work) => _underWay.Add(work);
@@ -325,10 +482,12 @@ internal sealed class SchedulerLoop(
             (node, trial) => profile.Algorithm.Judge(pod, node, trial),
             sources.Informers.For(Resources.PodDisruptionBudgets).List());
         promises.Remove(pod.Uid);
-        if (plan is null)
-        {
-            return null;
-        }
+        return plan is null ? null : Nominate(pod, plan);
+    }
+
+    private PreemptionPlan Nominate(PodInfo pod, PreemptionPlan plan)
+    {
+        plan = _groups?.WithWholeGroups(plan) ?? plan;
 
         // Lower-priority pods nominated for the same node lose their nomination.
         plan = plan with { Displaced = [.. promises.On(plan.NodeName).Where(p => p.Priority < pod.Priority)] };

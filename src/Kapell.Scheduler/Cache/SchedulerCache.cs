@@ -74,6 +74,9 @@ public sealed class SchedulerCache
     /// <summary>True if the pod with this UID is scheduled or assumed.</summary>
     public bool Contains(string uid) => _pods.ContainsKey(uid);
 
+    /// <summary>True if the pod is assumed and the watch has not confirmed it yet.</summary>
+    internal bool IsAssumed(string uid) => _pods.GetValueOrDefault(uid).Assumed;
+
     /// <summary>Returns the scheduled or assumed pod with this UID, or null.</summary>
     public PodInfo? Find(string uid) => _pods.TryGetValue(uid, out (PodInfo Pod, bool Assumed) known) ? known.Pod : null;
 

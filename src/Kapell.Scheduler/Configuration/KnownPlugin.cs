@@ -6,7 +6,7 @@ internal sealed record KnownPlugin(string Name, int Weight, params IReadOnlyList
     /// <summary>All extension points, in the order in which they run.</summary>
     public static readonly IReadOnlyList<string> AllPoints =
         ["preEnqueue", "queueSort", "preFilter", "filter", "postFilter", "preScore", "score", "reserve", "permit", "preBind", "bind",
-            "postBind"];
+            "postBind", "placementGenerate", "placementScore", "podGroupPostFilter"];
 
     /// <summary>All plugins, in upstream's default order and with its default weights.</summary>
     /// <remarks>Kubernetes: pkg/scheduler/apis/config/v1/default_plugins.go</remarks>
@@ -27,10 +27,12 @@ internal sealed record KnownPlugin(string Name, int Weight, params IReadOnlyList
         new("PodTopologySpread", 2, "preFilter", "filter", "preScore", "score"),
         new("InterPodAffinity", 2, "preFilter", "filter", "preScore", "score"),
         new("DynamicResources", 2, "preFilter", "filter", "score", "reserve", "preBind"),
-        new("DefaultPreemption", 0, "postFilter"),
+        new("DefaultPreemption", 0, "postFilter", "podGroupPostFilter"),
         new("NodeResourcesBalancedAllocation", 1, "preScore", "score"),
         new("ImageLocality", 1, "score"),
         new("DefaultBinder", 0, "bind"),
+        new("NodeDeclaredFeatures", 0, "preFilter", "filter"),
+        new("GangScheduling", 0, "preEnqueue", "permit"),
     ];
 
     public static KnownPlugin? Find(string name) => All.FirstOrDefault(p => p.Name == name);

@@ -29,5 +29,8 @@ internal sealed record PluginArguments
     /// <summary>The time limit for allocating devices on one node; zero for no limit.</summary>
     public TimeSpan DeviceFilterTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>How long a pod waits for the binding conditions of its devices before they are deallocated.</summary>
+    public TimeSpan DeviceBindingTimeout { get; init; } = TimeSpan.FromMinutes(10);
+
     public Preemption Preemption { get; init; } = new();
 }

@@ -57,7 +57,11 @@ internal static class PluginArgumentsReader
         "VolumeBinding" when args.Objects("shape").Any() =>
             throw args.Wrong("shape", "cannot be chosen: nodes are not scored by their free storage", "remove the points"),
         "VolumeBinding" => known with { VolumeBindTimeout = TimeSpan.FromSeconds(args.Int("bindTimeoutSeconds", 600, 0, int.MaxValue)) },
-        "DynamicResources" => known with { DeviceFilterTimeout = Devices(args) },
+        "DynamicResources" => known with
+        {
+            DeviceFilterTimeout = args.Duration("filterTimeout", known.DeviceFilterTimeout, allowsNone: true),
+            DeviceBindingTimeout = args.Duration("bindingTimeout", known.DeviceBindingTimeout),
+        },
         "DefaultPreemption" => known with { Preemption = Preemption(args) },
         _ => throw item.Wrong("name",
             KnownPlugin.Find(plugin) is null ? $"there is no plugin \"{plugin}\"" : $"{plugin} takes no arguments", "remove this item"),
@@ -194,14 +198,6 @@ internal static class PluginArgumentsReader
         return !isSystem ? constraints
             : constraints.Count == 0 ? null
             : throw args.Wrong("defaultingType", "System has constraints of its own", "set it to List, or remove defaultConstraints");
-    }
-
-    private static TimeSpan Devices(SettingsNode args)
-    {
-        TimeSpan usual = new PluginArguments().DeviceFilterTimeout, bindingUsual = TimeSpan.FromMinutes(10);
-        return args.Duration("bindingTimeout", bindingUsual) == bindingUsual ? args.Duration("filterTimeout", usual, allowsNone: true)
-            : throw args.Wrong("bindingTimeout", "cannot be chosen: devices with binding conditions are not allocated",
-                "remove the line");
     }
 
     private static Preemption Preemption(SettingsNode args)

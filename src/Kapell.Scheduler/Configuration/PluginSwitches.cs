@@ -55,7 +55,8 @@ internal sealed class PluginSwitches
             throw new SettingsException(path + ".bind", "nothing binds pods to nodes", "leave DefaultBinder enabled");
         }
 
-        foreach (KnownPlugin plugin in KnownPlugin.All)
+        // A profile from before NodeDeclaredFeatures may list its preFilter plugins by name, and must stay valid.
+        foreach (KnownPlugin plugin in KnownPlugin.All.Where(static p => p.Name != "NodeDeclaredFeatures"))
         {
             Together(plugin, "filter", "preFilter", both: false);
             Together(plugin, "score", "preScore", both: false);

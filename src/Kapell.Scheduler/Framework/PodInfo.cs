@@ -43,6 +43,7 @@ public sealed class PodInfo
         NonZeroRequests = ComputeResources.From(PodAmounts.OnNode(pod, Least));
         Claims = spec.Items("volumes").Count(static v => v.Has("persistentVolumeClaim") || v.Has("ephemeral"));
         HostPorts = [.. HostPort.Of(spec)];
+        Group = GroupOf(pod);
     }
 
     /// <summary>The Pod object.</summary>
@@ -110,6 +111,9 @@ public sealed class PodInfo
     /// <summary>The host ports that the pod needs.</summary>
     public IReadOnlyList<HostPort> HostPorts { get; }
 
+    /// <summary>The key of the PodGroup that the pod belongs to; null if it has none.</summary>
+    internal ObjectKey? Group { get; }
+
     private PodInfo(PodInfo other, string node)
     {
         (Object, NodeName, SchedulerName, Priority, IsGated) = (other.Object, node, other.SchedulerName, other.Priority, other.IsGated);
@@ -117,11 +121,14 @@ public sealed class PodInfo
             other.RequiredNodeTerms, other.PreferredNodeTerms);
         (Affinity, SpreadConstraints, Requests, NonZeroRequests, HostPorts) = (other.Affinity, other.SpreadConstraints, other.Requests,
             other.NonZeroRequests, other.HostPorts);
-        (NamedNodes, Claims, _kind) = (other.NamedNodes, other.Claims, other._kind);
+        (NamedNodes, Claims, Group, _kind) = (other.NamedNodes, other.Claims, other.Group, other._kind);
     }
 
     /// <summary>Returns a copy of this pod that is assigned to the given node.</summary>
     public PodInfo On(string node) => new(this, node);
+
+    internal static ObjectKey? GroupOf(KubeObject pod) =>
+        pod.Spec.Get("schedulingGroup").Text("podGroupName") is { Length: > 0 } name ? new ObjectKey(pod.Namespace, name) : null;
 
     private static string Raw(JsonElement part) => part.ValueKind == JsonValueKind.Object ? part.GetRawText() : "";
 }

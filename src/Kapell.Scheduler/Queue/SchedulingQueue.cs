@@ -108,6 +108,30 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         return first.Pod;
     }
 
+    /// <summary>True if the pod is queued and not in flight.</summary>
+    internal bool IsWaiting(string uid) => _pods.TryGetValue(uid, out Waiting? waiting) && waiting.Place != Place.InFlight;
+
+    /// <summary>Puts a waiting pod in flight regardless of its turn and back-off, to schedule it with its gang.</summary>
+    internal void Take(string uid)
+    {
+        Waiting waiting = _pods[uid];
+        _active.Remove(waiting);
+        _refused.Remove(waiting);
+        _backoff.Remove(waiting);
+        waiting.Place = Place.InFlight;
+        waiting.MovesAtPop = _moves;
+        waiting.Attempts++;
+    }
+
+    /// <summary>Retries a pod after its back-off if it is unschedulable.</summary>
+    internal void Retry(string uid, DateTimeOffset now)
+    {
+        if (_pods.TryGetValue(uid, out Waiting? waiting) && waiting.Place == Place.Unschedulable)
+        {
+            Release(waiting, now);
+        }
+    }
+
     /// <summary>Returns when the next back-off or unschedulable timeout expires; null if no pod is waiting for one.</summary>
     public DateTimeOffset? NextDue()
     {

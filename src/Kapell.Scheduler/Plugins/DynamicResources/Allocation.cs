@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
@@ -7,23 +9,10 @@ namespace Kapell.Scheduler.Plugins.DynamicResources;
 /// <summary>Builds and reads status.allocation of a ResourceClaim (AllocationResult in resource.k8s.io/v1).</summary>
 internal static class Allocation
 {
-    public static JsonObject Of(KubeObject claim, IReadOnlyList<DeviceResult> results)
+    /// <param name="node">The selected node.</param>
+    public static JsonObject Of(KubeObject claim, IReadOnlyList<DeviceResult> results, string node, DateTimeOffset now)
     {
-        JsonArray devices = [], config = [];
-        foreach (DeviceResult result in results)
-        {
-            JsonObject one = new()
-            {
-                ["request"] = result.Request.Name, ["driver"] = result.Device.Id.Driver, ["pool"] = result.Device.Id.Pool,
-                ["device"] = result.Device.Id.Name,
-            };
-            if (result.Request.Body.Has("tolerations"))
-            {
-                one["tolerations"] = Copy(result.Request.Body.Get("tolerations"));
-            }
-
-            devices.Add((JsonNode)one);
-        }
+        JsonArray devices = [.. results.Select(Result)], config = [];
 
         // Class configuration comes first, once per class, then the claim's: drivers let later entries override earlier ones.
         foreach (IGrouping<string, DeviceRequest> group in results.Select(static r => r.Request).Distinct()
@@ -47,7 +36,12 @@ internal static class Allocation
         }
 
         JsonObject allocation = new() { ["devices"] = body };
-        if (NodesOf(results) is { } nodes)
+        if (results.Any(static r => r.Device.Body.Items("bindingConditions").Any()))
+        {
+            allocation["allocationTimestamp"] = KubeTime.Format(now); // the start of the binding timeout
+        }
+
+        if (NodesOf(results, node) is { } nodes)
         {
             allocation["nodeSelector"] = nodes;
         }
@@ -55,10 +49,37 @@ internal static class Allocation
         return allocation;
     }
 
-    /// <summary>Returns the allocated devices, except those with admin access.</summary>
-    public static IEnumerable<DeviceId> DevicesOf(JsonElement allocation) =>
-        allocation.Get("devices").Items("results").Where(static r => !r.Bool("adminAccess"))
-        .Select(static r => new DeviceId(r.Text("driver"), r.Text("pool"), r.Text("device")));
+    /// <summary>Returns an allocation's entry for each allocated device.</summary>
+    public static IEnumerable<JsonElement> ResultsOf(JsonElement allocation) => allocation.Get("devices").Items("results");
+
+    private static JsonNode Result(DeviceResult result)
+    {
+        (string driver, string pool, string name) = result.Device.Id;
+        JsonObject one = new() { ["request"] = result.Request.Name, ["driver"] = driver, ["pool"] = pool, ["device"] = name };
+        foreach ((JsonElement source, string field) in ((JsonElement, string)[])[(result.Request.Body, "tolerations"),
+            (result.Device.Body, "bindingConditions"), (result.Device.Body, "bindingFailureConditions")])
+        {
+            if (source.Has(field))
+            {
+                one[field] = Copy(source.Get(field));
+            }
+        }
+
+        if (result.Request.IsAdmin)
+        {
+            one["adminAccess"] = true;
+        }
+
+        if (result.Share is { } share)
+        {
+            // A request has at most one share of a device, so the claim's UID and the names identify it.
+            byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes($"{result.Claim.Uid} {result.Request.Name} {driver} {pool} {name}"));
+            one["shareID"] = new Guid(hash.AsSpan(0, 16)).ToString();
+            one["consumedCapacity"] = new JsonObject(share.Select(static s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value.ToString())));
+        }
+
+        return one;
+    }
 
     private static JsonObject Config(string source, JsonElement item, string[] requests)
     {
@@ -69,10 +90,10 @@ internal static class Allocation
     }
 
     /// <summary>Builds the node selector for the allocated devices; null if they are available on all nodes.</summary>
-    private static JsonObject? NodesOf(IReadOnlyList<DeviceResult> results)
+    private static JsonObject? NodesOf(IReadOnlyList<DeviceResult> results, string node)
     {
         JsonArray labels = [], fields = [];
-        if (results.Select(static r => r.Device.NodeName).FirstOrDefault(static n => n.Length > 0) is { } node)
+        if (results.Any(static r => r.Device.NodeName.Length > 0 || r.Device.Body.Bool("bindsToNode")))
         {
             fields.Add((JsonNode)new JsonObject { ["key"] = "metadata.name", ["operator"] = "In", ["values"] = new JsonArray(node) });
         }

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Core.Devices;
@@ -28,7 +29,12 @@ internal sealed class ClaimWriter(KubeClient client)
             catch (StatusException e) when (e.IsConflict && tries < TriesMax)
             {
                 KubeObject now = await client.GetAsync(DeviceApi.Claims, claim.Key, stopping);
-                if (now.Uid != claim.Uid || now.IsDeleting || now.Status.Has("allocation") != claim.Status.Has("allocation"))
+                if (allocation is not null && IsSame(allocation, now))
+                {
+                    allocation = null; // another pod of the PodGroup has written the shared allocation
+                }
+
+                if (now.Uid != claim.Uid || now.IsDeleting || now.Status.Has("allocation") != allocation is null)
                 {
                     throw new DeviceException($"claim {claim.Key} was modified concurrently");
                 }
@@ -36,6 +42,40 @@ internal sealed class ClaimWriter(KubeClient client)
                 claim = now;
             }
         }
+    }
+
+    /// <summary>Removes a pod from the claim's consumers, and deallocates the claim if it was the last.</summary>
+    public async Task WithdrawAsync(ObjectKey key, KubeObject pod, CancellationToken stopping)
+    {
+        for (int tries = 1; ; tries++)
+        {
+            JsonObject changed = (await client.GetAsync(DeviceApi.Claims, key, stopping)).ToNode();
+            JsonObject status = changed.ObjectOrNew("status");
+            JsonArray users = status.Array("reservedFor") ?? [];
+            users.RemoveAll(u => u.Text("uid") == pod.Uid);
+            if (users.Count == 0)
+            {
+                status.Clear();
+            }
+
+            try
+            {
+                await client.UpdateAsync(DeviceApi.Claims, key, changed, Status, stopping);
+                return;
+            }
+            catch (StatusException e) when (e.IsConflict && tries < TriesMax)
+            {
+                // The driver or another consumer has changed the claim: read it again.
+            }
+        }
+    }
+
+    private static bool IsSame(JsonObject allocation, KubeObject claim)
+    {
+        static string Text(JsonElement result) =>
+            $"{result.Text("request")} {result.Text("driver")} {result.Text("pool")} {result.Text("device")}";
+        return claim.Status.Has("allocation") && Allocation.ResultsOf(claim.Status.Get("allocation")).Select(Text)
+            .SequenceEqual(Allocation.ResultsOf(KubeObject.From(allocation).Root).Select(Text));
     }
 
     private async Task<KubeObject> HoldAsync(KubeObject claim, CancellationToken stopping)

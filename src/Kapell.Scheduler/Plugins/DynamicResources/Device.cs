@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Kapell.Cel.Functions;
 using Kapell.Cel.Values;
+using Kapell.Core.Devices;
 using Kapell.Core.Nodes;
 using Kapell.Machinery;
 
@@ -11,24 +12,34 @@ internal readonly record struct DeviceId(string Driver, string Pool, string Name
 
 /// <summary>A device in a ResourceSlice.</summary>
 /// <param name="places">The object with nodeName, nodeSelector or allNodes: the slice, or with perDeviceNodeSelection the device.</param>
-internal sealed class Device(DeviceId id, JsonElement device, JsonElement places)
+/// <param name="rules">All DeviceTaintRules.</param>
+internal sealed class Device(DeviceId id, JsonElement device, JsonElement places, IReadOnlyList<KubeObject> rules)
 {
     private DeviceFields? _fields;
 
     public DeviceId Id => id;
+
+    /// <summary>The device's entry in its slice.</summary>
+    public JsonElement Body => device;
+
+    /// <summary>True if several requests can each get a share of the device's capacity.</summary>
+    public bool IsShared => device.Bool("allowMultipleAllocations");
 
     public string NodeName => places.Text("nodeName");
 
     /// <summary>The term of the device's node selector. The API allows exactly one.</summary>
     public JsonElement NodeTerm => places.Get("nodeSelector").Items("nodeSelectorTerms").FirstOrDefault();
 
-    public IReadOnlyList<Taint> Taints { get; } = [.. device.Items("taints").Select(Taint.From)];
+    /// <summary>The taints from the driver and from DeviceTaintRules.</summary>
+    public IEnumerable<Taint> Taints => device.Items("taints")
+        .Concat(rules.Where(r => DeviceTaintRule.Selects(r, id.Driver, id.Pool, id.Name)).Select(static r => r.Spec.Get("taint")))
+        .Select(Taint.From);
 
     /// <summary>The value of the variable <c>device</c> in CEL selectors.</summary>
     public CelMap Fields => _fields ??= new DeviceFields(new(StringComparer.Ordinal)
     {
         ["driver"] = id.Driver, ["attributes"] = ByDomain("attributes"), ["capacity"] = ByDomain("capacity"),
-        ["allowMultipleAllocations"] = device.Bool("allowMultipleAllocations"),
+        ["allowMultipleAllocations"] = IsShared,
     });
 
     public bool IsReachedFrom(KubeObject node) => NodeName.Length > 0 ? NodeName == node.Name

@@ -10,10 +10,9 @@ namespace Kapell.Scheduler.Plugins.DynamicResources;
 /// <remarks>Kubernetes: staging/src/k8s.io/dynamic-resource-allocation/structured/internal/stable/allocator_stable.go</remarks>
 /// <param name="taken">The devices allocated to other claims.</param>
 /// <param name="late">Returns true once the search has timed out.</param>
-internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> taken, DeviceSelectors selectors, Func<bool> late)
+internal sealed class DeviceAllocator(DevicePools pools, DeviceUsage taken, DeviceSelectors selectors, Func<bool> late)
 {
     private const int ResultsMax = 32;
-    private readonly HashSet<DeviceId> _chosen = [];
     private readonly Dictionary<DeviceRequest, Device[]> _matching = new(ReferenceEqualityComparer.Instance);
     private readonly List<(KubeObject Claim, IReadOnlyList<DeviceRequest> Choices)> _requests = [];
     private readonly List<DeviceResult> _results = [];
@@ -70,17 +69,17 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
         for (int i = from; i <= matching.Length - left; i++)
         {
             Device device = matching[i];
-            if (!taken.Contains(device.Id) && _results.Count(r => r.Claim == claim) < ResultsMax && Agrees(claim, choice, device)
-                && _chosen.Add(device.Id))
+            DeviceResult result = new(claim, choice, device,
+                device.IsShared && !choice.IsAdmin ? DeviceCapacity.Consumed(device, choice) : null);
+            if (IsFree(result) && _results.Count(r => r.Claim == claim) < ResultsMax && Agrees(claim, choice, device))
             {
-                _results.Add(new DeviceResult(claim, choice, device));
+                _results.Add(result);
                 if (Take(request, choice, matching, i + 1, left - 1))
                 {
                     return true;
                 }
 
                 _results.RemoveAt(_results.Count - 1);
-                _chosen.Remove(device.Id);
             }
 
             if (choice.WantsAll)
@@ -92,6 +91,35 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
         return false;
     }
 
+    /// <summary>True if the device, or the share of it, is left after the other claims and the results so far.</summary>
+    private bool IsFree(DeviceResult wanted)
+    {
+        DeviceId id = wanted.Device.Id;
+        if (wanted.Share is null && _results.Exists(r => r.Device.Id == id && r.Claim == wanted.Claim))
+        {
+            return false;
+        }
+
+        if (wanted.Request.IsAdmin)
+        {
+            return true; // admin access ignores other claims, and takes nothing from them
+        }
+
+        if (wanted.Share is null ? IsUsed(id) : taken.IsExclusive(id) || !wanted.Share.All(s => HasRoom(wanted.Device, s.Key, s.Value)))
+        {
+            return false;
+        }
+
+        return IsUsed(id) || pools.HasCountersFor(wanted.Device, IsUsed); // a shared device consumes its counters once
+    }
+
+    private bool IsUsed(DeviceId id) => taken.IsUsed(id) || _results.Exists(r => r.Device.Id == id && !r.Request.IsAdmin);
+
+    private bool HasRoom(Device device, string capacity, Quantity amount) =>
+        _results.Where(r => r.Device.Id == device.Id && r.Share is not null)
+            .Aggregate(taken.Consumed(device.Id, capacity).Add(amount), (sum, r) => sum.Add(r.Share![capacity]))
+        <= DeviceCapacity.Read(device.Body.Get("capacity", capacity).Get("value"));
+
     private Device[] Matching(KubeObject claim, DeviceRequest choice)
     {
         if (!_matching.TryGetValue(choice, out Device[]? devices))
@@ -99,7 +127,7 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
             string whose = $"claim {claim.Key}, request {choice.Name}";
             devices = [.. pools.Devices.Where(
                 d => choice.Bears(d) && selectors.Match(choice.Class.Spec, d, $"class {choice.Class.Name}")
-                    && selectors.Match(choice.Body, d, whose))];
+                    && selectors.Match(choice.Body, d, whose) && DeviceCapacity.Consumed(d, choice) is not null)];
             _matching.Add(choice, devices);
         }
 
@@ -126,4 +154,5 @@ internal sealed class DeviceAllocator(DevicePools pools, IReadOnlySet<DeviceId> 
 }
 
 /// <summary>A device allocated for one request of a claim.</summary>
-internal sealed record DeviceResult(KubeObject Claim, DeviceRequest Request, Device Device);
+/// <param name="Share">The consumed amount of each capacity of a shared device; null if the request gets the whole device.</param>
+internal sealed record DeviceResult(KubeObject Claim, DeviceRequest Request, Device Device, IReadOnlyDictionary<string, Quantity>? Share);

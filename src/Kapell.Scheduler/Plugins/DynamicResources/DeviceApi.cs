@@ -1,6 +1,7 @@
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Machinery;
+using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
@@ -38,4 +39,5 @@ internal static class DeviceApi
 }
 
 /// <summary>The informers and reservations that device allocation reads.</summary>
-internal sealed record DeviceSources(Informer Claims, Informer Classes, Informer Slices, ClaimReservations Reservations);
+internal sealed record DeviceSources(Informer Claims, Informer Classes, Informer Slices, OptionalInformer TaintRules,
+    ClaimReservations Reservations);

@@ -11,6 +11,8 @@ internal sealed record DeviceRequest(string Name, JsonElement Body, KubeObject C
 {
     public bool WantsAll => Body.Text("allocationMode") == "All";
 
+    public bool IsAdmin => Body.Bool("adminAccess");
+
     public int Count => (int)Math.Clamp(Body.Long("count", 1), 1, int.MaxValue);
 
     /// <summary>True if a constraint or configuration applies to this request. One that lists no requests applies to all.</summary>
@@ -26,7 +28,7 @@ internal sealed record DeviceRequest(string Name, JsonElement Body, KubeObject C
             || Body.Items("tolerations").Any(b => Toleration.From(b).Tolerates(t)));
 
     /// <summary>Returns the alternatives of each request of a claim.</summary>
-    /// <exception cref="DeviceException">A device class is missing, or the unsupported adminAccess is requested.</exception>
+    /// <exception cref="DeviceException">A device class is missing.</exception>
     public static IReadOnlyList<IReadOnlyList<DeviceRequest>> Of(KubeObject claim, Func<string, KubeObject?> classes) =>
         [.. claim.Spec.Get("devices").Items("requests").Select(request =>
     {
@@ -35,11 +37,8 @@ internal sealed record DeviceRequest(string Name, JsonElement Body, KubeObject C
         return (IReadOnlyList<DeviceRequest>)[.. choices.Select((body, i) =>
         {
             string whole = request.Has("exactly") ? name : $"{name}/{body.Text("name")}", wanted = body.Text("deviceClassName");
-            return body.Bool("adminAccess")
-                ? throw new DeviceException($"claim {claim.Key}, request {whole}: adminAccess is not supported")
-                : new DeviceRequest(whole, body,
-                    classes(wanted) ?? throw new DeviceException($"claim {claim.Key}, request {whole}: there is no device class {wanted}"),
-                    i);
+            return new DeviceRequest(whole, body,
+                classes(wanted) ?? throw new DeviceException($"claim {claim.Key}, request {whole}: there is no device class {wanted}"), i);
         })];
     })];
 }

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Core.Devices;
 using Kapell.Core.Nodes;
@@ -9,22 +8,31 @@ using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>Dynamic resource allocation: schedules a pod to a node where its ResourceClaims are or can be allocated.</summary>
+/// <summary>
+/// Dynamic resource allocation: schedules a pod to a node where its ResourceClaims, and the extended resources that devices provide, are
+/// or can be allocated.
+/// </summary>
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/dynamicresources</remarks>
 /// <param name="from">Null if the API server does not serve resource.k8s.io/v1.</param>
 /// <param name="patience">The time limit for filtering one node; zero for no limit.</param>
-internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient client, TimeSpan patience, TimeProvider time)
-    : IFilterPlugin, IScorePlugin, ICyclePlugin, IReservePlugin
+/// <param name="bindingTimeout">The time limit for the binding conditions of allocated devices.</param>
+internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient client, TimeSpan patience, TimeSpan bindingTimeout,
+    TimeProvider time) : IFilterPlugin, IScorePlugin, ICyclePlugin, IReservePlugin
 {
-    private const string ByNode = "node";
     private const int ChoicesMax = 8;
     private readonly DeviceSelectors _selectors = new();
-    private readonly ClaimWriter _writer = new(client);
-    private readonly ConcurrentDictionary<string, Work[]> _work = new(StringComparer.Ordinal); // by pod, until it is bound
-    private readonly Dictionary<string, IReadOnlyList<DeviceResult>> _found = new(StringComparer.Ordinal); // by node
+    private readonly ExtendedResources? _resources = from is null ? null : new ExtendedResources(from.Classes);
+    private readonly ClaimBinder? _binder = from is null ? null : new ClaimBinder(from, client, bindingTimeout, time);
+    private readonly ConcurrentDictionary<string, PodDevices> _work = new(StringComparer.Ordinal); // by pod, until it is bound
+
+    // The state of the current scheduling cycle.
+    private readonly Dictionary<string, (IReadOnlyList<DeviceResult> Devices, ExtendedClaim? Extended)> _found = []; // by node
     private readonly List<KubeObject> _ready = [];
+    private readonly List<ClaimWork> _shared = []; // claims whose allocation another pod of the PodGroup has not written yet
     private readonly List<(KubeObject Claim, IReadOnlyList<IReadOnlyList<DeviceRequest>> Requests)> _open = [];
-    private HashSet<DeviceId> _taken = [];
+    private (string Resource, string Class)[] _extended = [];
+    private KubeObject[] _leftOver = [];
+    private DeviceUsage _taken = new([]);
     private string _problem = "";
 
     public string Name => "DynamicResources";
@@ -36,16 +44,18 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
         _found.Clear();
         _ready.Clear();
         _open.Clear();
-        _problem = "";
+        _shared.Clear();
+        (_problem, _leftOver) = ("", []);
+        _extended = pod.Requests.Scalar.Count == 0 ? [] : ExtendedOf(pod);
         IReadOnlyList<PodClaim> wanted = PodClaim.Of(pod.Object);
-        if (wanted.Count == 0)
+        if (wanted.Count + _extended.Length == 0)
         {
             return;
         }
 
         try
         {
-            Look(pod.Object, wanted,
+            Look(pod, wanted,
                 from ?? throw new DeviceException("the API server does not serve resource.k8s.io/v1, which the pod's resourceClaims need"));
         }
         catch (DeviceException e)
@@ -56,7 +66,7 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
 
     public bool Minds(PodInfo pod, NodeInfo node) => false;
 
-    public bool Concerns(PodInfo pod) => _problem.Length > 0 || _ready.Count + _open.Count > 0;
+    public bool Concerns(PodInfo pod) => _problem.Length > 0 || _ready.Count + _shared.Count + _open.Count + _extended.Length > 0;
 
     public bool MayHelp(PodInfo pod, ClusterChange change) => change.Node is not null || change.IsAboutDevices;
 
@@ -67,12 +77,15 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
             return FilterResult.Never(_problem);
         }
 
-        if (_ready.Exists(c => !IsUsable(c.Status.Get("allocation"), node.Node!)))
+        if (_ready.Exists(c => !IsUsable(c.Status.Get("allocation"), node.Node!))
+            || _shared.Exists(w => !IsUsable(w.Allocation!.Value, node.Node!)))
         {
             return FilterResult.Never("resourceclaim not available on the node");
         }
 
-        if (_open.Count == 0)
+        // A device plugin's allocatable amount takes precedence over devices.
+        (string, string)[] extended = Array.FindAll(_extended, e => node.Allocatable.Scalar.GetValueOrDefault(e.Resource) == 0);
+        if (_open.Count + extended.Length == 0)
         {
             return FilterResult.Fits;
         }
@@ -80,13 +93,13 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
         long began = time.GetTimestamp();
         try
         {
-            DevicePools pools = new([.. from!.Slices.Store.ByIndex(ByNode, node.Name), .. from.Slices.Store.ByIndex(ByNode, "")],
-                node.Node!);
+            DevicePools pools = new(from!, node.Node!);
+            ExtendedClaim? own = extended.Length == 0 ? null : new ExtendedClaim(pod.Object, extended);
             DeviceAllocator allocator = new(pools, _taken, _selectors,
                 () => patience > TimeSpan.Zero && time.GetElapsedTime(began) > patience);
-            if (allocator.Find(_open) is { } found)
+            if (allocator.Find(own is null ? _open : [.. _open, (own.Draft, RequestsOf(own.Draft))]) is { } found)
             {
-                _found[node.Name] = found;
+                _found[node.Name] = (found, own);
                 return FilterResult.Fits;
             }
 
@@ -101,64 +114,51 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
     public bool BeginScore(PodInfo pod, IReadOnlyList<NodeInfo> fitting) => _found.Count > 0;
 
     /// <summary>Prefers nodes that satisfy earlier subrequests of firstAvailable.</summary>
-    public long Score(PodInfo pod, NodeInfo node) => _found.TryGetValue(node.Name, out IReadOnlyList<DeviceResult>? found)
-        ? found.Select(static r => r.Request).Distinct().Where(static r => r.Name.Contains('/', StringComparison.Ordinal))
-            .Sum(static r => ChoicesMax - r.Place) : 0;
+    public long Score(PodInfo pod, NodeInfo node) => (_found.GetValueOrDefault(node.Name).Devices ?? [])
+        .Select(static r => r.Request).Distinct().Where(static r => r.Name.Contains('/', StringComparison.Ordinal))
+        .Sum(static r => ChoicesMax - r.Place);
 
     public void Normalize(Span<long> scores) => Scores.ScaleToMax(scores, reverse: false);
 
     public void Reserve(PodInfo pod, string node)
     {
-        if (_ready.Count + _open.Count == 0)
+        (IReadOnlyList<DeviceResult>? devices, ExtendedClaim? extended) = _found.GetValueOrDefault(node);
+        if (devices is null && _ready.Count + _shared.Count + _leftOver.Length == 0)
         {
             return;
         }
 
-        List<Work> work = [.. _ready.Select(static c => new Work(c, null))];
-        foreach (IGrouping<KubeObject, DeviceResult> claim in (_open.Count > 0 ? _found[node] : []).GroupBy(static r => r.Claim))
-        {
-            from!.Reservations.Add(claim.Key, [.. claim.Select(static r => r.Device.Id)]);
-            work.Add(new Work(claim.Key, Allocation.Of(claim.Key, [.. claim])));
-        }
-
-        _work[pod.Uid] = [.. work];
+        ClaimWork[] allocated = [.. _shared, .. (devices ?? []).GroupBy(static r => r.Claim)
+            .Select(c => new ClaimWork(c.Key, KubeObject.From(Allocation.Of(c.Key, [.. c], node, time.GetUtcNow())).Root))];
+        Array.ForEach(allocated, w => from!.Reservations.Add(w.Claim.Uid, w.Allocation!.Value));
+        _work[pod.Uid] = new PodDevices([.. _ready.Select(static c => new ClaimWork(c, null)), .. allocated], extended, _leftOver);
     }
 
     public bool HasWork(PodInfo pod) => _work.ContainsKey(pod.Uid);
 
-    public async Task PrepareAsync(PodInfo pod, string node, CancellationToken stopping)
-    {
-        if (_work.TryRemove(pod.Uid, out Work[]? work))
-        {
-            try
-            {
-                foreach ((KubeObject claim, JsonObject? allocation) in work)
-                {
-                    from!.Reservations.Written(claim.Uid, await _writer.WriteAsync(claim, allocation, pod.Object, stopping));
-                }
-            }
-            finally
-            {
-                foreach (Work item in work)
-                {
-                    from!.Reservations.Remove(item.Claim.Uid); // drops only reservations that were not persisted
-                }
-            }
-        }
-    }
+    public Task PrepareAsync(PodInfo pod, string node, CancellationToken stopping) =>
+        _work.TryRemove(pod.Uid, out PodDevices? work) ? _binder!.BindAsync(pod.Object, work, stopping) : Task.CompletedTask;
 
     public void Release(PodInfo pod)
     {
         // Persisted allocations stay: the pod is retried on nodes with those devices, or the claim controller frees them when it ends.
-        if (_work.TryRemove(pod.Uid, out Work[]? work))
+        if (_work.TryRemove(pod.Uid, out PodDevices? work))
         {
-            Array.ForEach(work, w => from!.Reservations.Remove(w.Claim.Uid));
+            _binder!.Release(work);
         }
     }
 
-    private void Look(KubeObject pod, IReadOnlyList<PodClaim> wanted, DeviceSources sources)
+    private (string Resource, string Class)[] ExtendedOf(PodInfo pod) =>
+        [.. pod.Requests.Scalar.Where(static r => r.Value > 0).OrderBy(static r => r.Key, StringComparer.Ordinal)
+            .Select(r => (r.Key, Class: _resources?.ClassOf(r.Key)?.Name ?? "")).Where(static r => r.Class.Length > 0)];
+
+    private IReadOnlyList<IReadOnlyList<DeviceRequest>> RequestsOf(KubeObject claim) =>
+        DeviceRequest.Of(claim, name => from!.Classes.Get(new ObjectKey("", name)));
+
+    private void Look(PodInfo info, IReadOnlyList<PodClaim> wanted, DeviceSources sources)
     {
-        IReadOnlyDictionary<string, IReadOnlyList<DeviceId>> unseen = sources.Reservations.Unseen(sources.Claims);
+        KubeObject pod = info.Object;
+        IReadOnlyDictionary<string, JsonElement> unseen = sources.Reservations.Unseen(sources.Claims);
         foreach (PodClaim one in wanted.Where(static c => c.Claim != ""))
         {
             KubeObject claim = one.Claim is null
@@ -179,28 +179,31 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
             {
                 _ready.Add(claim);
             }
-            else if (unseen.ContainsKey(claim.Uid))
+            else if (unseen.TryGetValue(claim.Uid, out JsonElement allocation))
             {
-                throw new DeviceException($"resourceclaim \"{one.Claim}\" is getting its devices for another pod");
+                // The pods of a gang are placed before any of them is bound, so they cannot wait for each other's allocation.
+                _shared.Add(info.Group is not null ? new ClaimWork(claim, allocation)
+                    : throw new DeviceException($"resourceclaim \"{one.Claim}\" is getting its devices for another pod"));
             }
             else if (_open.TrueForAll(o => o.Claim != claim))
             {
-                _open.Add((claim, DeviceRequest.Of(claim, name => sources.Classes.Get(new ObjectKey("", name)))));
+                _open.Add((claim, RequestsOf(claim)));
             }
         }
 
-        if (_open.Count > 0)
+        if (_open.Count + _extended.Length > 0)
         {
-            sources.Slices.AddIndex(ByNode, static s => [s.Spec.Text("nodeName")]);
-            _taken = [.. unseen.Values.SelectMany(static d => d),
-                .. sources.Claims.List().SelectMany(static c => Allocation.DevicesOf(c.Status.Get("allocation")))];
+            DevicePools.Index(sources);
+            IReadOnlyList<KubeObject> claims = sources.Claims.List();
+            _leftOver = _extended.Length == 0 ? [] : [.. claims.Where(c => ExtendedClaim.OwnerOf(c) == pod.Uid)];
+
+            // The cache can show an allocation before its reservation ends, and shares of a device must not count twice.
+            IEnumerable<KubeObject> others = claims.Except(_leftOver).Where(c => !unseen.ContainsKey(ExtendedClaim.OwnerOf(c) ?? c.Uid));
+            _taken = new DeviceUsage(unseen.Values.Concat(others.Select(static c => c.Status.Get("allocation"))));
         }
     }
 
     private static bool IsUsable(JsonElement allocation, KubeObject node) =>
         !allocation.Has("nodeSelector")
             || allocation.Get("nodeSelector").Items("nodeSelectorTerms").Any(t => NodeSelectorTerm.From(t).Matches(node));
-
-    /// <param name="Allocation">Null for a claim that is already allocated.</param>
-    private sealed record Work(KubeObject Claim, JsonObject? Allocation);
 }

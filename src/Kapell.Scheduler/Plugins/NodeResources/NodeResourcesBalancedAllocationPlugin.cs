@@ -7,13 +7,15 @@ namespace Kapell.Scheduler.Plugins.NodeResources;
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go</remarks>
 public sealed class NodeResourcesBalancedAllocationPlugin : IScorePlugin
 {
+    private const int StackMax = 64;
+
     /// <inheritdoc/>
     public string Name => "NodeResourcesBalancedAllocation";
 
     /// <inheritdoc/>
     public int Weight { get; init; } = 1;
 
-    /// <summary>The names of the resources to balance. Only the first 16 are used.</summary>
+    /// <summary>The names of the resources to balance.</summary>
     public IReadOnlyList<string> Resources { get; init; } = ["cpu", "memory"];
 
     /// <summary>Skips pods without requests: they never change the balance, so all of them would go to the same node.</summary>
@@ -22,7 +24,7 @@ public sealed class NodeResourcesBalancedAllocationPlugin : IScorePlugin
     /// <inheritdoc/>
     public long Score(PodInfo pod, NodeInfo node)
     {
-        Span<double> shares = stackalloc double[Math.Min(Resources.Count, 16)];
+        Span<double> shares = Resources.Count <= StackMax ? stackalloc double[Resources.Count] : new double[Resources.Count];
         int count = 0;
         for (int i = 0; i < shares.Length; i++)
         {

@@ -21,8 +21,12 @@ public sealed class NodeResourcesFitPlugin : IFilterPlugin, IScorePlugin
 
     internal ScoringStrategy Strategy { get; init; } = ScoringStrategy.Default;
 
+    /// <summary>Tells whether a device class provides an extended resource; null if devices are not allocated.</summary>
+    internal Func<string, bool>? IsBackedByDevices { get; init; }
+
     /// <inheritdoc/>
-    public bool MayHelp(PodInfo pod, ClusterChange change) => change.MakesFit(this, pod) || change.Gone is not null;
+    public bool MayHelp(PodInfo pod, ClusterChange change) =>
+        change.MakesFit(this, pod) || change.Gone is not null || (change.IsAboutDevices && pod.Requests.Scalar.Count > 0);
 
     /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
@@ -54,7 +58,12 @@ public sealed class NodeResourcesFitPlugin : IFilterPlugin, IScorePlugin
         Demand("ephemeral-storage", want.EphemeralStorage, used.EphemeralStorage, all.EphemeralStorage);
         foreach ((string name, long amount) in want.Scalar.Where(r => !Ignored.Contains(r.Key) && !Ignored.Contains(r.Key.Split('/')[0])))
         {
-            Demand(name, amount, used.Scalar.GetValueOrDefault(name), all.Scalar.GetValueOrDefault(name));
+            // On a node without a device plugin for the resource, DynamicResources looks for devices of its class.
+            long capacity = all.Scalar.GetValueOrDefault(name);
+            if (capacity > 0 || IsBackedByDevices?.Invoke(name) != true)
+            {
+                Demand(name, amount, used.Scalar.GetValueOrDefault(name), capacity);
+            }
         }
 
         return lacking.Count == 0 ? FilterResult.Fits : new FilterResult(lacking, never);

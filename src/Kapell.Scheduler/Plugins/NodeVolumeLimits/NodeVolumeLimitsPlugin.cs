@@ -8,7 +8,8 @@ using Kapell.Scheduler.Framework;
 namespace Kapell.Scheduler.Plugins.NodeVolumeLimits;
 
 /// <summary>The informers from which a node's attached volumes and its limits are read.</summary>
-internal sealed record VolumeSources(Informer CsiNodes, Informer Attachments, Informer Claims, Informer Volumes, Informer Classes);
+internal sealed record VolumeSources(Informer CsiNodes, Informer Attachments, Informer Claims, Informer Volumes, Informer Classes,
+    OptionalInformer Drivers);
 
 /// <summary>Enforces each CSI driver's limit of volumes per node, as published in the CSINode.</summary>
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/nodevolumelimits</remarks>
@@ -17,6 +18,7 @@ internal sealed class NodeVolumeLimitsPlugin : IFilterPlugin, ICyclePlugin
     private const string ByNode = "node";
     private readonly VolumeSources _from;
     private HashSet<DriverVolume> _wanted = [];
+    private string[] _required = []; // the pod's drivers that set preventPodSchedulingIfMissing
 
     public NodeVolumeLimitsPlugin(VolumeSources from)
     {
@@ -26,7 +28,12 @@ internal sealed class NodeVolumeLimitsPlugin : IFilterPlugin, ICyclePlugin
 
     public string Name => "NodeVolumeLimits";
 
-    public void Begin(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes) => _wanted = [.. VolumesOf(pod.Object)];
+    public void Begin(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes)
+    {
+        _wanted = [.. VolumesOf(pod.Object)];
+        _required = _wanted.Count == 0 ? [] : [.. _wanted.Select(static w => w.Driver).Distinct()
+            .Where(d => _from.Drivers.Get(new ObjectKey("", d))?.Spec.Bool("preventPodSchedulingIfMissing") == true)];
+    }
 
     public bool Minds(PodInfo pod, NodeInfo node) => false;
 
@@ -37,7 +44,16 @@ internal sealed class NodeVolumeLimitsPlugin : IFilterPlugin, ICyclePlugin
 
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
-        if (_from.CsiNodes.Get(new ObjectKey("", node.Name)) is not { } limits)
+        KubeObject? limits = _from.CsiNodes.Get(new ObjectKey("", node.Name));
+        foreach (string required in _required)
+        {
+            if (limits?.Spec.Items("drivers").Any(d => d.Text("name") == required) != true)
+            {
+                return FilterResult.Never($"{required} CSI driver is not installed on the node");
+            }
+        }
+
+        if (limits is null)
         {
             return FilterResult.Fits;
         }
