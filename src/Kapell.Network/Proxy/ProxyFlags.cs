@@ -36,7 +36,8 @@ internal sealed class ProxyFlags
         _hostname = _flags.String("hostname-override", "", "The node's name; empty for the machine's.");
         _mode = _flags.String("proxy-mode", "nftables", "Only nftables is served by this version.");
         _cluster = _flags.String("cluster-cidr", "", "Where the cluster's pods are; several ranges are separated by commas.");
-        _nodePorts = _flags.List("nodeport-addresses", [], "Ranges of the node's addresses on which node ports answer; empty for all.");
+        _nodePorts = _flags.List("nodeport-addresses", [],
+            "Ranges of the node's addresses on which node ports answer, or localhost, or all; empty for all.");
         _masqueradeAll = _flags.Bool("masquerade-all", false, "Replace the sender of every connection to a service by the node.");
         _health = _flags.String("healthz-bind-address", "0.0.0.0:10256",
             "Where /healthz and /livez say whether the rules are in place; empty for none.");
@@ -116,7 +117,7 @@ internal sealed class ProxyFlags
     {
         NodeName = (_hostname.Value.Length > 0 ? _hostname.Value : Environment.MachineName).ToLowerInvariant(), Table = _table.Value,
         ServiceRanges = Ranges("service-cluster-ip-range", _service.Value), ClusterRanges = Ranges("cluster-cidr", _cluster.Value),
-        NodePortAddresses = Ranges("nodeport-addresses", string.Join(',', _nodePorts.Value)), PodInterface = _interface.Value,
+        NodePortAddresses = NodePortRanges(_nodePorts.Value), PodInterface = _interface.Value,
         PodInterfacePrefix = _prefix.Value,
         NodeDnsAddress = _dns.Value.Length == 0 || IPAddress.TryParse(_dns.Value, out _) ? _dns.Value
             : throw new FlagException($"--node-dns-address: \"{_dns.Value}\" is not an address"),
@@ -139,6 +140,20 @@ internal sealed class ProxyFlags
         : IPAddress.TryParse(text, out IPAddress? address) ? new IPEndPoint(address, port)
         : IPEndPoint.TryParse(text, out IPEndPoint? both) ? both
         : throw new FlagException($"--{flag}: \"{text}\" is not ADDRESS:PORT");
+
+    /// <summary>Expands the keywords of --nodeport-addresses. An empty result means all local addresses.</summary>
+    private static IPNetwork[] NodePortRanges(IReadOnlyList<string> entries)
+    {
+        IPNetwork[] ranges = Ranges("nodeport-addresses", string.Join(',', entries.Select(static e => e switch
+        {
+            "all" => "",
+            "localhost" => "127.0.0.0/8,::1/128",
+            "primary" => throw new FlagException(
+                "--nodeport-addresses=primary is refused: the rules do not follow the Node's addresses; give the range of the nodes"),
+            _ => e,
+        })));
+        return entries.Contains("all") ? [] : ranges;
+    }
 
     private static IPNetwork[] Ranges(string flag, string text) =>
     [

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using Kapell.Core.Services;
 using Kapell.Machinery;
 
 namespace Kapell.Network.Proxy;
@@ -8,8 +9,6 @@ namespace Kapell.Network.Proxy;
 /// <param name="started">Changes from before the proxy's start say nothing about its speed.</param>
 internal sealed class ProxyMeters(DateTimeOffset started)
 {
-    private const string TriggerTime = "endpoints.kubernetes.io/last-change-trigger-time";
-
     /// <summary>While the kernel refuses rules, trigger times pile up. Further ones are not measured.</summary>
     private const int TriggersMax = 10_000;
     private static readonly Meter Meter = new("Kapell.Network");
@@ -54,7 +53,7 @@ internal sealed class ProxyMeters(DateTimeOffset started)
         }
     }
 
-    private static string TriggerOf(KubeObject slice) => slice.Metadata.Get("annotations").Text(TriggerTime);
+    private static string TriggerOf(KubeObject slice) => slice.Metadata.Get("annotations").Text(EndpointAnnotations.TriggerTime);
 
     private static IEnumerable<double> Steps(double first, double step, int count) =>
         Enumerable.Range(0, count).Select(i => first + (i * step));

@@ -51,6 +51,12 @@ public sealed class ProxyFlagTests : IDisposable
         Assert.Contains("fib daddr type local ip daddr != 127.0.0.0/8 ", script, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("[localhost, 192.0.2.0/24]", "127.0.0.0/8 ::1/128 192.0.2.0/24")]
+    [InlineData("[all, 192.0.2.0/24]", "")]
+    public void Keywords_for_node_port_addresses_become_ranges(string list, string ranges) =>
+        Assert.Equal(ranges, string.Join(' ', Read("nodePortAddresses: " + list).Options().NodePortAddresses));
+
     [Fact]
     public void Written_settings_are_read_back_as_they_were()
     {

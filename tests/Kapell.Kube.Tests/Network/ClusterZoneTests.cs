@@ -13,6 +13,8 @@ public sealed class ClusterZoneTests
             + "ports: [{name: http, port: 80}, {name: dns, protocol: UDP, port: 53}]}}",
         "{kind: Service, metadata: {name: db, namespace: shop}, spec: {clusterIP: None, clusterIPs: [None], ports: [{name: pg, port: "
             + "5432}]}}",
+        "{kind: Service, metadata: {name: '7', namespace: shop}, spec: {clusterIP: 10.96.0.7, clusterIPs: [10.96.0.7], ports: [{name: "
+            + "http, port: 80}]}}",
         "{kind: Service, metadata: {name: out, namespace: shop}, spec: {type: ExternalName, externalName: Example.org.}}",
         """
         {kind: EndpointSlice, metadata: {name: db-1, namespace: shop, labels: {kubernetes.io/service-name: db}}, addressType: IPv4, ports: [{name: pg, port: 5432}],
@@ -30,6 +32,9 @@ public sealed class ClusterZoneTests
     [InlineData("10-244-0-6.db.shop.svc.cluster.local", "A", "10.244.0.6")]
     [InlineData("_pg._tcp.db.shop.svc.cluster.local", "Srv",
         "5432 db-0.db.shop.svc.cluster.local 5432 10-244-0-6.db.shop.svc.cluster.local")]
+    [InlineData("7.shop.svc.cluster.local", "A", "10.96.0.7")] // since Kubernetes 1.36 a service's name may begin with a digit
+    [InlineData("_http._tcp.7.shop.svc.cluster.local", "Srv", "80 7.shop.svc.cluster.local")]
+    [InlineData("7.0.96.10.in-addr.arpa", "Ptr", "7.shop.svc.cluster.local")]
     [InlineData("out.shop.svc.cluster.local", "Cname", "example.org")]
     [InlineData("10-1-2-3.shop.pod.cluster.local", "A", "10.1.2.3")]
     [InlineData("20.0.96.10.in-addr.arpa", "Ptr", "web.shop.svc.cluster.local")]
