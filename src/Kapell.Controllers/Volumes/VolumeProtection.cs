@@ -65,7 +65,8 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        if (_pods is not null && _objects.Get(key) is { IsDeleting: false } claim && claim.Status.Text("phase") == "Bound")
+        if (_pods is not null && _objects.Get(key) is { } claim && claim.Status.Text("phase") == "Bound"
+            && (!claim.IsDeleting || IsUsed(claim)))
         {
             return await MarkUseAsync(claim, _pods, cancellation);
         }
@@ -108,6 +109,10 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         try
         {
             await _client.UpdateStatusAsync(_resource, claim.Key, json, cancellation);
+            return ReconcileResult.Done;
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
             return ReconcileResult.Done;
         }
         catch (StatusException e) when (e.Code == 403)

@@ -26,13 +26,13 @@ public sealed class MigrationTests
             }
 
             string name = $"m{++kinds}", group = stored.ApiVersion.Split('/') is [string named, _] ? named : "";
-            cluster.Writes();
+            cluster.Link.Requests.Clear();
             cluster.Create($"{{apiVersion: storagemigration.k8s.io/v1, kind: StorageVersionMigration, metadata: {{name: {name}}}, "
                 + $"spec: {{resource: {{group: '{group}', resource: {path.Split('/')[^1]}}}}}}}");
             cluster.Pass(TimeSpan.FromSeconds(1));
             KubeObject migration = cluster.Get("storageversionmigrations/" + name);
             if (migration.Condition("Succeeded").Text("status") != "True"
-                || !cluster.Writes().Any(w => w.StartsWith("PATCH", StringComparison.Ordinal)
+                || !cluster.Link.Requests.Any(w => w.StartsWith("PATCH", StringComparison.Ordinal)
                     && w.Contains(path.Split('/')[^1] + "/", StringComparison.Ordinal)))
             {
                 failed.Add($"{stored.Kind}: {migration.Status}");
