@@ -63,7 +63,7 @@ internal static class KubernetesTypes
             ("sub", { } x) => q.Sub(x),
             ("isLessThan", { } x) => q < x,
             ("isGreaterThan", { } x) => q > x,
-            ("compareTo", { } x) => (long)q.CompareTo(x),
+            ("compareTo", { } x) => (long)Math.Sign(q.CompareTo(x)),
             _ => null,
         };
     }

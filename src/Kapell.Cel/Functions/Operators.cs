@@ -17,7 +17,8 @@ internal static class Operators
                 return In(a, b);
             case "_<_" or "_<=_" or "_>_" or "_>=_":
                 int order = CelValues.Compare(a, b) ?? throw CelException.NoOverload(op, a, b);
-                return order != 2 && op switch { "_<_" => order < 0, "_<=_" => order <= 0, "_>_" => order > 0, _ => order >= 0 };
+                return order != CelValues.Unordered
+                    && op switch { "_<_" => order < 0, "_<=_" => order <= 0, "_>_" => order > 0, _ => order >= 0 };
             default:
                 return Arithmetic(op, a, b);
         }

@@ -5,6 +5,9 @@ namespace Kapell.Cel.Values;
 /// <summary>Equality and ordering of values, as cel-spec defines them. Numbers are compared by value across int, uint and double.</summary>
 internal static class CelValues
 {
+    /// <summary>The result of <see cref="Compare"/> if a number is NaN: neither less, equal nor greater.</summary>
+    internal const int Unordered = 2;
+
     public static bool Same(object? a, object? b)
     {
         switch (a, b)
@@ -27,16 +30,16 @@ internal static class CelValues
         }
     }
 
-    /// <summary>Compares two values; null if their types have no ordering.</summary>
+    /// <summary>Compares two values: -1, 0, 1 or <see cref="Unordered"/>; null if their types have no ordering.</summary>
     public static int? Compare(object? a, object? b) => (a, b) switch
     {
         (long or ulong or double, long or ulong or double) => CompareNumbers(a, b),
-        (string x, string y) => CompareTexts(x, y),
+        (string x, string y) => Math.Sign(CompareTexts(x, y)),
         (bool x, bool y) => x.CompareTo(y),
-        (byte[] x, byte[] y) => x.AsSpan().SequenceCompareTo(y),
+        (byte[] x, byte[] y) => Math.Sign(x.AsSpan().SequenceCompareTo(y)),
         (TimeSpan x, TimeSpan y) => x.CompareTo(y),
         (DateTimeOffset x, DateTimeOffset y) => x.CompareTo(y),
-        (Quantity x, Quantity y) => x.CompareTo(y),
+        (Quantity x, Quantity y) => Math.Sign(x.CompareTo(y)),
         _ => null,
     };
 
@@ -52,14 +55,13 @@ internal static class CelValues
         return char.IsSurrogate(a[i]) == char.IsSurrogate(b[i]) ? a[i].CompareTo(b[i]) : char.IsSurrogate(a[i]) ? 1 : -1;
     }
 
-    // Returns 2 if either number is NaN; callers treat that result as neither less, equal nor greater.
     private static int CompareNumbers(object a, object b)
     {
         if (a is double || b is double)
         {
             double x = ToDouble(a);
             double y = ToDouble(b);
-            return double.IsNaN(x) || double.IsNaN(y) ? 2 : x.CompareTo(y);
+            return double.IsNaN(x) || double.IsNaN(y) ? Unordered : x.CompareTo(y);
         }
 
         return ToDecimal(a).CompareTo(ToDecimal(b));
