@@ -14,8 +14,7 @@ internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
     public const string NodePrefix = "system:node:";
     private static readonly ObjectKey Key = new("kube-system", "kapell-removed-nodes");
     private static readonly TimeSpan Kept = TimeSpan.FromSeconds(5);
-    private volatile KubeObject? _list;
-    private long _readAt;
+    private volatile Reading? _last;
 
     /// <returns>Why the certificate is refused, or null.</returns>
     public async ValueTask<string?> FaultOfAsync(X509Certificate2 certificate, CertificateSubject subject, CancellationToken cancellation)
@@ -26,14 +25,18 @@ internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
         }
 
         long now = time.GetTimestamp();
-        if (_readAt == 0 || time.GetElapsedTime(Interlocked.Read(ref _readAt), now) > Kept)
+        if (_last is not { } last || time.GetElapsedTime(last.At, now) > Kept)
         {
-            Interlocked.Exchange(ref _readAt, now); // concurrent requests use the previous list during this read
-            _list = await objects.FindAsync("", "configmaps", Key, cancellation);
+            // Only a finished read is cached: no certificate may pass while the list is unknown or out of date.
+            _last = last = new Reading(await objects.FindAsync("", "configmaps", Key, cancellation), now);
         }
 
-        string node = subject.CommonName[NodePrefix.Length..], removed = _list is { } list ? list.Root.Get("data").Text(node) : "";
+        string node = subject.CommonName[NodePrefix.Length..], removed = last.List is { } list ? list.Root.Get("data").Text(node) : "";
         return KubeTime.TryParse(removed, out DateTimeOffset at) && certificate.NotBefore.ToUniversalTime() <= at.UtcDateTime
             ? $"node {node} was removed from the cluster at {removed}" : null;
     }
+
+    /// <param name="List">The ConfigMap; null if it does not exist.</param>
+    /// <param name="At">The timestamp at which the read began.</param>
+    private sealed record Reading(KubeObject? List, long At);
 }
