@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.IO.Compression;
 using System.Text.Json.Nodes;
 using System.Threading.Channels;
@@ -21,6 +22,7 @@ internal sealed record AuditLogOptions(string Path, int MegabytesMax, int FilesM
 internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogger log) : IAuditSink
 {
     private const int WaitingMax = 10_000;
+    private const string Stamp = "yyyy-MM-dd'T'HH-mm-ss.fff";
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private readonly Channel<JsonObject> _records = Channel.CreateBounded<JsonObject>(
         new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.Wait, SingleReader = true });
@@ -109,19 +111,28 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
         string folder = Path.GetDirectoryName(Path.GetFullPath(options.Path))!, name = Path.GetFileNameWithoutExtension(options.Path),
             ending = Path.GetExtension(options.Path);
         DateTimeOffset now = time.GetUtcNow();
-        string full = Path.Combine(folder, $"{name}-{now:yyyy-MM-dd'T'HH-mm-ss.fff}{ending}");
+        string full = Path.Combine(folder, $"{name}-{now.ToString(Stamp, CultureInfo.InvariantCulture)}{ending}");
         File.Move(options.Path, full, overwrite: true);
         if (options.Form.Compresses)
         {
             Compress(full);
         }
 
-        string[] old = [.. Directory.GetFiles(folder, $"{name}-*{ending}").Union(Directory.GetFiles(folder, $"{name}-*{ending}.gz"))
+        string[] old = [.. Directory.GetFiles(folder).Where(f => IsBackup(Path.GetFileName(f), name + "-", ending))
             .OrderDescending(StringComparer.Ordinal)];
         foreach (string gone in old.Where((f, i) => (options.FilesMax > 0 && i >= options.FilesMax)
             || (options.DaysMax > 0 && now - File.GetLastWriteTimeUtc(f) > TimeSpan.FromDays(options.DaysMax))))
         {
             File.Delete(gone);
         }
+    }
+
+    /// <summary>True for PREFIX, a timestamp and the extension, with or without .gz. Other files in the folder are never deleted.</summary>
+    private static bool IsBackup(string file, string prefix, string ending)
+    {
+        ReadOnlySpan<char> rest = file.StartsWith(prefix, StringComparison.Ordinal) ? file.AsSpan(prefix.Length) : [];
+        int suffix = rest.EndsWith(ending + ".gz", StringComparison.Ordinal) ? ending.Length + ".gz".Length
+            : rest.EndsWith(ending, StringComparison.Ordinal) ? ending.Length : rest.Length;
+        return DateTime.TryParseExact(rest[..^suffix], Stamp, CultureInfo.InvariantCulture, DateTimeStyles.None, out _);
     }
 }

@@ -85,7 +85,7 @@ internal sealed class AuditPolicy
     {
         JsonObject[] wanted = [.. (rule.Array("resources") ?? []).OfType<JsonObject>()];
         string whole = info.Subresource.Length == 0 ? info.Resource : $"{info.Resource}/{info.Subresource}";
-        return wanted.Length == 0 || wanted.Any(w => w.Text("group") == info.Group
+        return wanted.Length == 0 || wanted.Any(w => (w.Text("group") == info.Group || w.Text("group") == "*")
             && (w.Array("resources") is not { Count: > 0 }
                 || Texts(w, "resources").Any(r => r == whole || r == "*" || r == $"{info.Resource}/*" || r == $"*/{info.Subresource}"))
             && (w.Array("resourceNames") is not { Count: > 0 } || Texts(w, "resourceNames").Contains(info.Name)));

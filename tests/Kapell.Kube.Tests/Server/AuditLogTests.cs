@@ -14,6 +14,7 @@ public sealed class AuditLogTests : IDisposable
 {
     private const int Megabyte = 1 << 20;
     private const string Rotated = "audit-2026-01-05T03-04-05.000.log";
+    private const string Older = "audit-2026-01-03T03-04-05.000.log", Old = "audit-2026-01-04T03-04-05.000.log";
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-audit");
     private readonly FakeTimeProvider _time = new(new DateTimeOffset(2026, 1, 5, 3, 4, 5, TimeSpan.Zero));
     private readonly LogLines _log = new();
@@ -26,16 +27,16 @@ public sealed class AuditLogTests : IDisposable
         _folder.Delete(recursive: true);
     }
 
-    /// <summary><c>audit-0.log</c> is two days old, and <c>audit-1.log</c> one day.</summary>
+    /// <summary><see cref="Older"/> is two days old, and <see cref="Old"/> one day. Files without a timestamp are not backups.</summary>
     [Theory]
-    [InlineData(0, 0, "audit-0.log audit-1.log " + Rotated)]
-    [InlineData(2, 0, "audit-1.log " + Rotated)]
+    [InlineData(0, 0, Older + " " + Old + " " + Rotated)]
+    [InlineData(2, 0, Old + " " + Rotated)]
     [InlineData(1, 0, Rotated)]
-    [InlineData(0, 1, "audit-1.log " + Rotated)]
-    [InlineData(0, 2, "audit-0.log audit-1.log " + Rotated)]
+    [InlineData(0, 1, Old + " " + Rotated)]
+    [InlineData(0, 2, Older + " " + Old + " " + Rotated)]
     public async Task A_full_file_is_rotated_and_old_ones_are_deleted(int files, int days, string kept)
     {
-        foreach ((string name, int age) in ((string, int)[])[("audit-0.log", 2), ("audit-1.log", 1), ("other.log", 9)])
+        foreach ((string name, int age) in ((string, int)[])[(Older, 2), (Old, 1), ("audit-notes.log", 9), ("other.log", 9)])
         {
             string path = Path.Combine(_folder.FullName, name);
             await File.WriteAllTextAsync(path, "", CancellationToken.None);
@@ -53,13 +54,13 @@ public sealed class AuditLogTests : IDisposable
         WaitFor(Current, "{}\n".Length);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
-        Assert.Equal(kept + " audit.log other.log", Names());
+        Assert.Equal(kept + " audit-notes.log audit.log other.log", Names());
     }
 
     [Fact]
     public async Task A_full_file_is_compressed_and_counts_among_the_old_ones()
     {
-        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "audit-0.log.gz"), "", CancellationToken.None);
+        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, Older + ".gz"), "", CancellationToken.None);
         using CancellationTokenSource stop = new();
         AuditLog log = new(new AuditLogOptions(Current, 1, 1, 0) { Form = new(Compresses: true) }, _time, _log);
         Task running = Task.Run(() => log.RunAsync(stop.Token), CancellationToken.None);
