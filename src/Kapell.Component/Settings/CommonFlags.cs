@@ -16,6 +16,9 @@ public sealed class CommonFlags
     /// <summary>How many minor versions back upstream can emulate.</summary>
     private const int EmulatedMax = 3;
 
+    /// <summary>The oldest emulated version that earlier releases accepted. Their command lines must keep working.</summary>
+    private const int EmulatedOldest = 32;
+
     private readonly FlagSet _flags;
     private readonly LoggingFlags _logging;
     private readonly FlagValue<string> _version;
@@ -81,9 +84,10 @@ public sealed class CommonFlags
     private static int Emulated(string text, int newest)
     {
         string version = text.StartsWith("kube=", StringComparison.Ordinal) ? text["kube=".Length..] : text;
+        int oldest = Math.Min(newest - EmulatedMax, EmulatedOldest);
         return version.StartsWith("1.", StringComparison.Ordinal)
             && int.TryParse(version.AsSpan(2), NumberStyles.None, CultureInfo.InvariantCulture, out int minor)
-            && minor <= newest && minor >= newest - EmulatedMax
-            ? minor : throw new FlagException($"--emulated-version: \"{text}\" must be one of 1.{newest - EmulatedMax} to 1.{newest}");
+            && minor <= newest && minor >= oldest
+            ? minor : throw new FlagException($"--emulated-version: \"{text}\" must be one of 1.{oldest} to 1.{newest}");
     }
 }

@@ -39,6 +39,7 @@ public sealed class SharedFlagTests
     [InlineData("--version=v1.34.3", "v1.34.3 34 34")]
     [InlineData("--version=v1.34.3-eks+1 --emulated-version=kube=1.33", "v1.34.3-eks+1 34 33")]
     [InlineData("--emulated-version=1.34", "v1.37.0+kapell 37 34")]
+    [InlineData("--emulated-version=1.32", "v1.37.0+kapell 37 32")]
     [InlineData("--version=1.34", "--version: \"1.34\" is not a Kubernetes version; write it as v1.34.3")]
     [InlineData("--emulated-version=1.38", "--emulated-version: \"1.38\" must be one of 1.32 to 1.37")]
     public void Flags_choose_the_reported_version(string line, string expected)
