@@ -8,6 +8,12 @@ public static class Pruning
 {
     private const int ReportedMax = 100;
 
+    private static readonly string[] MetadataFields =
+    [
+        "name", "generateName", "namespace", "selfLink", "uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
+        "deletionGracePeriodSeconds", "labels", "annotations", "ownerReferences", "finalizers", "managedFields",
+    ];
+
     /// <summary>Removes undeclared fields in place.</summary>
     /// <returns>The paths of up to 100 removed fields, such as <c>spec.foo</c> or <c>spec.list[0].bar</c>.</returns>
     public static List<string> Prune(JsonObject obj, StructuralSchema schema)
@@ -40,6 +46,12 @@ public static class Pruning
             // apiVersion, kind and metadata are never pruned from a Kubernetes object, even if its schema omits them.
             if (isObject && name is "apiVersion" or "kind" or "metadata")
             {
+                // The root's metadata has been decoded as ObjectMeta already; an embedded object's has not.
+                if (name == "metadata" && path.Length > 0 && value is JsonObject metadata)
+                {
+                    EmbeddedMetadata(metadata, path, removed);
+                }
+
                 continue;
             }
 
@@ -61,6 +73,18 @@ public static class Pruning
         foreach (string name in unknown ?? [])
         {
             map.Remove(name);
+        }
+    }
+
+    private static void EmbeddedMetadata(JsonObject metadata, string path, List<string> removed)
+    {
+        foreach (string name in metadata.Select(static field => field.Key).Except(MetadataFields).ToArray())
+        {
+            metadata.Remove(name);
+            if (removed.Count < ReportedMax)
+            {
+                removed.Add($"{path}.metadata.{name}");
+            }
         }
     }
 }
