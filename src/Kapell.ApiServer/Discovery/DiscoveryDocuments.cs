@@ -75,7 +75,8 @@ internal sealed class DiscoveryDocuments
         string[] parts = info.Path.Trim('/').Split('/');
         bool root = parts.Length == 1 && parts[0] is "api" or "apis";
         OutputFormat? format = parts[0] is "api" or "apis" || info.Path == "/"
-            ? OutputFormat.Negotiate(context.Request, (t, v) => root && t == Transform.Discovery && v is "v2" or "v2beta1") : null;
+            ? OutputFormat.Negotiate(context.Request, (t, v) => root && t == Transform.Discovery && v is "v2" or "v2beta1",
+                hasProtobuf: info.Path != "/") : null;
         JsonObject? document = parts switch
         {
             [""] => RootPaths(),

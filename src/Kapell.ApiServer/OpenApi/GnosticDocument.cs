@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
+using Kapell.Machinery.Protobuf;
 
 namespace Kapell.ApiServer.OpenApi;
 
@@ -11,7 +12,7 @@ internal static class GnosticDocument
 {
     public static byte[] Write(JsonObject document)
     {
-        ProtobufWriter writer = new();
+        WireWriter writer = new();
         writer.Text(1, document.Text("swagger"));
         writer.Message(2, info =>
         {
@@ -33,7 +34,7 @@ internal static class GnosticDocument
         return writer.Written.ToArray();
     }
 
-    private static void PathItem(ProtobufWriter writer, JsonObject item)
+    private static void PathItem(WireWriter writer, JsonObject item)
     {
         foreach ((string method,
             int field) in (ReadOnlySpan<(string, int)>)[("get", 2), ("put", 3), ("post", 4), ("delete", 5), ("patch", 8)])
@@ -47,7 +48,7 @@ internal static class GnosticDocument
         Parameters(writer, 9, item.Array("parameters"));
     }
 
-    private static void Operation(ProtobufWriter writer, JsonObject operation)
+    private static void Operation(WireWriter writer, JsonObject operation)
     {
         Texts(writer, 1, operation.Array("tags"));
         writer.Text(3, operation.Text("description"));
@@ -77,7 +78,7 @@ internal static class GnosticDocument
         Extensions(writer, 13, operation);
     }
 
-    private static void Parameters(ProtobufWriter writer, int field, JsonArray? parameters)
+    private static void Parameters(WireWriter writer, int field, JsonArray? parameters)
     {
         foreach (JsonNode? parameter in parameters ?? [])
         {
@@ -85,7 +86,7 @@ internal static class GnosticDocument
         }
     }
 
-    private static void Parameter(ProtobufWriter writer, JsonObject parameter)
+    private static void Parameter(WireWriter writer, JsonObject parameter)
     {
         string place = parameter.Text("in");
         if (place == "body")
@@ -110,7 +111,7 @@ internal static class GnosticDocument
         }));
     }
 
-    private static void NamedSchemas(ProtobufWriter writer, JsonObject? schemas)
+    private static void NamedSchemas(WireWriter writer, JsonObject? schemas)
     {
         foreach ((string name, JsonNode? schema) in schemas ?? [])
         {
@@ -122,7 +123,7 @@ internal static class GnosticDocument
         }
     }
 
-    private static void Schema(ProtobufWriter writer, JsonObject schema)
+    private static void Schema(WireWriter writer, JsonObject schema)
     {
         TextIfAny(writer, 1, schema.Text("$ref"));
         TextIfAny(writer, 2, schema.Text("format"));
@@ -157,7 +158,7 @@ internal static class GnosticDocument
     }
 
     // NamedAny holds its value as YAML text, and JSON is valid YAML.
-    private static void Extensions(ProtobufWriter writer, int field, JsonObject owner)
+    private static void Extensions(WireWriter writer, int field, JsonObject owner)
     {
         foreach ((string name, JsonNode? value) in owner)
         {
@@ -172,7 +173,7 @@ internal static class GnosticDocument
         }
     }
 
-    private static void Texts(ProtobufWriter writer, int field, JsonArray? texts)
+    private static void Texts(WireWriter writer, int field, JsonArray? texts)
     {
         foreach (JsonNode? text in texts ?? [])
         {
@@ -180,7 +181,7 @@ internal static class GnosticDocument
         }
     }
 
-    private static void TextIfAny(ProtobufWriter writer, int field, string text)
+    private static void TextIfAny(WireWriter writer, int field, string text)
     {
         if (text.Length > 0)
         {

@@ -94,7 +94,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
 
         if (schemas.Find(kind) is not { Wire.IsEmpty: false } schema)
         {
-            return false;
+            return kind.Group.Length == 0 && DiscoveryMessages.TryWrite(_wire, kind.Kind, json);
         }
 
         new JsonToMessage(_wire).Fields(json, schema.Wire);

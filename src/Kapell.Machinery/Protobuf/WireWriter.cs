@@ -23,6 +23,8 @@ internal sealed class WireWriter
         Varint((ulong)value);
     }
 
+    public void Bool(int field, bool value) => Number(field, value ? 1 : 0);
+
     public void Double(int field, double value)
     {
         Tag(field, WireType.Fixed64);
@@ -55,6 +57,14 @@ internal sealed class WireWriter
     {
         bytes.CopyTo(Room(bytes.Length));
         Length += bytes.Length;
+    }
+
+    /// <summary>Writes a nested message, also an empty one.</summary>
+    public void Message(int field, Action<WireWriter> write)
+    {
+        int start = Begin(field);
+        write(this);
+        End(start);
     }
 
     /// <summary>Begins a nested message.</summary>
