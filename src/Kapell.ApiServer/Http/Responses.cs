@@ -40,6 +40,9 @@ internal static class Responses
     public static Task WriteAsync(HttpContext context, int code, JsonNode json, OutputFormat format, CancellationToken cancellation) =>
         WriteAsync(context, code, JsonBytes.Of(json), format, cancellation);
 
+    public static bool AcceptsGzip(HttpRequest request) =>
+        request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
+
     public static Task WriteTextAsync(HttpContext context, int code, string text, CancellationToken cancellation)
     {
         context.Response.Headers.XContentTypeOptions = "nosniff";
@@ -73,8 +76,7 @@ internal static class Responses
         HttpResponse response = context.Response;
         response.StatusCode = code;
         response.ContentType = contentType;
-        bool zip = body.Length >= GzipFrom
-            && context.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
+        bool zip = body.Length >= GzipFrom && AcceptsGzip(context.Request);
         if (zip)
         {
             response.Headers.ContentEncoding = "gzip";

@@ -55,7 +55,7 @@ internal sealed class StreamedAnswer(HttpContext context, int code, string conte
             _begun = true;
             response.StatusCode = code;
             response.ContentType = contentType;
-            if (context.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase))
+            if (Responses.AcceptsGzip(context.Request))
             {
                 response.Headers.ContentEncoding = "gzip";
                 response.Headers.Vary = "Accept-Encoding";

@@ -33,13 +33,14 @@ internal sealed class WatchStream(
         {
             // A 410 is sent as an ERROR event in the stream, not as the HTTP status.
             // Kubernetes: apiserver/pkg/storage/cacher/cacher.go Watch, newErrWatcher
-            await using IWatchOutput failed = await BeginAsync(context, writer.Format, cancellation);
+            await using IWatchOutput failed = await BeginAsync(context, writer.Format, isWatchList: false, cancellation);
             new WatchEvents(failed, writer, isWebSocket).Send("ERROR", JsonBytes.Of(e.Status.ToJson()));
             await failed.FlushAsync(cancellation);
             return;
         }
 
-        await using IWatchOutput output = await BeginAsync(context, writer.Format, cancellation);
+        bool isWatchList = opened.announceEnd && options.AllowWatchBookmarks;
+        await using IWatchOutput output = await BeginAsync(context, writer.Format, isWatchList, cancellation);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone);
         try
         {
@@ -78,10 +79,13 @@ internal sealed class WatchStream(
         await FollowAsync(events, cache, opened.Cursor, opened.Revision, selection, options, lifetime, cancellation);
     }
 
-    private Task<IWatchOutput> BeginAsync(HttpContext context, OutputFormat format, CancellationToken cancellation) =>
-        WebSocketRequests.Is(context.Request)
-        ? WebSocketWatchOutput.BeginAsync(context, isBinary: format.Protobuf, time, cancellation)
-        : HttpWatchOutput.BeginAsync(context, format.Protobuf ? format.ContentType + ";stream=watch" : "application/json", cancellation);
+    private Task<IWatchOutput> BeginAsync(HttpContext context, OutputFormat format, bool isWatchList, CancellationToken cancellation)
+    {
+        string type = format.Protobuf ? format.ContentType + ";stream=watch" : "application/json";
+        return WebSocketRequests.Is(context.Request) ? WebSocketWatchOutput.BeginAsync(context, format.Protobuf, time, cancellation)
+            : isWatchList && Responses.AcceptsGzip(context.Request) ? GzipWatchOutput.BeginAsync(context, type, cancellation)
+            : HttpWatchOutput.BeginAsync(context, type, cancellation);
+    }
 
     private async Task FollowAsync(
         WatchEvents events, ResourceCache cache, long cursor, long revision, Selection selection, ListOptions options, TimeSpan lifetime,
@@ -154,7 +158,7 @@ internal sealed class WatchStream(
         StoreMirror home = mirror.Of(selection.Definition);
         long? asked = options.Revision;
         bool withState = options.SendInitialEvents ?? asked is null or 0;
-        if (asked is null || (options.SendInitialEvents is not null && asked is null))
+        if (asked is null)
         {
             long current = await storage.Of(selection.Definition).CurrentRevisionAsync(cancellation);
             await home.WaitForAsync(current, FreshnessWait, cancellation);
