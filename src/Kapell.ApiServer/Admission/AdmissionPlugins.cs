@@ -8,28 +8,23 @@ internal static class AdmissionPlugins
 {
     private static readonly string[] OnByDefault =
     [
-        "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "DefaultIngressClass", "DefaultStorageClass",
-        "DefaultTolerationSeconds",
-        "LimitRanger", "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "NamespaceLifecycle", "PersistentVolumeClaimResize",
-        "PodSecurity", "Priority", "ResourceQuota", "RuntimeClass",
-        "ServiceAccount", "StorageObjectInUseProtection", "TaintNodesByCondition", "ValidatingAdmissionPolicy",
-        "ValidatingAdmissionWebhook",
+        "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "ClusterTrustBundleAttest", "DefaultIngressClass",
+        "DefaultStorageClass", "DefaultTolerationSeconds", "LimitRanger", "MutatingAdmissionPolicy", "MutatingAdmissionWebhook",
+        "NamespaceLifecycle", "NodeDeclaredFeatureValidator", "PersistentVolumeClaimResize", "PodGroupProtection", "PodResizeValidator",
+        "PodSecurity", "PodTopologyLabels", "Priority", "ResourceQuota", "RuntimeClass", "ServiceAccount", "StorageObjectInUseProtection",
+        "TaintNodesByCondition", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook",
     ];
 
-    // AlwaysAdmit is accepted but has no effect, as upstream.
-    private static readonly string[] OffByDefault =
-    [
-        "AlwaysAdmit", "AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit", "NodeRestriction", "PodNodeSelector",
-        "PodTolerationRestriction",
-    ];
-
-    /// <summary>Upstream plugins that this server lacks. Disabling one is accepted, enabling one is an error.</summary>
+    /// <summary>Upstream plugins, of any supported version, that this server lacks. Disabling one is accepted, enabling is not.</summary>
     private static readonly string[] Missing =
     [
-        "AlwaysDeny", "ClusterTrustBundleAttest", "ExtendedResourceToleration", "ImagePolicyWebhook", "LimitPodHardAntiAffinityTopology",
-        "NamespaceAutoProvision", "NamespaceExists", "NodeDeclaredFeatureValidator", "OwnerReferencesPermissionEnforcement",
-        "PodTopologyLabels",
+        "AlwaysDeny", "ExtendedResourceToleration", "ImagePolicyWebhook", "JobValidation", "LimitPodHardAntiAffinityTopology",
+        "NamespaceAutoProvision", "NamespaceExists", "OwnerReferencesPermissionEnforcement", "PodGroupWorkloadExists",
     ];
+
+    /// <summary>The plugins that run only if they are enabled.</summary>
+    public static IReadOnlyList<string> Optional { get; } =
+        ["AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit", "NodeRestriction", "PodNodeSelector", "PodTolerationRestriction"];
 
     /// <exception cref="FlagException">A plugin is unknown, both enabled and disabled, or enabled but not implemented.</exception>
     public static void Check(IReadOnlyList<string> enabled, IReadOnlyList<string> disabled)
@@ -39,7 +34,8 @@ internal static class AdmissionPlugins
             throw new FlagException($"enable-admission-plugins plugin \"{missing}\" does not exist in this server");
         }
 
-        string[] known = [.. OnByDefault, .. OffByDefault, .. Missing];
+        // AlwaysAdmit is accepted but has no effect, as upstream.
+        string[] known = [.. OnByDefault, .. Optional, "AlwaysAdmit", .. Missing];
         if (enabled.FirstOrDefault(n => !known.Contains(n)) is { } wrong)
         {
             throw new FlagException($"enable-admission-plugins plugin \"{wrong}\" is unknown");

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.Http;
 using Kapell.Machinery;
 using Kapell.Machinery.Yaml;
 
@@ -8,7 +9,12 @@ namespace Kapell.ApiServer.Admission;
 /// <remarks>Kubernetes: apiserver/pkg/admission/config.go</remarks>
 internal sealed class AdmissionSettings
 {
-    private static readonly string[] Configurable = ["EventRateLimit", "PodSecurity"];
+    private static readonly string[] Configurable =
+    [
+        "EventRateLimit", "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "PodSecurity", "ValidatingAdmissionPolicy",
+        "ValidatingAdmissionWebhook",
+    ];
+
     private readonly Dictionary<string, (string Path, JsonObject Settings)> _plugins = new(StringComparer.Ordinal);
 
     /// <param name="path">The configuration file. Empty: no plugin has settings.</param>
@@ -34,7 +40,7 @@ internal sealed class AdmissionSettings
             if (!Configurable.Contains(name))
             {
                 throw new FormatException(
-                    $"{path}: plugins: \"{name}\" has no settings in this server; only {string.Join(" and ", Configurable)} have");
+                    $"{path}: plugins: \"{name}\" has no settings in this server; only {string.Join(", ", Configurable)} have");
             }
 
             string from = other.Length == 0 ? path : Path.Combine(Path.GetDirectoryName(Path.GetFullPath(path))!, other);
@@ -58,6 +64,29 @@ internal sealed class AdmissionSettings
         return found.Settings.Text("kind") == kind && found.Settings.Text("apiVersion").StartsWith(group + "/", StringComparison.Ordinal)
             ? found.Settings
             : throw new FormatException($"{found.Path}: the settings of {plugin} must be a {kind} of {group}");
+    }
+
+    /// <summary>Returns the <c>staticManifestsDir</c> of a webhook or policy plugin; empty if it has none.</summary>
+    /// <exception cref="FormatException">The plugin's settings are invalid.</exception>
+    public string ManifestFolderOf(string plugin, string kind)
+    {
+        const string Credentials = "kubeConfigFile", Folder = "staticManifestsDir";
+        JsonObject? settings = Of(plugin, "apiserver.config.k8s.io", kind);
+        FieldPath path = FieldPath.New("configuration");
+        List<FieldError> errors = [];
+        errors.Only(path, settings, "apiVersion", "kind", Credentials, Folder);
+        if (settings.Text(Credentials).Length > 0)
+        {
+            errors.Add(FieldError.Forbidden(path.Child(Credentials), "this server presents no credentials to admission webhooks"));
+        }
+
+        if (settings?[Folder] is { } folder && folder.AsText() is null)
+        {
+            errors.Add(FieldError.InvalidWithoutValue(path.Child(Folder), "must be a path"));
+        }
+
+        Demand(plugin, errors);
+        return settings.Text(Folder);
     }
 
     /// <exception cref="FormatException">There are errors in the plugin's settings; the message lists all of them.</exception>

@@ -14,10 +14,8 @@ namespace Kapell.ApiServer.Admission;
 /// <param name="disabled">The names of the disabled admission plugins.</param>
 internal sealed class CertificateAdmission(IAuthorizer access, IReadOnlyList<string> disabled) : IAdmission
 {
-    private const string Group = "certificates.k8s.io";
-
     public bool Handles(AdmissionRequest request) =>
-        AdmissionErrors.Is(request, Group, "certificatesigningrequests")
+        AdmissionErrors.Is(request, SignerAccess.Group, "certificatesigningrequests")
             && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update;
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
@@ -27,9 +25,11 @@ internal sealed class CertificateAdmission(IAuthorizer access, IReadOnlyList<str
         string signer = (request.OldObject ?? request.Object).Object("spec").Text("signerName");
         switch (request.Subresource)
         {
-            case "approval" when On("CertificateApproval") && !await MayAsync(request.User, "approve", signer, cancellation):
+            case "approval" when On("CertificateApproval")
+                && !await access.MayUseSignerAsync(request.User, "approve", signer, cancellation):
                 throw AdmissionErrors.Forbidden(request, $"user not permitted to approve requests with signerName \"{signer}\"");
-            case "status" when On("CertificateSigning") && IsSigned(request) && !await MayAsync(request.User, "sign", signer, cancellation):
+            case "status" when On("CertificateSigning") && IsSigned(request)
+                && !await access.MayUseSignerAsync(request.User, "sign", signer, cancellation):
                 throw AdmissionErrors.Forbidden(request, $"user not permitted to sign requests with signerName \"{signer}\"");
             case "" when On("CertificateSubjectRestriction") && request.Operation == AdmissionOperation.Create
                 && signer == Signers.ApiClient && AsksForEverything(request.Object!):
@@ -55,13 +55,5 @@ internal sealed class CertificateAdmission(IAuthorizer access, IReadOnlyList<str
         return Convert.TryFromBase64String(text, pem, out int length)
             && SigningRequest.TryRead(Encoding.ASCII.GetString(pem, 0, length), out SigningRequest? read, out _)
             && read!.Subject.Organizations.Contains(AuthorizerUnion.PrivilegedGroup);
-    }
-
-    /// <summary>True if the user may use the verb on this signer, or on all signers of its domain.</summary>
-    private async ValueTask<bool> MayAsync(UserInfo user, string verb, string signer, CancellationToken cancellation)
-    {
-        AuthorizationAttributes one = new() { User = user, Verb = verb, Group = Group, Version = "*", Resource = "signers", Name = signer };
-        return (await access.AuthorizeAsync(one, cancellation)).Allowed
-            || (await access.AuthorizeAsync(one with { Name = signer.Split('/')[0] + "/*" }, cancellation)).Allowed;
     }
 }

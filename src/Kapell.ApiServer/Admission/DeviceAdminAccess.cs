@@ -14,7 +14,7 @@ internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
 {
     private const string Label = "resource.kubernetes.io/admin-access";
 
-    public bool Handles(AdmissionRequest request) => request.Definition.Group == "resource.k8s.io" && request.Subresource.Length == 0
+    public bool Handles(AdmissionRequest request) => request.Definition.Group == "resource.k8s.io"
         && request.Definition.Plural is "resourceclaims" or "resourceclaimtemplates"
         && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update;
 
@@ -22,10 +22,11 @@ internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
 
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        FieldPath[] asked = [.. AdminRequests(request.Object)];
-        if (asked.Length == 0 || AdminRequests(request.OldObject).Any())
+        Func<JsonObject?, IEnumerable<FieldPath>> find = request.Subresource == "status" ? AdminResults : AdminRequests;
+        FieldPath[] asked = [.. find(request.Object)];
+        if (asked.Length == 0 || find(request.OldObject).Any())
         {
-            return; // the spec is immutable, so it was checked on create
+            return; // the spec and an allocation are immutable, so they were checked when they were set
         }
 
         KubeObject? space = await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);
@@ -36,6 +37,10 @@ internal sealed class DeviceAdminAccess(IObjectLookup objects) : IAdmission
                     $"admin access to devices requires the `{Label}: true` label on the containing namespace"))]));
         }
     }
+
+    private static IEnumerable<FieldPath> AdminResults(JsonObject? claim) =>
+        claim.Object("status").Object("allocation").Object("devices").Items("results").Index().Where(static r => r.Item.Bool("adminAccess"))
+            .Select(static r => FieldPath.New("status", "allocation", "devices", "results").Index(r.Index).Child("adminAccess"));
 
     private static IEnumerable<FieldPath> AdminRequests(JsonObject? claim)
     {

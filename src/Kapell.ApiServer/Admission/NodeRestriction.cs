@@ -9,9 +9,9 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Restricts a kubelet to writing its own Node, Lease and pods, and to requesting tokens for its own pods.</summary>
+/// <summary>Restricts a kubelet to writing its own Node, Lease and pods, and to requesting credentials for its own pods.</summary>
 /// <remarks>Kubernetes: plugin/pkg/admission/noderestriction</remarks>
-internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
+internal sealed class NodeRestriction(IObjectLookup objects, IAuthorizer access) : IAdmission
 {
     private const string LeaseNamespace = "kube-node-lease";
     private static readonly string[] ClaimStatusFields = ["capacity", "conditions", "allocatedResources", "allocatedResourceStatuses"];
@@ -41,6 +41,9 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
                 break;
             case "/serviceaccounts" when request is { Subresource: "token", Operation: AdmissionOperation.Create }:
                 await CheckTokenAsync(node, request, cancellation);
+                break;
+            case "certificates.k8s.io/podcertificaterequests":
+                await new PodCertificateRestriction(objects, access).CheckAsync(node, request, cancellation);
                 break;
             case "coordination.k8s.io/leases":
                 Demand(request, request.Namespace == LeaseNamespace,
@@ -93,6 +96,9 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
                 Demand(request, JsonNode.DeepEquals(request.OldObject.Object("status")?["resourceClaimStatuses"],
                     request.Object.Object("status")?["resourceClaimStatuses"]),
                     $"node {quoted} cannot update resource claim statuses");
+                Demand(request, JsonNode.DeepEquals(request.OldObject.Object("status")?["extendedResourceClaimStatus"],
+                    request.Object.Object("status")?["extendedResourceClaimStatus"]),
+                    $"node {quoted} cannot update extended resource claim status");
                 break;
             case "eviction":
                 Demand(request, await IsOwnAsync(node, request, cancellation),
@@ -129,6 +135,13 @@ internal sealed class NodeRestriction(IObjectLookup objects) : IAdmission
                 ("persistentvolumeclaims", "persistentvolumeclaims"), ("resourceclaims", "resource claims")])
         {
             Demand(request, !references.Any(r => r.Resource == resource), $"node {quoted} can not create pods that reference {what}");
+        }
+
+        JsonElement[] sources = [.. pod.Spec.Items("volumes").SelectMany(static v => v.Get("projected").Items("sources"))];
+        foreach ((string source, string what) in ((string, string)[])
+            [("clusterTrustBundle", "clustertrustbundles"), ("podCertificate", "podcertificates")])
+        {
+            Demand(request, !sources.Any(s => s.Has(source)), $"node {quoted} can not create pods that reference {what}");
         }
     }
 

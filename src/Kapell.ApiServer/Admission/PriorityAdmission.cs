@@ -4,7 +4,9 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Resolves a pod's PriorityClass to spec.priority and spec.preemptionPolicy, and allows only one global default.</summary>
+/// <summary>
+/// Resolves the PriorityClass of a pod or PodGroup to spec.priority, and a pod's to spec.preemptionPolicy. Allows only one global default.
+/// </summary>
 /// <remarks>Kubernetes: plugin/pkg/admission/priority</remarks>
 internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
     Func<ObjectKey, CancellationToken, ValueTask<KubeObject?>> find) : IAdmission
@@ -14,11 +16,11 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
     public bool Handles(AdmissionRequest request) =>
         request.Subresource.Length == 0
         && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
-        && (AdmissionErrors.Is(request, "", "pods") || AdmissionErrors.Is(request, "scheduling.k8s.io", "priorityclasses"));
+        && request.Definition is { Group: "", Plural: "pods" } or { Group: "scheduling.k8s.io", Plural: "priorityclasses" or "podgroups" };
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        if (!AdmissionErrors.Is(request, "", "pods") || request.Subresource.Length > 0)
+        if (request.Definition.Plural == "priorityclasses")
         {
             return;
         }
@@ -56,11 +58,20 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
             preemption = chosen.Root.Text("preemptionPolicy") is { Length: > 0 } own ? own : PreemptionDefault;
         }
 
+        bool isGroup = request.Definition.Plural == "podgroups";
         if (spec["priority"].AsLong() is { } given && given != priority)
         {
-            throw AdmissionErrors.Forbidden(
-                request, $"the integer value of priority ({given}) must not be provided in pod spec; priority admission controller "
+            throw AdmissionErrors.Forbidden(request, isGroup
+                ? $"priority set in the pod group ({given}) must match the priority computed ({priority}) based on the priority class "
+                    + "set in the spec"
+                : $"the integer value of priority ({given}) must not be provided in pod spec; priority admission controller "
                     + $"computed {priority} from the given PriorityClass name");
+        }
+
+        spec["priority"] = priority;
+        if (isGroup)
+        {
+            return;
         }
 
         if (spec.Text("preemptionPolicy") is { Length: > 0 } policy && policy != preemption)
@@ -70,7 +81,6 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
                     + $"computed {preemption} from the given PriorityClass name");
         }
 
-        spec["priority"] = priority;
         spec["preemptionPolicy"] = preemption;
     }
 

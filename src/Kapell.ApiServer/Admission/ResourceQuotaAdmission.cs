@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Core.Pods;
@@ -14,7 +15,7 @@ namespace Kapell.ApiServer.Admission;
 /// </summary>
 /// <remarks>Kubernetes: plugin/pkg/admission/resourcequota</remarks>
 internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject>> quotasOf, ResourceDefinition quotas, IObjectStore store,
-    TimeProvider time) : IAdmission
+    IObjectLookup objects, TimeProvider time) : IAdmission
 {
     private static readonly string[] MustBeSaid = ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"];
 
@@ -34,6 +35,11 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
 
         KubeObject wanted = KubeObject.From(request.Object!);
         Dictionary<string, Quantity> more = Difference(request, wanted);
+        if (request.Operation == AdmissionOperation.Create && AdmissionErrors.Is(request, "resource.k8s.io", "resourceclaims"))
+        {
+            await AddExtendedDevicesAsync(more, wanted, cancellation);
+        }
+
         foreach (KubeObject quota in all)
         {
             // The cached quota may be stale; TakeAsync checks against the current status in the store.
@@ -52,6 +58,27 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         }
     }
 
+    /// <summary>Adds a claim's devices under the names of their extended resources, so that claims cannot bypass those quotas.</summary>
+    private async ValueTask AddExtendedDevicesAsync(Dictionary<string, Quantity> more, KubeObject claim, CancellationToken cancellation)
+    {
+        Dictionary<string, KubeObject?> classes = new(StringComparer.Ordinal);
+        foreach (string name in claim.Spec.Get("devices").Items("requests")
+            .SelectMany(static r => r.Items("firstAvailable").Append(r.Get("exactly"))).Select(static r => r.Text("deviceClassName"))
+            .Where(static name => name.Length > 0).Distinct())
+        {
+            classes[name] = await objects.FindAsync("resource.k8s.io", "deviceclasses", new ObjectKey("", name), cancellation);
+        }
+
+        string owner = claim.Metadata.Items("ownerReferences").Where(static o => o.Bool("controller") && o.Text("kind") == "Pod")
+            .Select(static o => o.Text("name")).FirstOrDefault("");
+        KubeObject? pod = owner.Length == 0 ? null
+            : await objects.FindAsync("", "pods", new ObjectKey(claim.Namespace, owner), cancellation);
+        foreach ((string line, Quantity devices) in ExtendedDeviceQuota.Of(claim, name => classes.GetValueOrDefault(name), _ => pod))
+        {
+            more[line] = devices;
+        }
+    }
+
     private Dictionary<string, Quantity> Difference(AdmissionRequest request, KubeObject wanted)
     {
         DateTimeOffset now = time.GetUtcNow();
@@ -67,10 +94,11 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         return more;
     }
 
-    // A quota on CPU or memory requires every container to specify that request or limit.
+    // A quota on CPU or memory requires every container to specify that request or limit, unless the pod has pod-level resources.
     private static void RequireAmounts(AdmissionRequest request, KubeObject quota, KubeObject pod)
     {
-        if (request.Resource != new GroupResource("", "pods") || request.Operation != AdmissionOperation.Create)
+        if (request.Resource != new GroupResource("", "pods") || request.Operation != AdmissionOperation.Create
+            || pod.Spec.Get("resources").TextMap("requests").Count + pod.Spec.Get("resources").TextMap("limits").Count > 0)
         {
             return;
         }
@@ -82,7 +110,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
                 : ("requests", line);
             string[] silent = [.. pod.Spec.Items("initContainers").Concat(pod.Spec.Items("containers"))
                 .Where(c => !c.Get("resources", list).Has(name)).Select(c => c.Text("name"))];
-            if (silent.Length > 0 && !pod.Spec.Get("resources", list).Has(name))
+            if (silent.Length > 0)
             {
                 missing.Add($"{line} for: {string.Join(',', silent)}");
             }

@@ -37,18 +37,7 @@ internal sealed class StorageInUseProtection : IAdmission
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject metadata = request.Object!.ObjectOrNew("metadata");
-        if (metadata.Array("finalizers") is not { } finalizers)
-        {
-            metadata["finalizers"] = finalizers = [];
-        }
-
-        string wanted = FinalizerOf(request)!; // not null: checked in Handles
-        if (!finalizers.Any(f => f.AsText() == wanted))
-        {
-            finalizers.Add((JsonNode)wanted);
-        }
-
+        ProtectionFinalizers.Add(request, FinalizerOf(request)!); // not null: checked in Handles
         return ValueTask.CompletedTask;
     }
 

@@ -89,25 +89,25 @@ internal sealed class SelfReviewEndpoint(TimeProvider time) : ISubresourceEndpoi
 /// <summary>
 /// Serves /.well-known/openid-configuration and /openid/v1/jwks, so that third parties can verify service account tokens.
 /// </summary>
-internal sealed class IssuerDiscoveryEndpoint(string path, string mediaType, JsonObject document) : IPathEndpoint
+/// <param name="document">Called for each request, because an external signer rotates its keys.</param>
+internal sealed class IssuerDiscoveryEndpoint(string path, string mediaType, Func<JsonObject> document) : IPathEndpoint
 {
-    private readonly byte[] _body = JsonBytes.Of(document);
-
     public string Path => path;
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
+        byte[] body = JsonBytes.Of(document());
         context.Response.ContentType = mediaType;
         context.Response.Headers.CacheControl = "public, max-age=3600";
-        context.Response.ContentLength = _body.Length;
-        await context.Response.BodyWriter.WriteAsync(_body, cancellation);
+        context.Response.ContentLength = body.Length;
+        await context.Response.BodyWriter.WriteAsync(body, cancellation);
     }
 
     public static IEnumerable<IPathEndpoint> For(ServiceAccountTokens tokens, ServerOptions options)
     {
-        JsonArray keys = [.. tokens.Keys.Verifying.Select(k => (JsonNode)k.ToJwk())];
-        yield return new IssuerDiscoveryEndpoint("/openid/v1/jwks", "application/jwk-set+json", new JsonObject { ["keys"] = keys });
-        yield return new IssuerDiscoveryEndpoint("/.well-known/openid-configuration", "application/json", new JsonObject
+        yield return new IssuerDiscoveryEndpoint("/openid/v1/jwks", "application/jwk-set+json",
+            () => new JsonObject { ["keys"] = new JsonArray([.. tokens.Signer.Published.Select(k => (JsonNode)k.ToJwk())]) });
+        yield return new IssuerDiscoveryEndpoint("/.well-known/openid-configuration", "application/json", () => new JsonObject
         {
             ["issuer"] = tokens.Issuer,
             ["jwks_uri"] = options.ServiceAccountJwksUri is { Length: > 0 } given ? given
@@ -115,7 +115,7 @@ internal sealed class IssuerDiscoveryEndpoint(string path, string mediaType, Jso
             ["response_types_supported"] = new JsonArray("id_token"),
             ["subject_types_supported"] = new JsonArray("public"),
             ["id_token_signing_alg_values_supported"] = new JsonArray(
-                [.. tokens.Keys.Verifying.Select(k => k.Algorithm).Distinct().Select(a => (JsonNode)a)]),
+                [.. tokens.Signer.Published.Select(k => k.Algorithm).Distinct().Select(a => (JsonNode)a)]),
         });
     }
 

@@ -51,7 +51,7 @@ internal sealed class BearerTokens(
         Jwt? jwt = Jwt.TryParse(token);
         if (jwt is not null && accounts.IsOurs(jwt))
         {
-            return accounts.Fault(jwt, audiences) is { } fault ? AuthenticationResult.Fail(fault)
+            return await accounts.FaultAsync(jwt, audiences, cancellation) is { } fault ? AuthenticationResult.Fail(fault)
                 : await accounts.UserOfAsync(jwt, cancellation);
         }
 

@@ -53,13 +53,36 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
 
         UserInfo asking = caller.Groups.Contains(UserInfo.AllAuthenticated) ? caller
             : caller with { Groups = [.. caller.Groups, UserInfo.AllAuthenticated] };
-        ObjectKey? account = ServiceAccountTokens.AccountOf(name);
-        await DemandAsync(account is { } key
+        UserInfo wanted = new() { Name = name, Uid = uid, Groups = groups, Extra = extra };
+        try
+        {
+            await DemandUnconstrainedAsync(asking, wanted, cancellation);
+        }
+        catch (StatusException e) when (e.Status.Code == 403 && context.Features.Get<RequestInfo>() is { } info)
+        {
+            if (await new ConstrainedImpersonation(access).GroupsAsync(asking, wanted, info, cancellation) is not { } granted)
+            {
+                throw;
+            }
+
+            groups = granted;
+        }
+
+        RemoveHeaders(headers);
+        context.Features.Set(new Impersonator(asking));
+        return wanted with { Groups = GroupsOf(name, ServiceAccountTokens.AccountOf(name), groups) };
+    }
+
+    /// <summary>Demands the verb impersonate, which is good for any request, on each part of the identity.</summary>
+    private async ValueTask DemandUnconstrainedAsync(UserInfo asking, UserInfo wanted, CancellationToken cancellation)
+    {
+        (string name, string uid) = (wanted.Name, wanted.Uid);
+        await DemandAsync(ServiceAccountTokens.AccountOf(name) is { } key
             ? new AuthorizationAttributes { User = asking, Verb = "impersonate", Version = "v1", Resource = "serviceaccounts",
                 Namespace = key.Namespace, Name = key.Name }
             : new AuthorizationAttributes { User = asking, Verb = "impersonate", Version = "v1", Resource = "users", Name = name },
             cancellation);
-        foreach (string group in groups)
+        foreach (string group in wanted.Groups)
         {
             await DemandAsync(new AuthorizationAttributes { User = asking, Verb = "impersonate", Version = "v1", Resource = "groups",
                 Name = group }, cancellation);
@@ -73,7 +96,7 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
             }, cancellation);
         }
 
-        foreach ((string extraKey, string value) in extra.SelectMany(e => e.Value.Select(v => (e.Key, v))))
+        foreach ((string extraKey, string value) in wanted.Extra.SelectMany(e => e.Value.Select(v => (e.Key, v))))
         {
             await DemandAsync(new AuthorizationAttributes
             {
@@ -81,10 +104,6 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
                 Subresource = extraKey, Name = value,
             }, cancellation);
         }
-
-        RemoveHeaders(headers);
-        context.Features.Set(new Impersonator(asking));
-        return new UserInfo { Name = name, Uid = uid, Groups = GroupsOf(name, account, groups), Extra = extra };
     }
 
     private async ValueTask DemandAsync(AuthorizationAttributes wanted, CancellationToken cancellation)

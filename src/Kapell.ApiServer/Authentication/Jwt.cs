@@ -41,6 +41,9 @@ internal sealed class Jwt
     /// <summary>The <c>kid</c> header; empty if the token has none.</summary>
     public string KeyId => _header.Text("kid");
 
+    /// <summary>The JOSE header, which must not be trusted before the signature is verified.</summary>
+    public JsonElement Header => _header;
+
     /// <summary>Null when the text is not a JWT at all.</summary>
     public static Jwt? TryParse(string text)
     {

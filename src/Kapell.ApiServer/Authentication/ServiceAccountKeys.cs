@@ -12,7 +12,8 @@ internal sealed class TokenKey
     private readonly RSA? _rsa;
     private readonly ECDsa? _ecdsa;
 
-    public TokenKey(AsymmetricAlgorithm key)
+    /// <param name="id">The ID that an external signer gave the key. Null: the hash of the public key.</param>
+    public TokenKey(AsymmetricAlgorithm key, string? id = null)
     {
         _rsa = key as RSA;
         _ecdsa = key as ECDsa;
@@ -28,7 +29,7 @@ internal sealed class TokenKey
             521 => "ES512",
             _ => throw new CryptographicException("an ECDSA service account key must be on curve P-256, P-384 or P-521"),
         };
-        Id = Base64Url.EncodeToString(SHA256.HashData(key.ExportSubjectPublicKeyInfo()));
+        Id = id ?? Base64Url.EncodeToString(SHA256.HashData(key.ExportSubjectPublicKeyInfo()));
     }
 
     public string Id { get; }
@@ -73,14 +74,20 @@ internal sealed class TokenKey
 }
 
 /// <summary>The keys of --service-account-key-file (to verify) and --service-account-signing-key-file (to sign).</summary>
-internal sealed class ServiceAccountKeys(IReadOnlyList<TokenKey> verifying, TokenKey? signing)
+internal sealed class ServiceAccountKeys(IReadOnlyList<TokenKey> verifying, TokenKey? signing) : ITokenSigner
 {
     private const int KeysMax = 64;
 
-    public IReadOnlyList<TokenKey> Verifying { get; } = verifying;
+    public bool CanSign => signing is not null;
 
-    /// <summary>The key that signs new tokens; null if this server issues none.</summary>
-    public TokenKey? Signing { get; } = signing;
+    public IReadOnlyList<TokenKey> Published => verifying;
+
+    public TimeSpan LifeMax => TimeSpan.MaxValue;
+
+    public ValueTask<string> SignAsync(JsonObject claims, CancellationToken cancellation) =>
+        ValueTask.FromResult(Jwt.Sign(claims, signing!)); // not null: callers check CanSign
+
+    public ValueTask<bool> VerifyAsync(Jwt token, CancellationToken cancellation) => ValueTask.FromResult(token.IsSignedBy(verifying));
 
     public static ServiceAccountKeys Load(IReadOnlyList<string> keyFiles, string signingKeyFile)
     {

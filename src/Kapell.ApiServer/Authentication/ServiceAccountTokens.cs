@@ -28,11 +28,12 @@ internal sealed record TokenOrder
 /// <summary>Issues and validates service account tokens, with upstream's claims.</summary>
 /// <remarks>Kubernetes: pkg/serviceaccount claims.go, legacy.go</remarks>
 internal sealed class ServiceAccountTokens(
-    ServiceAccountKeys keys, IReadOnlyList<string> issuers, IReadOnlyList<string> audiences, IObjectLookup objects, TimeProvider time)
+    ITokenSigner signer, IReadOnlyList<string> issuers, IReadOnlyList<string> audiences, IObjectLookup objects, TimeProvider time)
 {
     public const string LegacyIssuer = "kubernetes/serviceaccount";
     public const string UserPrefix = "system:serviceaccount:";
     public const string GroupAll = "system:serviceaccounts";
+    public const string NodeNameExtra = "authentication.kubernetes.io/node-name";
 
     /// <summary>
     /// Upstream's controller manager sets this label on token secrets not used for long. Their tokens are refused until it is removed.
@@ -40,23 +41,22 @@ internal sealed class ServiceAccountTokens(
     private const string InvalidSinceLabel = "kubernetes.io/legacy-token-invalid-since";
     private const string PodNameExtra = "authentication.kubernetes.io/pod-name";
     private const string PodUidExtra = "authentication.kubernetes.io/pod-uid";
-    private const string NodeNameExtra = "authentication.kubernetes.io/node-name";
     private const string NodeUidExtra = "authentication.kubernetes.io/node-uid";
     private const string CredentialIdExtra = "authentication.kubernetes.io/credential-id";
 
     /// <summary>The allowed clock skew, and how long a token stays valid after its object's deletionTimestamp; as upstream.</summary>
     private static readonly TimeSpan Leeway = TimeSpan.FromMinutes(1);
 
-    public ServiceAccountKeys Keys { get; } = keys;
+    public ITokenSigner Signer => signer;
 
     /// <summary>The default audiences of new tokens. A token sent to this server must name one of them.</summary>
     public IReadOnlyList<string> ApiAudiences { get; } = audiences;
 
     public string Issuer => issuers.Count > 0 ? issuers[0] : "";
 
-    public bool CanIssue => Keys.Signing is not null && issuers.Count > 0;
+    public bool CanIssue => signer.CanSign && issuers.Count > 0;
 
-    public string Issue(TokenOrder order)
+    public ValueTask<string> IssueAsync(TokenOrder order, CancellationToken cancellation)
     {
         DateTimeOffset now = time.GetUtcNow();
         KubeObject account = order.ServiceAccount;
@@ -93,7 +93,7 @@ internal sealed class ServiceAccountTokens(
             ["nbf"] = now.ToUnixTimeSeconds(),
             ["sub"] = UserName(account.Namespace, account.Name),
         };
-        return Jwt.Sign(claims, Keys.Signing!);
+        return signer.SignAsync(claims, cancellation);
     }
 
     public static string UserName(string space, string name) => UserPrefix + space + ":" + name;
@@ -113,9 +113,9 @@ internal sealed class ServiceAccountTokens(
     }
 
     /// <summary>Checks a token's signature, times and audience, but not its bound objects; returns the error, or null.</summary>
-    public string? Fault(Jwt token, IReadOnlyList<string> wanted)
+    public async ValueTask<string?> FaultAsync(Jwt token, IReadOnlyList<string> wanted, CancellationToken cancellation)
     {
-        if (!token.IsSignedBy(Keys.Verifying))
+        if (!await signer.VerifyAsync(token, cancellation))
         {
             return "failed to verify token signature";
         }
@@ -148,7 +148,7 @@ internal sealed class ServiceAccountTokens(
             : $"token audiences [{string.Join(' ', token.Audiences)}] is invalid for the target audiences [{string.Join(' ', wanted)}]";
     }
 
-    /// <summary>Returns the user of a token that passed <see cref="Fault"/>, if its bound objects still exist with the same UIDs.</summary>
+    /// <summary>Returns the user of a token that passed <see cref="FaultAsync"/>, if its bound objects exist with the same UIDs.</summary>
     public ValueTask<AuthenticationResult> UserOfAsync(Jwt token, CancellationToken cancellation) =>
         token.Claims.Text("iss") == LegacyIssuer ? LegacyUserAsync(token, cancellation) : BoundUserAsync(token.Claims, cancellation);
 

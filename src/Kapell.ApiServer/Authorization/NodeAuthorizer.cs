@@ -37,6 +37,7 @@ internal sealed class NodeAuthorizer(NodeGraph graph, NodeObjects objects) : IMe
             "/persistentvolumes" or "storage.k8s.io/volumeattachments" => OfCluster(node, request),
             "resource.k8s.io/resourceclaims" => Related(node, request, ["get"]),
             "resource.k8s.io/resourceslices" => Slice(node, request),
+            "certificates.k8s.io/podcertificaterequests" => PodCertificateRequest(node, request),
             "storage.k8s.io/csinodes" => CsiNode(node, request),
             "/serviceaccounts" => Token(node, request),
             "coordination.k8s.io/leases" => Lease(node, request),
@@ -103,6 +104,19 @@ internal sealed class NodeAuthorizer(NodeGraph graph, NodeObjects objects) : IMe
             : AuthorizationResult.NoOpinion("can only list/watch/deletecollection resourceslices with nodeName field selector"),
         _ => AuthorizationResult.NoOpinion(
             "only the following verbs are allowed for a ResourceSlice: get, watch, list, create, update, patch, delete, deletecollection"),
+    };
+
+    private AuthorizationResult PodCertificateRequest(string node, AuthorizationAttributes request) => request.Verb switch
+    {
+        _ when request.Subresource.Length > 0 =>
+            AuthorizationResult.NoOpinion("nodes may not access the status subresource of PodCertificateRequests"),
+
+        // The node and pod of a request being created are not known here; NodeRestriction checks them.
+        "create" => AuthorizationResult.Allow(),
+        "get" => objects.IsOf(node, request.Resource, request.Name, request.Namespace) ? AuthorizationResult.Allow() : Unrelated(node),
+        "list" or "watch" => Selects(request, "spec.nodeName", node) ? AuthorizationResult.Allow()
+            : AuthorizationResult.NoOpinion("can only list/watch podcertificaterequests with nodeName field selector"),
+        _ => AuthorizationResult.NoOpinion($"nodes may not {request.Verb} podcertificaterequests"),
     };
 
     private static AuthorizationResult CsiNode(string node, AuthorizationAttributes request) =>

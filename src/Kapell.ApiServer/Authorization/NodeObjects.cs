@@ -5,8 +5,8 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Authorization;
 
 /// <summary>
-/// Cluster-scoped objects that belong to a node: its VolumeAttachments and ResourceSlices, and the PVs bound to its pods' claims. Updated
-/// by watches; reads are thread-safe.
+/// Objects that belong to a node: its VolumeAttachments, ResourceSlices and PodCertificateRequests, and the PVs bound to its pods' claims.
+/// Updated by watches; reads are thread-safe.
 /// </summary>
 /// <remarks>Kubernetes: plugin/pkg/auth/authorizer/node/graph.go</remarks>
 /// <param name="pods">Knows which claims a node's pods use.</param>
@@ -23,14 +23,14 @@ internal sealed class NodeObjects(NodeGraph pods)
     ];
 
     private readonly ConcurrentDictionary<string, BoundVolume> _volumes = new(StringComparer.Ordinal);
-    private readonly ConcurrentDictionary<(string Resource, string Name), string> _nodeOf = new();
+    private readonly ConcurrentDictionary<(string Resource, ObjectKey Key), string> _nodeOf = new();
 
-    /// <param name="resource">persistentvolumes, volumeattachments or resourceslices.</param>
+    /// <param name="resource">persistentvolumes, volumeattachments, resourceslices or podcertificaterequests.</param>
     public void Set(string resource, KubeObject o)
     {
         if (resource != Volumes)
         {
-            _nodeOf[(resource, o.Name)] = o.Spec.Text("nodeName");
+            _nodeOf[(resource, o.Key)] = o.Spec.Text("nodeName");
         }
         else if (o.Spec.Get("claimRef") is { ValueKind: JsonValueKind.Object } claim)
         {
@@ -51,13 +51,13 @@ internal sealed class NodeObjects(NodeGraph pods)
         }
         else
         {
-            _nodeOf.TryRemove((resource, key.Name), out _);
+            _nodeOf.TryRemove((resource, key), out _);
         }
     }
 
-    public bool IsOf(string node, string resource, string name) => resource == Volumes
+    public bool IsOf(string node, string resource, string name, string space = "") => resource == Volumes
         ? _volumes.TryGetValue(name, out BoundVolume? volume) && Uses(node, volume)
-        : _nodeOf.TryGetValue((resource, name), out string? owner) && owner == node;
+        : _nodeOf.TryGetValue((resource, new ObjectKey(space, name)), out string? owner) && owner == node;
 
     /// <summary>True if a volume of the node's pods needs the secret.</summary>
     public bool NeedSecret(string node, ObjectKey secret) => _volumes.Values.Any(v => v.Secrets.Contains(secret) && Uses(node, v));

@@ -3,6 +3,7 @@ using Kapell.ApiServer.Discovery;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.UsageMetrics;
 
 namespace Kapell.ApiServer;
 
@@ -39,6 +40,12 @@ public sealed class Catalogue
         IReadOnlyList<AggregatedApi> aggregated)
     {
         ResourceSet set = new(resources);
+        if (aggregated.Any(static a => a.Group == UsageEndpoint.Group))
+        {
+            // Clients choose the newest listed version: with a metrics-server of v1beta1 only, a built-in v1 would bypass it.
+            endpoints = [.. endpoints.Where(static e => e is not UsageEndpoint)];
+        }
+
         return new Catalogue(set, endpoints, new DiscoveryDocuments(set, endpoints, aggregated),
             new OpenApiDocuments(BuiltinSchemas.Set, [.. set.All, .. EndpointKinds.Of(endpoints)]));
     }

@@ -18,7 +18,7 @@ internal sealed class PastHandler(HistoryServer history)
         CancellationToken cancellation)
     {
         Refuse(info);
-        OutputFormat format = ItemWriter.Negotiate(context.Request, definition);
+        OutputFormat format = ItemWriter.Negotiate(context.Request, definition, isList: info.Verb == "list");
         ItemWriter writer = new(definition, format, context.Request.Query.First("includeObject"), moment.Time);
         IReadOnlyList<StoredObject> items = await ReadAsync(info, definition, moment, cancellation);
         if (info.Verb == "get")

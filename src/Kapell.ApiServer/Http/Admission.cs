@@ -51,6 +51,9 @@ public sealed class AdmissionRequest
     /// <summary>True if the request will not be persisted, so plugins must have no side effects.</summary>
     public bool DryRun { get; init; }
 
+    /// <summary>True if an update was requested with the verb patch.</summary>
+    internal bool IsPatch { get; init; }
+
     /// <summary>Warnings for the client, sent as <c>Warning: 299</c> headers.</summary>
     public List<string> Warnings { get; init; } = [];
 

@@ -234,6 +234,9 @@ public sealed record ServerOptions
 
     internal bool AllowsPrivileged { get; init; } = true;
 
+    /// <summary>The Unix socket of an external signer of service account tokens. Empty: the key files are used.</summary>
+    internal string ServiceAccountSigningEndpoint { get; init; } = "";
+
     /// <summary>The timeout for connecting to a kubelet.</summary>
     internal TimeSpan KubeletTimeout { get; init; } = TimeSpan.FromSeconds(10);
 

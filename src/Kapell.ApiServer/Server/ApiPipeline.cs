@@ -25,8 +25,8 @@ internal sealed class ApiPipeline(
     InflightLimits limits, RequestMetrics metrics, WriterLog writers, PastHandler past, ServerOptions options, TimeProvider time,
     Func<double> random, ILogger log)
 {
-    private readonly Dictionary<(GroupResource, string), ISubresourceEndpoint> _endpoints =
-        parts.Subresources.ToDictionary(e => (e.Resource, e.Subresource));
+    private readonly Dictionary<(GroupResource, string Version, string Subresource), ISubresourceEndpoint> _endpoints =
+        parts.Subresources.ToDictionary(e => (e.Resource, e.Discovery.Resource.Version, e.Subresource));
 
     // Upstream's response to an unknown route in a known group version.
     // Kubernetes: apiserver/pkg/server/handler.go serviceErrorHandler
@@ -124,8 +124,8 @@ internal sealed class ApiPipeline(
 
     private ISubresourceEndpoint? EndpointOf(RequestInfo info) =>
         info.IsResourceRequest && aggregation.Find(info.Path) is null
-            && _endpoints.TryGetValue((new GroupResource(info.Group, info.Resource), info.Subresource), out ISubresourceEndpoint? endpoint)
-            && endpoint.Discovery.Resource.Version == info.Version ? endpoint : null;
+            && _endpoints.TryGetValue((new GroupResource(info.Group, info.Resource), info.Version, info.Subresource),
+                out ISubresourceEndpoint? endpoint) ? endpoint : null;
 
     private async Task ServeAsync(HttpContext context, RequestInfo info, ISubresourceEndpoint? endpoint, MeasuredRequest measured,
         long began, CancellationToken cancellation)

@@ -243,11 +243,12 @@ internal static class ApiServerBuilder
         mirrors.Feed("", ["persistentvolumes"], ofNodes.Set, ofNodes.Remove);
         mirrors.Feed("storage.k8s.io", ["volumeattachments"], ofNodes.Set, ofNodes.Remove);
         mirrors.Feed("resource.k8s.io", ["resourceslices"], ofNodes.Set, ofNodes.Remove);
+        mirrors.Feed("certificates.k8s.io", ["podcertificaterequests"], ofNodes.Set, ofNodes.Remove);
         AuthorizerChain access = new(context, index, new NodeAuthorizer(graph, ofNodes));
         parts.Background.Add(("authorizers", access.RunAsync));
         context = context with { Options = context.Options with { AuthorizationModes = access.Types } };
         StoreLookup objects = new(context.Resources, context.Store, mirrors.All);
-        ServiceAccountTokens tokens = TokensOf(context.Options, objects, context.Time);
+        ServiceAccountTokens tokens = TokensOf(context.Options, SignerOf(parts, context), objects, context.Time);
         TokenIssuers issuers = new(context);
         parts.Background.Add(("token-issuers", issuers.RunAsync));
         BearerTokens bearer = new(
@@ -293,11 +294,23 @@ internal static class ApiServerBuilder
         RemoteServer.FromKubeconfig("--authentication-token-webhook-config-file", options.ConfigFile, context.Network, context.Time),
         options, tokens.ApiAudiences, context.Time, context.Logs.CreateLogger("Kapell.ApiServer"));
 
-    private static ServiceAccountTokens TokensOf(ServerOptions options, IObjectLookup objects, TimeProvider time)
+    private static ITokenSigner SignerOf(ServerParts parts, ServerContext context)
     {
-        ServiceAccountKeys keys = ServiceAccountKeys.Load(options.ServiceAccountKeyFiles, options.ServiceAccountSigningKeyFile);
+        if (context.Options.ServiceAccountSigningEndpoint.Length == 0)
+        {
+            return ServiceAccountKeys.Load(context.Options.ServiceAccountKeyFiles, context.Options.ServiceAccountSigningKeyFile);
+        }
+
+        ExternalSigner signer = new(context.Options, context.Time, context.Logs.CreateLogger("Kapell.ApiServer"));
+        parts.PostStartHooks.Add(("external-token-signer", signer.StartAsync));
+        parts.Background.Add(("external-token-keys", signer.RunAsync));
+        return signer;
+    }
+
+    private static ServiceAccountTokens TokensOf(ServerOptions options, ITokenSigner signer, IObjectLookup objects, TimeProvider time)
+    {
         IReadOnlyList<string> audiences = options.ApiAudiences.Count > 0 ? options.ApiAudiences : options.ServiceAccountIssuers;
-        return new ServiceAccountTokens(keys, options.ServiceAccountIssuers, audiences, objects, time);
+        return new ServiceAccountTokens(signer, options.ServiceAccountIssuers, audiences, objects, time);
     }
 
     private static void AddReviews(ServerParts parts, ServerContext context, RbacIndex index, IAuthorizer access, BearerTokens bearer)
@@ -317,7 +330,7 @@ internal static class ApiServerBuilder
             parts.Paths.Add(new ProgramEndpoint(context.Options.ProgramsDir));
         }
 
-        if (bearer.Accounts.Keys.Verifying.Count > 0)
+        if (bearer.Accounts.Signer is { CanSign: true } or { Published.Count: > 0 })
         {
             parts.Paths.AddRange(IssuerDiscoveryEndpoint.For(bearer.Accounts, context.Options));
         }
@@ -353,7 +366,7 @@ internal static class ApiServerBuilder
         ];
         (string Name, Func<IAdmission> Make)[] onWish =
         [
-            ("NodeRestriction", () => new NodeRestriction(objects)),
+            ("NodeRestriction", () => new NodeRestriction(objects, access)),
             ("PodNodeSelector", () => new PodNodeSelector(objects)),
             ("PodTolerationRestriction", () => new PodTolerationRestriction(objects)),
             ("AlwaysPullImages", static () => new AlwaysPullImages()),
@@ -363,19 +376,25 @@ internal static class ApiServerBuilder
         ];
         plugins.AddRange(onWish.Where(p => context.Options.EnableAdmissionPlugins.Contains(p.Name)).Select(static p => (p.Name, p.Make())));
         plugins.Add(("StorageObjectInUseProtection", new StorageInUseProtection()));
+        plugins.Add(("PodGroupProtection", new PodGroupProtection()));
         plugins.Add(("DefaultIngressClass", new DefaultIngressClass(() => mirrors.Find("networking.k8s.io", "ingressclasses")?.All ?? [])));
         plugins.Add(("DefaultStorageClass", new DefaultStorageClass(() => mirrors.Find("storage.k8s.io", "storageclasses")?.All ?? [])));
         plugins.Add(("PersistentVolumeClaimResize",
             new VolumeClaimResize(() => mirrors.Find("storage.k8s.io", "storageclasses")?.All ?? [])));
         IEnumerable<KubeObject> Of(string resource, string ns) => mirrors.Find("", resource)?.All.Where(o => o.Namespace == ns) ?? [];
         plugins.Add(("LimitRanger", new LimitRanger(ns => Of("limitranges", ns))));
+        plugins.Add(("PodTopologyLabels", new PodTopologyLabels(name => mirrors.Find("", "nodes")?.Find(new ObjectKey("", name)))));
+        plugins.Add(("NodeDeclaredFeatureValidator", new NodeDeclaredFeatureValidator(objects)));
+        plugins.Add(("PodResizeValidator", new PodResizeValidator(objects)));
+        plugins.Add(("ClusterTrustBundleAttest", new ClusterTrustBundleAttest(access)));
         parts.Admission.AddRange(plugins.Where(p => !disabled.Contains(p.Name)).Select(p => p.Plugin));
         parts.Admission.AddRange(context.Options.AllowsPrivileged ? [] : [new DenyPrivileged()]);
         parts.Admission.Add(new RbacEscalation(index, access, rbac));
         parts.Admission.Add(new DeviceAdminAccess(objects));
         parts.Admission.Add(new PolicyParameterAccess(access, context.Served,
             resource => mirrors.Find(AdmissionResources.Group, resource)?.All ?? []));
-        parts.Admission.Add(new CertificateAdmission(access, disabled));
+        parts.Admission.AddRange([new CertificateAdmission(access, disabled), new PodCertificateSigning(access)]);
+        parts.Admission.AddRange([new ClaimStatusAccess(access), new ReservedManifestNames()]);
         if (context.Resources.Find("", "services") is { } services)
         {
             ServiceAllocator allocator = new(context.Store, services, context.Options, random.NextUInt64(), context.Time);
@@ -394,32 +413,12 @@ internal static class ApiServerBuilder
             parts.Background.Add(("service-allocation-repair", allocator.RepairForEverAsync));
         }
 
-        IEnumerable<KubeObject> Extensions(string plugin, string resource) =>
-            disabled.Contains(plugin) ? [] : mirrors.Find(AdmissionResources.Group, resource)?.All ?? [];
-        WebhookClient client = new((key, cancellation) => objects.FindAsync("", "services", key, cancellation), context.Network,
-            context.Time);
-        RequestVersions versions = new(context.Served, new VersionConverter(client));
-        PolicySource Policies(string kind, string plugin, string resources, string bindings) =>
-            new(kind, () => Extensions(plugin, resources), () => Extensions(plugin, bindings), objects, context.Served, context.Store,
-                versions);
-        MutatingPolicies mutating = new(
-            Policies("policy", "MutatingAdmissionPolicy", "mutatingadmissionpolicies", "mutatingadmissionpolicybindings"), access);
-        IAdmission[] extensions =
-        [
-            mutating,
-            new WebhookAdmission(
-                () => Extensions("MutatingAdmissionWebhook", "mutatingwebhookconfigurations"),
-                () => Extensions("ValidatingAdmissionWebhook", "validatingwebhookconfigurations"), objects, client, versions, access,
-                new WebhookMetrics(context.Meter, context.Time)),
-            mutating.Again,
-            new PolicyAdmission(
-                Policies("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicy", "validatingadmissionpolicies",
-                    "validatingadmissionpolicybindings"), access),
-        ];
+        IAdmission[] extensions = ExtensionAdmission.Build(parts, context, mirrors, settings, objects, access);
         parts.Admission.AddRange(extensions);
+        parts.Admission.AddRange(context.Resources.Find("scheduling.k8s.io", "podgroups") is null ? [new DropSchedulingGroup()] : []);
         if (context.Resources.Find("", "resourcequotas") is { } quotas && !disabled.Contains("ResourceQuota"))
         {
-            parts.Admission.Add(new ResourceQuotaAdmission(ns => Of("resourcequotas", ns), quotas, context.Store, context.Time));
+            parts.Admission.Add(new ResourceQuotaAdmission(ns => Of("resourcequotas", ns), quotas, context.Store, objects, context.Time));
         }
 
         return extensions;
@@ -457,8 +456,12 @@ internal static class ApiServerBuilder
         parts.Subresources.Add(new PodLogEndpoint(kubelets));
         UsageCollector usage = new(context.Store, nodes, transport, context.Time);
         parts.Background.Add(("usage-metrics", usage.RunAsync));
-        parts.Subresources.Add(new UsageEndpoint("nodes", usage, context.Store, nodes));
-        parts.Subresources.Add(new UsageEndpoint("pods", usage, context.Store, pods));
+        foreach (string version in UsageEndpoint.Versions)
+        {
+            parts.Subresources.Add(new UsageEndpoint("nodes", version, usage, context.Store, nodes));
+            parts.Subresources.Add(new UsageEndpoint("pods", version, usage, context.Store, pods));
+        }
+
         parts.Subresources.Add(new PodTunnelEndpoint("exec", "PodExecOptions", kubelets, access, connects));
         parts.Subresources.Add(new PodTunnelEndpoint("attach", "PodAttachOptions", kubelets, access, connects));
         parts.Subresources.Add(new PodTunnelEndpoint("portforward", "PodPortForwardOptions", kubelets, access, connects));

@@ -74,6 +74,8 @@ internal sealed class ApiServerFlags
         FlagValue<IReadOnlyList<string>> keyFiles = set.List("service-account-key-file", [],
             "Keys service account tokens are verified with.");
         FlagValue<string> signing = set.String("service-account-signing-key-file", "", "Key service account tokens are signed with.");
+        FlagValue<string> signer = set.String("service-account-signing-endpoint", "",
+            "Unix socket (PATH, or @NAME for an abstract one) of an external signer of service account tokens, instead of key files.");
         FlagValue<TimeSpan> maxToken = set.Duration("service-account-max-token-expiration", TimeSpan.Zero,
             "Maximum lifetime of a service account token; 0 is no limit.");
         FlagValue<bool> extend = set.Bool("service-account-extend-token-expiration", true,
@@ -98,10 +100,10 @@ internal sealed class ApiServerFlags
         FlagValue<IReadOnlyList<string>> modes = set.List("authorization-mode", ["AlwaysAllow"],
             "In order: AlwaysAllow, AlwaysDeny, RBAC, Node, Webhook.");
         FlagValue<IReadOnlyList<string>> enable = set.List("enable-admission-plugins", [],
-            "Admission plugins to add to the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, NodeRestriction.");
+            $"Admission plugins to add to the default ones: {string.Join(", ", AdmissionPlugins.Optional)}.");
         FlagValue<IReadOnlyList<string>> disable = set.List("disable-admission-plugins", [], "Default plugins to leave out.");
         FlagValue<string> admission = set.String("admission-control-config-file", "",
-            "File with settings of the plugins EventRateLimit and PodSecurity.");
+            "File with settings of the plugins EventRateLimit and PodSecurity, and the manifest folders of policies and webhooks.");
         FlagValue<bool> privileged = set.Bool("allow-privileged", true, "False refuses pods with privileged containers.");
         FlagValue<long> notReady = set.Long("default-not-ready-toleration-seconds", 300,
             "How long a pod without a toleration of its own stays on a node that is not ready.");
@@ -162,7 +164,7 @@ internal sealed class ApiServerFlags
             MinRequestTimeout = TimeSpan.FromSeconds(minTimeout.Value), ClientCaFile = clientCa.Value, AnonymousAuth = anonymous.Value,
             EnableBootstrapTokenAuth = bootstrap.Value, TokenAuthFile = tokens.Value, ServiceAccountIssuers = issuers.Value,
             ServiceAccountKeyFiles = keyFiles.Value, ServiceAccountSigningKeyFile = signing.Value,
-            ServiceAccountMaxTokenExpiration = maxToken.Value,
+            ServiceAccountMaxTokenExpiration = maxToken.Value, ServiceAccountSigningEndpoint = signer.Value,
             ApiAudiences = audiences.Value, RequestHeaderClientCaFile = rhCa.Value, ProxyClientCertFile = proxyCert.Value,
             ProxyClientKeyFile = proxyKey.Value,
             RequestHeaderAllowedNames = rhNames.Value,
@@ -216,6 +218,7 @@ internal sealed class ApiServerFlags
             throw new FlagException($"--service-account-jwks-uri: \"{options.ServiceAccountJwksUri}\" must be a URL with https://");
         }
 
+        CheckSigner(options);
         if (options.KubeletTimeout <= TimeSpan.Zero || options.KubeletTimeout > TimeSpan.FromDays(1))
         {
             throw new FlagException("--kubelet-timeout must be longer than 0s, and 24h at most");
@@ -234,5 +237,24 @@ internal sealed class ApiServerFlags
             ? throw new FlagException(
                 $"--secure-port {options.SecurePort} must be between 1 and 65535, inclusive. It cannot be turned off with 0")
             : options;
+    }
+
+    private static void CheckSigner(ServerOptions options)
+    {
+        if (options.ServiceAccountSigningEndpoint.Length == 0)
+        {
+            return;
+        }
+
+        if (options.ServiceAccountSigningKeyFile.Length > 0 || options.ServiceAccountKeyFiles.Count > 0)
+        {
+            throw new FlagException("--service-account-signing-endpoint excludes --service-account-signing-key-file and "
+                + "--service-account-key-file: the signer supplies all keys");
+        }
+
+        if (options.ServiceAccountIssuers.Count == 0)
+        {
+            throw new FlagException("--service-account-signing-endpoint needs --service-account-issuer");
+        }
     }
 }

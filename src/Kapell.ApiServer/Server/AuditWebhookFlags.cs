@@ -6,6 +6,8 @@ namespace Kapell.ApiServer.Server;
 /// <summary>The flags --audit-webhook-*, with upstream's defaults.</summary>
 internal static class AuditWebhookFlags
 {
+    private const string OldBackoff = "audit-webhook-batch-initial-backoff";
+
     /// <returns>A function that reads the values after parsing, and returns null if no webhook is configured.</returns>
     public static Func<AuditWebhookOptions?> Add(FlagSet set)
     {
@@ -18,6 +20,8 @@ internal static class AuditWebhookFlags
         set.Choice("audit-webhook-version", "audit.k8s.io/v1", ["audit.k8s.io/v1"], "API version of the audit events.");
         FlagValue<TimeSpan> pause = set.Duration("audit-webhook-initial-backoff", TimeSpan.FromSeconds(10),
             "Delay before the first retry of a failed call.");
+        FlagValue<TimeSpan> oldPause = set.Duration(OldBackoff, TimeSpan.FromSeconds(10),
+            "Deprecated name of --audit-webhook-initial-backoff.");
         FlagValue<int> buffer = set.Int("audit-webhook-batch-buffer-size", 10_000,
             "Maximum number of queued events; further ones are dropped.");
         FlagValue<int> size = set.Int("audit-webhook-batch-max-size", 400, "Maximum number of events in a batch.");
@@ -58,8 +62,8 @@ internal static class AuditWebhookFlags
 
             return new AuditWebhookOptions
             {
-                ConfigFile = file.Value, Mode = mode.Value, InitialBackoff = pause.Value, BufferSize = buffer.Value, BatchMax = size.Value,
-                BatchWait = wait.Value,
+                ConfigFile = file.Value, Mode = mode.Value, BufferSize = buffer.Value, BatchMax = size.Value,
+                BatchWait = wait.Value, InitialBackoff = (set.WasSet(OldBackoff) ? oldPause : pause).Value,
                 Throttle = throttle.Value ? (rate.Value, burst.Value) : null,
                 BytesMax = truncate.Value ? (batchBytes.Value, recordBytes.Value) : null,
             };

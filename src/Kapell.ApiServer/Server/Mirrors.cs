@@ -21,7 +21,7 @@ internal sealed class Mirrors
         ("", "resourcequotas"), ("", "limitranges"), (AdmissionResources.Group, "mutatingwebhookconfigurations"),
         (AdmissionResources.Group, "validatingwebhookconfigurations"), (AdmissionResources.Group, "validatingadmissionpolicies"),
         (AdmissionResources.Group, "validatingadmissionpolicybindings"), (AdmissionResources.Group, "mutatingadmissionpolicies"),
-        (AdmissionResources.Group, "mutatingadmissionpolicybindings"),
+        (AdmissionResources.Group, "mutatingadmissionpolicybindings"), ("certificates.k8s.io", "podcertificaterequests"),
     ];
 
     public Mirrors(ServerContext context, ServerParts parts)

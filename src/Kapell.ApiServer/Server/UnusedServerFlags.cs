@@ -64,6 +64,5 @@ internal static class UnusedServerFlags
         set.Refused("admission-control", Array.Empty<string>(), "it is deprecated; use --enable-admission-plugins");
         set.Refused("authorization-policy-file", "", "there is no mode ABAC; write the rules as RBAC roles");
         set.Refused("service-account-lookup", true, "a token is always void once its account or secret is deleted");
-        set.Refused("service-account-signing-endpoint", "", "no external signer is called; use --service-account-signing-key-file");
     }
 }

@@ -132,10 +132,10 @@ internal sealed class AllocationRange
     {
         get
         {
-            int min = _isAddress ? 16 : 16;
+            const int Min = 16;
             int max = _isAddress ? 256 : 128;
             int step = _isAddress ? 16 : 32;
-            return Size <= min ? 0 : Math.Min(Math.Max(Size / step, min), max);
+            return Size <= Min ? 0 : Math.Clamp(Size / step, Min, max);
         }
     }
 

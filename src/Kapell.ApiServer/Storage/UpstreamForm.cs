@@ -10,7 +10,7 @@ namespace Kapell.ApiServer.Storage;
 /// <summary>Reads objects that upstream's API servers stored: most are protobuf, and some are in an older API version.</summary>
 internal static class UpstreamForm
 {
-    /// <summary>Upstream's storage versions that are not served here, mapped to a served version with the same fields.</summary>
+    /// <summary>Upstream's older storage versions, mapped to the version with the same fields that is stored here.</summary>
     /// <remarks>Kubernetes: pkg/kubeapiserver/default_storage_factory_builder.go</remarks>
     private static readonly Dictionary<string, string> Renamed = new(StringComparer.Ordinal)
     {
@@ -59,6 +59,6 @@ internal static class UpstreamForm
     }
 
     private static TypeSchema? Find(string apiVersion, string kind) =>
-        RequestBodies.SchemaOf(apiVersion, kind)
-            ?? (Renamed.TryGetValue(apiVersion, out string? now) ? RequestBodies.SchemaOf(now, kind) : null);
+        (Renamed.TryGetValue(apiVersion, out string? now) ? RequestBodies.SchemaOf(now, kind) : null)
+            ?? RequestBodies.SchemaOf(apiVersion, kind);
 }

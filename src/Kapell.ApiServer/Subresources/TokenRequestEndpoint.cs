@@ -63,9 +63,10 @@ internal sealed class TokenRequestEndpoint(
         context.AddWarnings(admitted.Warnings);
         string[] wanted = [.. (spec.Array("audiences") ?? []).Select(a => a.AsText()).OfType<string>()];
         IReadOnlyList<string> audiences = wanted.Length > 0 ? wanted : tokens.ApiAudiences;
-        if (lifeMax > TimeSpan.Zero && seconds > lifeMax.TotalSeconds)
+        TimeSpan signerMax = tokens.Signer.LifeMax, longest = lifeMax > TimeSpan.Zero ? lifeMax : signerMax;
+        if (seconds > longest.TotalSeconds)
         {
-            seconds = (long)lifeMax.TotalSeconds;
+            seconds = (long)longest.TotalSeconds;
             context.AddWarnings([$"requested expiration of {spec["expirationSeconds"]} seconds shortened to {seconds} seconds"]);
         }
 
@@ -73,7 +74,7 @@ internal sealed class TokenRequestEndpoint(
         order = await BindAsync(order, spec.Object("boundObjectRef"), cancellation);
         if (extendsProjected && seconds == SecondsOfProjected && order.Pod is not null && audiences.Any(tokens.ApiAudiences.Contains))
         {
-            order = order with { Life = Extended, WarnAfter = BoundedTime.Seconds(seconds) };
+            order = order with { Life = Extended < signerMax ? Extended : signerMax, WarnAfter = BoundedTime.Seconds(seconds) };
         }
 
         spec["audiences"] = new JsonArray([.. audiences.Select(a => (JsonNode)a)]);
@@ -85,7 +86,8 @@ internal sealed class TokenRequestEndpoint(
         metadata["creationTimestamp"] = KubeTime.Format(time.GetUtcNow());
         request["status"] = new JsonObject
         {
-            ["token"] = tokens.Issue(order), ["expirationTimestamp"] = KubeTime.Format(time.GetUtcNow().PlusSeconds(seconds)),
+            ["token"] = await tokens.IssueAsync(order, cancellation),
+            ["expirationTimestamp"] = KubeTime.Format(time.GetUtcNow().PlusSeconds(seconds)),
         };
         await EndpointJson.WriteAsync(context, StatusCodes.Status201Created, request, cancellation);
     }

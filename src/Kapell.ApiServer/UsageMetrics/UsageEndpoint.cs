@@ -7,22 +7,23 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.UsageMetrics;
 
 /// <summary>
-/// Serves metrics.k8s.io/v1beta1 for <c>kubectl top</c> and autoscalers. An APIService for that group version, such as metrics-server's,
-/// replaces it.
+/// Serves metrics.k8s.io for <c>kubectl top</c> and autoscalers. An APIService for the group, such as metrics-server's, replaces it.
 /// </summary>
 /// <param name="plural">nodes or pods.</param>
-internal sealed class UsageEndpoint(string plural, UsageCollector usage, IObjectStore store, ResourceDefinition objects)
+/// <param name="version">One of <see cref="Versions"/>, which have the same fields.</param>
+internal sealed class UsageEndpoint(string plural, string version, UsageCollector usage, IObjectStore store, ResourceDefinition objects)
     : ISubresourceEndpoint
 {
     public const string Group = "metrics.k8s.io";
-    private const string Version = "v1beta1";
+
+    public static IReadOnlyList<string> Versions { get; } = ["v1", "v1beta1"];
 
     public GroupResource Resource => new(Group, plural);
 
     public string Subresource => "";
 
     public EndpointDiscovery Discovery => new(
-        new GroupVersionResource(Group, Version, plural), plural, "", objects.Namespaced, new GroupVersionKind(Group, Version, Kind),
+        new GroupVersionResource(Group, version, plural), plural, "", objects.Namespaced, new GroupVersionKind(Group, version, Kind),
         ["get", "list"]);
 
     private string Kind => objects.Kind + "Metrics";
@@ -58,7 +59,7 @@ internal sealed class UsageEndpoint(string plural, UsageCollector usage, IObject
             o => selector.Matches(o.Labels) && (info.Name.Length == 0 || o.Name == info.Name));
         await EndpointJson.WriteAsync(context, 200, new JsonObject
         {
-            ["kind"] = Kind + "List", ["apiVersion"] = $"{Group}/{Version}", ["metadata"] = new JsonObject(),
+            ["kind"] = Kind + "List", ["apiVersion"] = $"{Group}/{version}", ["metadata"] = new JsonObject(),
             ["items"] = new JsonArray([.. await MetricsAsync(wanted, cancellation)]),
         }, cancellation);
     }
@@ -100,7 +101,7 @@ internal sealed class UsageEndpoint(string plural, UsageCollector usage, IObject
 
         return new JsonObject
         {
-            ["kind"] = Kind, ["apiVersion"] = $"{Group}/{Version}", ["metadata"] = metadata, ["timestamp"] = KubeTime.Format(usage.Time),
+            ["kind"] = Kind, ["apiVersion"] = $"{Group}/{version}", ["metadata"] = metadata, ["timestamp"] = KubeTime.Format(usage.Time),
             ["window"] = GoDuration(usage.Window), [field] = value,
         };
     }

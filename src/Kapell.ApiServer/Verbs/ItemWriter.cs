@@ -22,9 +22,17 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
 {
     public OutputFormat Format => format;
 
+    /// <param name="isList">True if the response is a list. The events of a watch are single objects.</param>
     /// <exception cref="StatusException">406: the resource has none of the forms that the client accepts.</exception>
-    public static OutputFormat Negotiate(HttpRequest request, ResourceDefinition definition) => OutputFormat.Negotiate(
-        request, Allows, definition.Custom is null && ProtobufEncoder.Knows(BuiltinSchemas.Set, definition.GroupVersionKind));
+    public static OutputFormat Negotiate(HttpRequest request, ResourceDefinition definition, bool isList)
+    {
+        OutputFormat format = OutputFormat.Negotiate(
+            request, Allows, definition.Custom is null && ProtobufEncoder.Knows(BuiltinSchemas.Set, definition.GroupVersionKind));
+        return format.Transform != (isList ? Transform.PartialMetadata : Transform.PartialMetadataList) ? format
+            : throw new StatusException(Status.NotAcceptable(isList
+                ? "you requested PartialObjectMetadata, but the requested object is a list"
+                : "you requested PartialObjectMetadataList, but the requested object is not a list"));
+    }
 
     /// <summary>True for the transforms that every resource supports.</summary>
     private static bool Allows(Transform transform, string version) =>
@@ -52,7 +60,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 TableRow(to, stored);
                 to.Write("]}"u8);
                 break;
-            case Transform.PartialMetadata or Transform.PartialMetadataList:
+            case Transform.PartialMetadata:
                 Partial(to, stored);
                 break;
             default:
@@ -67,7 +75,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         (string kind, string apiVersion) = format.Transform switch
         {
             Transform.Table => ("Table", "meta.k8s.io/" + format.Version),
-            Transform.PartialMetadata or Transform.PartialMetadataList => ("PartialObjectMetadataList", "meta.k8s.io/" + format.Version),
+            Transform.PartialMetadataList => ("PartialObjectMetadataList", "meta.k8s.io/" + format.Version),
             _ => (definition.Kind + "List", definition.GroupVersionKind.ApiVersion),
         };
         JsonObject head = new() { ["kind"] = kind, ["apiVersion"] = apiVersion, ["metadata"] = MetaOf(meta) };
@@ -88,7 +96,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
             case Transform.Table:
                 TableRow(to, item);
                 break;
-            case Transform.PartialMetadata or Transform.PartialMetadataList:
+            case Transform.PartialMetadataList:
                 Partial(to, item);
                 break;
             default:

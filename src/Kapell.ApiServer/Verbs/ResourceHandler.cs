@@ -61,7 +61,7 @@ internal sealed class ResourceHandler(
 
     private async Task ListAsync(HttpContext context, RequestInfo info, ResourceDefinition definition, CancellationToken cancellation)
     {
-        ItemWriter writer = Writer(context, definition, out OutputFormat format);
+        ItemWriter writer = Writer(context, definition, out OutputFormat format, isList: true);
         ListOptions asked = ListOptions.Parse(context.Request.Query, watch: false);
         Selection selection = new(definition, NamespaceOf(info, definition), asked.Labels, asked.Fields);
         (IReadOnlyList<StoredObject> items, ListMeta meta) = await lists.ListAsync(selection, asked, cancellation);
@@ -159,7 +159,7 @@ internal sealed class ResourceHandler(
     private async Task DeleteCollectionAsync(HttpContext context, RequestInfo info, ResourceDefinition definition,
         CancellationToken cancellation)
     {
-        ItemWriter writer = Writer(context, definition, out OutputFormat format);
+        ItemWriter writer = Writer(context, definition, out OutputFormat format, isList: true);
         byte[] json = await DeleteBodyAsync(context, cancellation);
         (DeleteOptions how, bool dryRun) = QueryOptions.Delete(json, context.Request.Query);
         ListOptions asked = ListOptions.Parse(context.Request.Query, watch: false);
@@ -238,9 +238,9 @@ internal sealed class ResourceHandler(
         await Responses.WriteAsync(context, code, body, format, request.Cancel);
     }
 
-    private ItemWriter Writer(HttpContext context, ResourceDefinition definition, out OutputFormat format)
+    private ItemWriter Writer(HttpContext context, ResourceDefinition definition, out OutputFormat format, bool isList = false)
     {
-        format = ItemWriter.Negotiate(context.Request, definition);
+        format = ItemWriter.Negotiate(context.Request, definition, isList);
         string include = context.Request.Query.First("includeObject");
         return new ItemWriter(definition, format, include, time.GetUtcNow());
     }
@@ -251,7 +251,7 @@ internal sealed class ResourceHandler(
         bool? dryRun = null) => new()
         {
             Definition = definition, Subresource = sub, Namespace = NamespaceOf(info, definition), Name = info.Name,
-            User = context.Caller(),
+            User = context.Caller(), IsPatch = info.Verb == "patch",
             DryRun = dryRun ?? QueryOptions.DryRun(context.Request.Query["dryRun"], kind),
             Validation = kind is "CreateOptions" or "UpdateOptions" or "PatchOptions"
                 ? QueryOptions.Validation(context.Request.Query, kind) : FieldValidation.Ignore,

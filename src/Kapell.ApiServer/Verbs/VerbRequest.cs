@@ -52,6 +52,8 @@ internal sealed class VerbRequest
         }
     }
 
+    public bool IsPatch { get; init; }
+
     public string SubresourceName => Subresource?.Name ?? "";
 
     public RequestFacts Facts => new(Namespace, User.Name, Now) { User = User, NewUid = static () => Guid.NewGuid().ToString() };
@@ -59,6 +61,6 @@ internal sealed class VerbRequest
     public AdmissionRequest Admission(AdmissionOperation operation, string name, JsonObject? obj, JsonObject? old) => new()
     {
         Operation = operation, Definition = Definition, Subresource = SubresourceName, Namespace = Namespace, Name = name,
-        Object = obj, OldObject = old, User = User, DryRun = DryRun, AuditAnnotations = AuditAnnotations,
+        Object = obj, OldObject = old, User = User, DryRun = DryRun, AuditAnnotations = AuditAnnotations, IsPatch = IsPatch,
     };
 }

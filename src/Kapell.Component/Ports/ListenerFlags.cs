@@ -23,6 +23,8 @@ public sealed class ListenerFlags
         _streams = flags.Int("http2-max-streams-per-connection", 0,
             $"Concurrent requests on one HTTP/2 connection; 0 means {ListenerOptions.UsualStreamsMax}.");
         _sharesPort = flags.Bool("permit-port-sharing", false, "Let other processes listen on the same address and port (SO_REUSEPORT).");
+        flags.Refused("tls-curve-preferences", Array.Empty<string>(),
+            "the system's TLS library chooses the key exchange; restrict it there (Groups in openssl.cnf)");
         flags.NoEffect("permit-address-sharing", false, "the socket always has SO_REUSEADDR");
     }
 

@@ -38,7 +38,7 @@ public static class YamlToJson
     /// <summary>Converts all documents of a YAML stream, skipping empty ones.</summary>
     public static List<JsonNode?> ConvertAll(ReadOnlySpan<byte> utf8) => ConvertAll(utf8, int.MaxValue, out _);
 
-    private static List<JsonNode?> ConvertAll(ReadOnlySpan<byte> utf8, int documentsMax, out List<string> duplicates)
+    internal static List<JsonNode?> ConvertAll(ReadOnlySpan<byte> utf8, int documentsMax, out List<string> duplicates)
     {
         string text;
         try

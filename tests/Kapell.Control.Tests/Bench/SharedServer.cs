@@ -35,7 +35,9 @@ internal sealed class SharedServer
         {
             EtcdServers = [], EtcdCompactionInterval = TimeSpan.Zero, AdvertiseAddress = "192.0.2.1", PriorityAndFairness = false,
             TokenAuthFile = tokens,
-            DisableAdmissionPlugins = ["ServiceAccount", "DefaultTolerationSeconds"], // these plugins add many fields to each pod
+
+            // The first two plugins add many fields to each pod. The others need a Node object, and would hide how kubelets answer resizes.
+            DisableAdmissionPlugins = ["ServiceAccount", "DefaultTolerationSeconds", "PodResizeValidator", "NodeDeclaredFeatureValidator"],
         });
         _server = ApiServerBuilder.Build(options, _store, Time, 1, new LoggerFactory([Log]), new NoNetwork());
         File.Delete(tokens);

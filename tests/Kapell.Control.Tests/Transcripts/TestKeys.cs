@@ -26,11 +26,15 @@ internal static class TestKeys
     /// <param name="subject">The subject, followed by alternative names, each after a slash.</param>
     public static string SigningRequest(string subject) => Request(subject).CreateSigningRequestPem();
 
+    public static byte[] BinarySigningRequest(string subject) => Request(subject).CreateSigningRequest();
+
     /// <summary>Returns a key or certificate as PEM.</summary>
-    /// <param name="name">A key, alone or with <c>,public</c> or <c>,own</c> (its algorithm's own format); or <c>certificate</c>.</param>
+    /// <param name="name">A key, alone or with <c>,public</c> or <c>,own</c> (its algorithm's own format); <c>certificate</c>; or
+    /// <c>authority</c>, a CA certificate.</param>
     public static string Pem(string name) => name.Split(',') switch
     {
         ["certificate"] => Server.ExportCertificatePem(),
+        ["authority"] => AuthorityPem(),
         [var key, "public"] => Key(key).ExportSubjectPublicKeyInfoPem(),
         [var key, "own"] => Key(key) is RSA rsa ? rsa.ExportRSAPrivateKeyPem() : ((ECDsa)Key(key)).ExportECPrivateKeyPem(),
         _ => Key(name).ExportPkcs8PrivateKeyPem(),
@@ -66,6 +70,14 @@ internal static class TestKeys
 
     private static AsymmetricAlgorithm Key(string name) => Keys.GetOrAdd(name, static name =>
         name == "rsa" ? RSA.Create(2048) : ECDsa.Create(ECCurve.CreateFromFriendlyName("nistP" + name)));
+
+    private static string AuthorityPem()
+    {
+        CertificateRequest request = Request("CN=authority");
+        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority());
+        using X509Certificate2 certificate = request.CreateSelfSigned(Server.NotBefore, Server.NotAfter);
+        return certificate.ExportCertificatePem();
+    }
 
     private static CertificateRequest Request(string subject)
     {

@@ -223,6 +223,7 @@ internal sealed partial class Transcript : IDisposable
             "jwk" => TestKeys.Jwk(argument).ToJsonString(),
             "key" => TestKeys.Pem(argument).Replace("\n", "\\n", StringComparison.Ordinal),
             "csr" => Convert.ToBase64String(Encoding.ASCII.GetBytes(TestKeys.SigningRequest(argument))),
+            "der" => Convert.ToBase64String(TestKeys.BinarySigningRequest(argument)),
             _ => string.Join(function == "list" ? ", " : "", Enumerable.Range(0, int.Parse(parts[0], CultureInfo.InvariantCulture))
                 .Select(i => parts[1].Replace("#", i.ToString(CultureInfo.InvariantCulture), StringComparison.Ordinal))),
         };
@@ -234,6 +235,6 @@ internal sealed partial class Transcript : IDisposable
     [GeneratedRegex(@"\$([A-Za-z]\w*)")]
     private static partial Regex Variable();
 
-    [GeneratedRegex(@"\$(base64|jwk|key|csr|list|repeat)\(([^()]*)\)")]
+    [GeneratedRegex(@"\$(base64|jwk|key|csr|der|list|repeat)\(([^()]*)\)")]
     private static partial Regex Function();
 }

@@ -54,9 +54,9 @@ public sealed partial class UpstreamNamesTests
 
     /// <summary>The expected counts must match docs/flags.md.</summary>
     [Theory]
-    [InlineData("kube-apiserver", 119, 41, 9)]
-    [InlineData("kube-controller-manager", 100, 36, 6)]
-    [InlineData("kube-scheduler", 45, 14, 0)]
+    [InlineData("kube-apiserver", 120, 41, 9)]
+    [InlineData("kube-controller-manager", 103, 36, 7)]
+    [InlineData("kube-scheduler", 45, 14, 1)]
     [InlineData("kube-proxy", 33, 22, 1)]
     public void No_flag_of_upstream_is_unknown(string program, int acts, int hasNoEffect, int isRefused)
     {

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Tests MutatingAdmissionPolicy, which is served only if <c>--runtime-config</c> enables it.</summary>
+/// <summary>Tests MutatingAdmissionPolicy through v1beta1, which is served only if <c>--runtime-config</c> enables it.</summary>
 public sealed class MutatingPolicyTests
 {
     private const string Registration = "/apis/admissionregistration.k8s.io/v1beta1/";

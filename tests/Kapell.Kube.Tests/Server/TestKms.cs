@@ -1,13 +1,7 @@
-using System.Buffers.Binary;
 using System.Security.Cryptography;
 using Google.Protobuf;
 using Kapell.ApiServer.Storage.Encryption.Kms;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Server;
 
@@ -16,14 +10,7 @@ internal sealed class TestKms : IAsyncDisposable
 {
     private readonly WebApplication _app;
 
-    private TestKms(string socket)
-    {
-        WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.WebHost.ConfigureKestrel(k => k.ListenUnixSocket(socket, static l => l.Protocols = HttpProtocols.Http2));
-        _app = builder.Build();
-        _app.Run(AnswerAsync);
-    }
+    private TestKms(string socket) => _app = TestPlugin.Create(socket, Answer);
 
     /// <summary>The number of the current encryption key.</summary>
     public byte Key { get; set; } = 1;
@@ -63,19 +50,5 @@ internal sealed class TestKms : IAsyncDisposable
                 return request.KeyId == $"key-{key}" ? new DecryptResponse { Plaintext = Turn(request.Ciphertext, key) }
                     : throw new CryptographicException("no such key");
         }
-    }
-
-    /// <summary>Serves a unary gRPC call. Each message has a five-byte prefix: the compression flag and the length.</summary>
-    private async Task AnswerAsync(HttpContext context)
-    {
-        using MemoryStream body = new();
-        await context.Request.Body.CopyToAsync(body);
-        context.Response.ContentType = "application/grpc";
-        byte[] answer = Answer(context.Request.Path, body.ToArray()[5..]).ToByteArray();
-        byte[] head = new byte[5];
-        BinaryPrimitives.WriteInt32BigEndian(head.AsSpan(1), answer.Length);
-        await context.Response.Body.WriteAsync(head);
-        await context.Response.Body.WriteAsync(answer);
-        context.Features.Get<IHttpResponseTrailersFeature>()!.Trailers["grpc-status"] = "0";
     }
 }

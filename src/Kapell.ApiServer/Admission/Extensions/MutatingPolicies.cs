@@ -17,9 +17,8 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
     /// <summary>The reinvocation step, placed after the webhooks: reruns IfNeeded policies if the object changed after they ran.</summary>
     public IAdmission Again => new SecondRound(this);
 
-    // Admission configuration objects are exempt, so that a broken policy can always be removed.
     public bool Handles(AdmissionRequest request) =>
-        request.Definition.Group != AdmissionResources.Group && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
+        source.MayApplyTo(request) && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
             && request.Object is not null;
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)

@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Cel;
-using Kapell.Kinds.Resources;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
@@ -11,7 +10,7 @@ namespace Kapell.ApiServer.Admission.Extensions;
 /// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/validating</remarks>
 internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) : IAdmission
 {
-    public bool Handles(AdmissionRequest request) => request.Definition.Group != AdmissionResources.Group;
+    public bool Handles(AdmissionRequest request) => source.MayApplyTo(request);
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
 

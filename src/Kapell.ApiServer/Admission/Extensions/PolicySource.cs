@@ -22,18 +22,19 @@ internal sealed record PolicyUse(PolicyEntry Policy, PolicyEntry Binding, Admiss
 /// <summary>Finds the policies of one kind, and their bindings, that match a request.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/admission/plugin/policy/generic</remarks>
 /// <param name="kind">The policy kind, for error messages.</param>
-/// <param name="policies">Returns all policies of the kind.</param>
-/// <param name="bindings">Returns all bindings of the kind.</param>
+/// <param name="configurations">The policies and bindings of the kind.</param>
 /// <param name="objects">Looks up namespaces.</param>
 /// <param name="served">Resolves a paramKind to its resource.</param>
 /// <param name="store">Reads the parameter objects.</param>
 /// <param name="versions">Converts a request to the version that a policy names.</param>
 internal sealed class PolicySource(
-    string kind, Func<IEnumerable<KubeObject>> policies, Func<IEnumerable<KubeObject>> bindings, IObjectLookup objects,
-    Func<ResourceSet> served, IObjectStore store,
+    string kind, AdmissionConfigurations configurations, IObjectLookup objects, Func<ResourceSet> served, IObjectStore store,
     RequestVersions versions)
 {
     private static readonly ConditionalWeakTable<KubeObject, PolicyEntry> Read = [];
+
+    /// <summary>False if no policy exists that could match the request.</summary>
+    public bool MayApplyTo(AdmissionRequest request) => configurations.MayApplyTo(request);
 
     /// <param name="request">The request; the caller may mutate its object between two policies.</param>
     /// <param name="known">The conversion cache of <see cref="RequestVersions.SeenByAsync"/>.</param>
@@ -43,11 +44,11 @@ internal sealed class PolicySource(
         AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
         [EnumeratorCancellation] CancellationToken cancellation)
     {
-        foreach (PolicyEntry policy in policies().OrderBy(static p => p.Name, StringComparer.Ordinal)
-            .Select(static p => Of(p, "matchConstraints")).Where(p => p.Match.IsAbout(request)))
+        foreach ((PolicyEntry policy, IReadOnlyList<KubeObject> bindings) in configurations.For(request)
+            .SelectMany(static set => set.Items.Select(p => (Policy: Of(p, "matchConstraints"), set.Bindings)))
+            .Where(p => p.Policy.Match.IsAbout(request)))
         {
-            foreach (PolicyEntry binding in bindings().OrderBy(static b => b.Name, StringComparer.Ordinal)
-                .Select(static b => Of(b, "matchResources"))
+            foreach (PolicyEntry binding in bindings.Select(static b => Of(b, "matchResources"))
                 .Where(b => b.Spec.Text("policyName") == policy.Name && b.Match.IsAbout(request)))
             {
                 KubeObject? ns = request.Namespace.Length == 0 ? null

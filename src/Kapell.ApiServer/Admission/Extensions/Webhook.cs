@@ -15,9 +15,9 @@ internal sealed record Webhook(string Name, JsonObject Json, ObjectMatch Match)
 
     public bool IsAskedAgain => Json.Text("reinvocationPolicy") == "IfNeeded";
 
-    /// <summary>All webhooks, ordered by the names of their configurations, as upstream does.</summary>
-    public static IEnumerable<Webhook> All(IEnumerable<KubeObject> configurations) =>
-        configurations.OrderBy(c => c.Name, StringComparer.Ordinal).SelectMany(c => Known.GetValue(c, Read));
+    /// <summary>All webhooks of the sets, in the order in which they are called.</summary>
+    public static IEnumerable<Webhook> All(IEnumerable<ConfigurationSet> sets) =>
+        sets.SelectMany(static set => set.Items).SelectMany(c => Known.GetValue(c, Read));
 
     private static Webhook[] Read(KubeObject configuration) =>
         [.. configuration.ToNode().Items("webhooks").Where(static h => h.HasItems("rules"))

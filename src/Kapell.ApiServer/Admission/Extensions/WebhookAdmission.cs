@@ -3,7 +3,6 @@ using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Cel;
-using Kapell.Kinds.Resources;
 using Kapell.Machinery;
 using Kapell.Machinery.Patches;
 
@@ -11,21 +10,21 @@ namespace Kapell.ApiServer.Admission.Extensions;
 
 /// <summary>Calls the admission webhooks: first the mutating ones in sequence, then the validating ones in parallel.</summary>
 internal sealed class WebhookAdmission(
-    Func<IEnumerable<KubeObject>> mutating, Func<IEnumerable<KubeObject>> validating, IObjectLookup objects, WebhookClient client,
+    AdmissionConfigurations mutating, AdmissionConfigurations validating, IObjectLookup objects, WebhookClient client,
     RequestVersions versions, IAuthorizer access, WebhookMetrics metrics) : IAdmission
 {
-    // Admission configuration objects are exempt, so that a broken webhook can always be removed.
-    public bool Handles(AdmissionRequest request) => request.Definition.Group != AdmissionResources.Group;
+    public bool Handles(AdmissionRequest request) => mutating.MayApplyTo(request) || validating.MayApplyTo(request);
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
         List<Webhook> again = [];
-        foreach (Webhook hook in Webhook.All(mutating()))
+        IEnumerable<Webhook> hooks = Webhook.All(mutating.For(request));
+        foreach (Webhook hook in hooks)
         {
             if (await ChangeAsync(hook, request, cancellation))
             {
                 // The object changed: reinvoke the earlier webhooks that have reinvocationPolicy IfNeeded.
-                again.AddRange(Webhook.All(mutating()).TakeWhile(h => h != hook).Where(h => h.IsAskedAgain && !again.Contains(h)));
+                again.AddRange(hooks.TakeWhile(h => h != hook).Where(h => h.IsAskedAgain && !again.Contains(h)));
             }
         }
 
@@ -39,7 +38,7 @@ internal sealed class WebhookAdmission(
     {
         List<(Webhook Hook, AdmissionRequest Seen)> concerned = [];
         Dictionary<ResourceDefinition, AdmissionRequest> known = [];
-        foreach (Webhook hook in Webhook.All(validating()))
+        foreach (Webhook hook in Webhook.All(validating.For(request)))
         {
             if (await SeenByAsync(hook, request, known, cancellation) is { } seen)
             {

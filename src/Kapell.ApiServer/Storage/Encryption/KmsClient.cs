@@ -1,8 +1,7 @@
 using Google.Protobuf;
 using Grpc.Core;
-using Grpc.Net.Client;
+using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Storage.Encryption.Kms;
-using Kapell.Component.Ports;
 
 namespace Kapell.ApiServer.Storage.Encryption;
 
@@ -20,17 +19,15 @@ internal sealed class KmsClient
 {
     private const string Scheme = "unix://";
     private readonly KmsSettings _settings;
-    private readonly TimeProvider _time;
+    private readonly PluginSocket _socket;
     private readonly KeyManagementService.KeyManagementServiceClient _client;
 
     public KmsClient(KmsSettings settings, TimeProvider time)
     {
-        (_settings, _time) = (settings, time);
+        _settings = settings;
         string path = settings.Endpoint[Scheme.Length..];
-        SocketsHttpHandler handler = LocalSocket.Open(path.StartsWith("/@", StringComparison.Ordinal) ? "\0" + path[2..] : path);
-        _client = new KeyManagementService.KeyManagementServiceClient(GrpcChannel.ForAddress(
-            "http://localhost", new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true,
-                Credentials = ChannelCredentials.Insecure }));
+        _socket = new PluginSocket(path.StartsWith("/@", StringComparison.Ordinal) ? path[1..] : path, settings.Timeout, time);
+        _client = new KeyManagementService.KeyManagementServiceClient(_socket.Channel);
     }
 
     /// <exception cref="KmsException">The call failed or timed out.</exception>
@@ -51,19 +48,7 @@ internal sealed class KmsClient
         return (await CallAsync("decrypt", c => _client.DecryptAsync(request, cancellationToken: c), cancellation)).Plaintext.ToByteArray();
     }
 
-    private async Task<T> CallAsync<T>(string what, Func<CancellationToken, AsyncUnaryCall<T>> call, CancellationToken cancellation)
-    {
-        using CancellationTokenSource timeout = new(_settings.Timeout, _time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
-        try
-        {
-            return await call(either.Token);
-        }
-        catch (RpcException e)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            string why = timeout.IsCancellationRequested ? $"no answer within {_settings.Timeout.TotalSeconds:0.###} s" : e.Status.Detail;
-            throw new KmsException($"the KMS provider {_settings.Name} ({_settings.Endpoint}) did not {what}: {why}");
-        }
-    }
+    private Task<T> CallAsync<T>(string what, Func<CancellationToken, AsyncUnaryCall<T>> call, CancellationToken cancellation) =>
+        _socket.CallAsync(call, why => new KmsException($"the KMS provider {_settings.Name} ({_settings.Endpoint}) did not {what}: {why}"),
+            cancellation);
 }
