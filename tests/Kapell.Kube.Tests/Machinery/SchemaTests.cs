@@ -14,7 +14,7 @@ public sealed class SchemaTests
     /// A digest of the names, types, required fields and list semantics of all API types. A new version of the models or of facts.txt
     /// changes it: review the change, then update the digest.
     /// </summary>
-    private const string Digest = "ad57203371490752d5c0943092a189c5c199f7b6b75b35cb36197c66fafa0fb3";
+    private const string Digest = "46e9a54f3e2af37a1247fa98f6974950f1a1718635c08c81c435af2316a2875e";
 
     [Fact]
     public void The_shape_of_the_api_types_matches_its_digest()
@@ -36,7 +36,8 @@ public sealed class SchemaTests
 
     [Fact]
     public void Every_resource_of_the_registry_has_its_schema() =>
-        Assert.Empty(BuiltinResources.All.Select(r => r.SchemaName).Where(n => BuiltinSchemas.Set.Find(n) is null));
+        Assert.Empty(BuiltinResources.All.Concat(BuiltinResources.Beta).Select(r => r.SchemaName)
+            .Where(n => BuiltinSchemas.Set.Find(n) is null));
 
     [Fact]
     public void Lists_carry_their_merge_keys()

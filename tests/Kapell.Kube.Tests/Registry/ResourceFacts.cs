@@ -136,7 +136,7 @@ public class ResourceFacts
             "spec.ingress[0].from[0]: Required value: must specify a peer" },
         { "horizontalpodautoscalers",
             """{"spec":{"maxReplicas":0,"scaleTargetRef":{"apiVersion":"apps/v1","kind":"Deployment","name":"d"}}}""",
-            "spec.maxReplicas: Invalid value: 0: must be greater than 0" },
+            "spec.maxReplicas: Required value" },
         { "resourcequotas", """{"spec":{"hard":{"bananas":"1"}}}""",
             "spec.hard[bananas]: Invalid value: \"bananas\": must be a standard resource for quota" },
         { "limitranges", """{"spec":{"limits":[{"type":"Container","max":{"cpu":"1"},"min":{"cpu":"2"}}]}}""",

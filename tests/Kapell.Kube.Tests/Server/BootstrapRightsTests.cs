@@ -7,8 +7,8 @@ namespace Kapell.Kube.Tests.Server;
 /// <summary>Compares the API server's bootstrap roles and bindings with upstream's.</summary>
 public sealed class BootstrapRightsTests
 {
-    /// <summary>Upstream makes this role only with a feature gate; here the controller that needs it always runs.</summary>
-    private const string OnlyHere = "system:controller:storage-version-migrator-controller";
+    /// <summary>This role is not compared: Kapell's migrator also gets objects and updates the status of CRDs.</summary>
+    private const string NotCompared = "system:controller:storage-version-migrator-controller";
 
     [Fact]
     public void Roles_grant_the_same_rights_as_upstreams()
@@ -17,7 +17,8 @@ public sealed class BootstrapRightsTests
         using StreamReader reader = new(data);
         string[] upstream = [.. reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
             .Where(static l => l[0] != '#')];
-        string[] ours = [.. BootstrapPolicy.All().SelectMany(LinesOf).Where(static l => !l.Contains(OnlyHere, StringComparison.Ordinal))];
+        string[] ours = [.. BootstrapPolicy.All().SelectMany(LinesOf)
+            .Where(static l => !l.Contains(NotCompared, StringComparison.Ordinal))];
         Assert.Empty(upstream.Except(ours));
         Assert.Empty(ours.Except(upstream));
     }
