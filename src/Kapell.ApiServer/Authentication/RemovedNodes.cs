@@ -15,6 +15,7 @@ internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
     private static readonly ObjectKey Key = new("kube-system", "kapell-removed-nodes");
     private static readonly TimeSpan Kept = TimeSpan.FromSeconds(5);
     private volatile Reading? _last;
+    private int _refreshing;
 
     /// <returns>Why the certificate is refused, or null.</returns>
     public async ValueTask<string?> FaultOfAsync(X509Certificate2 certificate, CertificateSubject subject, CancellationToken cancellation)
@@ -25,10 +26,22 @@ internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
         }
 
         long now = time.GetTimestamp();
-        if (_last is not { } last || time.GetElapsedTime(last.At, now) > Kept)
+        if (_last is not { } last)
         {
-            // Only a finished read is cached: no certificate may pass while the list is unknown or out of date.
+            // No certificate may pass while the list is unknown.
             _last = last = new Reading(await objects.FindAsync("", "configmaps", Key, cancellation), now);
+        }
+        else if (time.GetElapsedTime(last.At, now) > Kept && Interlocked.Exchange(ref _refreshing, 1) == 0)
+        {
+            // One request refreshes the list. The others use the previous one, so that a slow store does not stall every node.
+            try
+            {
+                _last = last = new Reading(await objects.FindAsync("", "configmaps", Key, cancellation), now);
+            }
+            finally
+            {
+                Volatile.Write(ref _refreshing, 0);
+            }
         }
 
         string node = subject.CommonName[NodePrefix.Length..], removed = last.List is { } list ? list.Root.Get("data").Text(node) : "";

@@ -56,6 +56,19 @@ public sealed class RemovedNodesTests : IObjectLookup, IDisposable
         Assert.Equal((Refusal, Refusal, 3), (await FaultAsync(), await FaultAsync(), _reads));
     }
 
+    [Fact]
+    public async Task Other_requests_use_the_previous_list_during_a_refresh()
+    {
+        Assert.Null(await FaultAsync());
+        _time.Advance(TimeSpan.FromSeconds(6));
+        TaskCompletionSource<KubeObject?> slow = new();
+        _answer = slow.Task;
+        Task<string?> refreshing = FaultAsync();
+        Assert.True(FaultAsync().IsCompletedSuccessfully);
+        slow.SetResult(Removed);
+        Assert.Equal((Refusal, Refusal, 2), (await refreshing, await FaultAsync(), _reads));
+    }
+
     private Task<string?> FaultAsync() =>
         _nodes.FaultOfAsync(_certificate, CertificateSubject.Of(_certificate), CancellationToken.None).AsTask();
 }
