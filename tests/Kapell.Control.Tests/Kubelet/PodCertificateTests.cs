@@ -52,6 +52,14 @@ public sealed class PodCertificateTests
     }
 
     [Fact]
+    public void Later_volumes_are_written_while_the_signer_is_silent()
+    {
+        using CertificateBench bench = new();
+        bench.AddPod("p", Source(""), "{downwardAPI: {items: [{path: name, fieldRef: {fieldPath: metadata.name}}]}}");
+        Assert.Equal(("Pending", "p"), (bench.Phase("p"), bench.Read("p", "name", volume: 1)));
+    }
+
+    [Fact]
     public void A_new_key_replaces_the_old_one_only_when_its_certificate_is_issued()
     {
         using CertificateBench bench = new();

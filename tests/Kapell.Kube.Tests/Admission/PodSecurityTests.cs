@@ -37,6 +37,9 @@ public class PodSecurityTests
             + "securityContext.privileged=true)" },
         { "baseline:v1.28", """{"securityContext":{"sysctls":[{"name":"net.ipv4.tcp_rmem"},{"name":"net.ipv4.ip_local_reserved_ports"}]}}""",
             "forbidden sysctls (net.ipv4.tcp_rmem)" },
+        { "baseline:v1.36", """{"securityContext":{"sysctls":[{"name":"net.ipv4.tcp_notsent_lowat"}]}}""",
+            "forbidden sysctls (net.ipv4.tcp_notsent_lowat)" },
+        { "baseline:latest", """{"securityContext":{"sysctls":[{"name":"net.ipv4.tcp_notsent_lowat"}]}}""", "" },
         { "baseline:latest", """
             {"securityContext":{"seLinuxOptions":{"type":"x","user":"u"},"seccompProfile":{"type":"Unconfined"}},"containers":[{"name":"a","securityContext":{"seLinuxOptions":{"type":"y"}}}]}
             """, "seLinuxOptions (pod and container \"a\" set forbidden securityContext.seLinuxOptions: types \"x\", \"y\"; user may not "

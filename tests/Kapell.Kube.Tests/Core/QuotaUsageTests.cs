@@ -23,6 +23,16 @@ public sealed class QuotaUsageTests
         QuotaUsage.Of(new GroupResource("", resource), YamlObject.Of(o), Now).OrderBy(u => u.Key, StringComparer.Ordinal)
             .Select(u => $"{u.Key}={u.Value.ToCanonicalString()}")));
 
+    [Fact]
+    public void A_claim_is_charged_its_devices_by_class()
+    {
+        KubeObject claim = YamlObject.Of("{spec: {devices: {requests: [{exactly: {deviceClassName: gpu, count: 2}}, {firstAvailable: "
+            + "[{deviceClassName: gpu, count: 1}, {deviceClassName: gpu, count: 3}, {deviceClassName: nic, allocationMode: All}]}]}}}");
+        const string Devices = ".deviceclass.resource.k8s.io/devices";
+        IReadOnlyDictionary<string, Quantity> usage = QuotaUsage.Of(QuotaUsage.ResourceOf("gpu" + Devices), claim, Now);
+        Assert.Equal((5, 32), (usage["gpu" + Devices].Value, usage["nic" + Devices].Value));
+    }
+
     [Theory]
     [InlineData("count/deployments.apps", "deployments.apps")]
     [InlineData("count/widgets.example.com", "widgets.example.com")]
