@@ -73,7 +73,7 @@ internal sealed class NodeLease(KubeClient client, KubeletOptions options, TimeP
         lease["spec"] = new JsonObject
         {
             ["holderIdentity"] = options.NodeName, ["leaseDurationSeconds"] = (int)Math.Round(options.LeaseInterval.TotalSeconds * 4),
-            ["renewTime"] = time.GetUtcNow().UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'"),
+            ["renewTime"] = KubeTime.FormatMicro(time.GetUtcNow()),
         };
         return lease;
     }

@@ -165,7 +165,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
         JsonObject spec = new()
         {
             ["holderIdentity"] = name, ["leaseDurationSeconds"] = LeaseSeconds,
-            ["renewTime"] = time.GetUtcNow().UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'"),
+            ["renewTime"] = KubeTime.FormatMicro(time.GetUtcNow()),
         };
         ObjectKey key = new(LeaseNamespace, name);
         try
