@@ -52,6 +52,25 @@ public sealed class AutoscalerTests
             .Then("there is no target", TimeSpan.FromMinutes(1), static c => c.Delete("replicasets/web")));
     }
 
+    [Theory]
+    [InlineData("v1", "v1 v1 v1")]
+    [InlineData("v1beta1", "v1 v1beta1 v1beta1 v1beta1")]
+    public void Resource_metrics_are_read_at_the_newest_served_version(string served, string asked)
+    {
+        const string Metrics = "GET /apis/metrics.k8s.io/";
+        using FakeCluster cluster = new(AutoscalerController.Create);
+        cluster.Link.Faults.Add(
+            new Fault(r => r.StartsWith($"{Metrics}{served}/", StringComparison.Ordinal)) { Document = () => Cpu(cluster, 100) }.Always());
+        cluster.Create("{apiVersion: apps/v1, kind: ReplicaSet, metadata: {name: web}, spec: {selector: {matchLabels: {app: web}}, "
+            + "template: {metadata: {labels: {app: web}}, spec: {containers: [{name: a, image: a}]}}}}");
+        AddPods(cluster, 1);
+        cluster.Create("{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: web}, spec: {maxReplicas: 1, "
+            + "scaleTargetRef: {apiVersion: apps/v1, kind: ReplicaSet, name: web}}}");
+        cluster.Pass(TimeSpan.FromSeconds(35));
+        Assert.Equal(asked, string.Join(' ',
+            cluster.Link.Requests.Where(static r => r.StartsWith(Metrics, StringComparison.Ordinal)).Select(static r => r.Split('/')[3])));
+    }
+
     private static void AddPods(FakeCluster cluster, int count)
     {
         for (int i = cluster.List("pods").Count; i < count; i++)

@@ -12,7 +12,7 @@ internal static class Allocation
     /// <param name="node">The selected node.</param>
     public static JsonObject Of(KubeObject claim, IReadOnlyList<DeviceResult> results, string node, DateTimeOffset now)
     {
-        JsonArray devices = [.. results.Select(Result)], config = [];
+        JsonArray devices = new([.. results.Select(Result)]), config = [];
 
         // Class configuration comes first, once per class, then the claim's: drivers let later entries override earlier ones.
         foreach (IGrouping<string, DeviceRequest> group in results.Select(static r => r.Request).Distinct()
@@ -52,7 +52,7 @@ internal static class Allocation
     /// <summary>Returns an allocation's entry for each allocated device.</summary>
     public static IEnumerable<JsonElement> ResultsOf(JsonElement allocation) => allocation.Get("devices").Items("results");
 
-    private static JsonNode Result(DeviceResult result)
+    private static JsonObject Result(DeviceResult result)
     {
         (string driver, string pool, string name) = result.Device.Id;
         JsonObject one = new() { ["request"] = result.Request.Name, ["driver"] = driver, ["pool"] = pool, ["device"] = name };
