@@ -21,7 +21,7 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
     public TimeProvider Time => time;
 
     /// <summary>True if the API server serves resource.k8s.io/v1.</summary>
-    public bool HasDevices { get; private set; }
+    public bool HasDevices { get; private set; } = true;
 
     public OptionalInformer TaintRules { get; } = new(Resources.DeviceTaintRules, client, informers, time);
 

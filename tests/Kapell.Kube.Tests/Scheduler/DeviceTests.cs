@@ -55,8 +55,7 @@ public sealed class DeviceTests
         + "gpu.example.com/model}]}", None)]
     [InlineData("{requests: [{name: r, exactly: {deviceClassName: gpu, count: 2}}], constraints: [{distinctAttribute: "
         + "gpu.example.com/model}]}", "b")]
-    [InlineData("{requests: [{name: r, exactly: {deviceClassName: gpu, adminAccess: true}}]}",
-        "0/2 nodes are available: 2 claim default/c, request r: adminAccess is not supported.")]
+    [InlineData("{requests: [{name: r, exactly: {deviceClassName: gpu, adminAccess: true}}]}", "b")]
     [InlineData("{requests: [{name: r, exactly: {deviceClassName: tpu}}]}",
         "0/2 nodes are available: 2 claim default/c, request r: there is no device class tpu.")]
     public async Task Claims_are_allocated_as_requested(string devices, string places) =>
