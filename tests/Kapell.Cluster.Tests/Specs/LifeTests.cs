@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -5,20 +7,23 @@ using System.Threading.Channels;
 using Kapell.Client;
 using Kapell.Cluster.Tests.Testing;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
 
 /// <summary>
-/// The life cycle that the Kubernetes conformance suite requires of each kind added after 1.23: create, get, update, patch, list by label,
-/// update status and delete, while a watch sees each step once. All controllers run, as in a real cluster.
+/// The life cycle that the Kubernetes conformance suite requires of each kind: discovery, create, get, update, patch,
+/// list by label, update status and delete, while a watch sees each step once. All controllers run, as in a real cluster.
 /// </summary>
 public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
 {
     private const string Conditions =
         """{"conditions":[{"type":"Seen","status":"True","reason":"Test","message":"by a test","lastTransitionTime":"2026-01-02T03:04:05Z"}]}""";
     private const string Pod = "metadata: {labels: {a: b}}, spec: {restartPolicy: Never, containers: [{name: a, image: busybox}]}";
+    private const string Workload = "selector: {matchLabels: {a: b}}, " + SpecRequests.Template;
+    private const string Rules = "[{apiGroups: [none], apiVersions: [v1], operations: [CREATE], resources: [nones]}]";
+    private const string Webhooks = "webhooks: [{name: a.b.example, admissionReviewVersions: [v1], sideEffects: None, "
+        + "clientConfig: {service: {namespace: life, name: none}}}]";
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     /// <summary>Each row has the resource, whether it is namespaced, the object, and the status to set.</summary>
@@ -45,8 +50,7 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         { "flowcontrol.apiserver.k8s.io/v1/prioritylevelconfigurations", false,
             "spec: {type: Limited, limited: {nominalConcurrencyShares: 2, limitResponse: {type: Reject}}}", Conditions },
         { "admissionregistration.k8s.io/v1/validatingadmissionpolicies", false,
-            "spec: {matchConstraints: {resourceRules: [{apiGroups: [none], apiVersions: [v1], operations: [CREATE], resources: [nones]}]}, "
-                + "validations: [{expression: 'true'}]}", Conditions },
+            $"spec: {{matchConstraints: {{resourceRules: {Rules}}}, validations: [{{expression: 'true'}}]}}", Conditions },
         { "admissionregistration.k8s.io/v1/validatingadmissionpolicybindings", false,
             "spec: {policyName: none.example.com, validationActions: [Deny]}", "" },
         { "networking.k8s.io/v1/ipaddresses", false,
@@ -66,6 +70,45 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         { "storage.k8s.io/v1/volumeattachments", false,
             "spec: {attacher: none.example.com, nodeName: none, source: {persistentVolumeName: none}}", """{"attached":true}""" },
         { "storage.k8s.io/v1/volumeattributesclasses", false, "{driverName: none.example.com, parameters: {a: b}}", "" },
+        { "/v1/secrets", true, "stringData: {a: b}", "" },
+        { "/v1/endpoints", true, "subsets: [{addresses: [{ip: 192.0.2.1}], ports: [{port: 80}]}]", "" },
+        { "/v1/services", true, "spec: {type: LoadBalancer, loadBalancerClass: example.com/none, ports: [{port: 80}]}",
+            """{"loadBalancer":{"ingress":[{"ip":"203.0.113.1"}]}}""" },
+        { "/v1/pods", true,
+            "spec: {schedulerName: none, containers: [{name: a, image: web}], volumes: [{name: a, csi: {driver: none.example.com}}]}",
+            Conditions },
+        { "/v1/replicationcontrollers", true, $"spec: {{replicas: 0, {SpecRequests.Template}}}", Conditions },
+        { "apps/v1/daemonsets", true, $"spec: {{{Workload}}}", Conditions },
+        { "apps/v1/deployments", true, $"spec: {{replicas: 0, {Workload}}}", Conditions },
+        { "apps/v1/replicasets", true, $"spec: {{replicas: 0, {Workload}}}", Conditions },
+        { "apps/v1/statefulsets", true, $"spec: {{replicas: 0, {Workload}}}", Conditions },
+        { "batch/v1/cronjobs", true, $"spec: {{suspend: true, schedule: '@yearly', jobTemplate: {{spec: {{template: {{{Pod}}}}}}}}}",
+            """{"lastScheduleTime":"2026-01-02T03:04:05Z"}""" },
+        { "policy/v1/poddisruptionbudgets", true, "spec: {minAvailable: 1, selector: {matchLabels: {a: none}}}", Conditions },
+        { "coordination.k8s.io/v1/leases", true, "spec: {holderIdentity: a}", "" },
+        { "discovery.k8s.io/v1/endpointslices", true, "{addressType: IPv4, endpoints: [{addresses: [192.0.2.1]}]}", "" },
+        { "events.k8s.io/v1/events", true, "{eventTime: '2026-01-02T03:04:05.000000Z', regarding: {namespace: life}, action: Do, "
+            + "reason: Test, type: Normal, reportingController: test, reportingInstance: test}", "" },
+        { "networking.k8s.io/v1/ingresses", true,
+            "spec: {ingressClassName: none, defaultBackend: {service: {name: a, port: {number: 80}}}}",
+            """{"loadBalancer":{"ingress":[{"ip":"203.0.113.1"}]}}""" },
+        { "networking.k8s.io/v1/ingressclasses", false, "spec: {controller: example.com/none}", "" },
+        { "node.k8s.io/v1/runtimeclasses", false, "handler: none", "" },
+        { "admissionregistration.k8s.io/v1/validatingwebhookconfigurations", false, Webhooks, "" },
+        { "admissionregistration.k8s.io/v1/mutatingwebhookconfigurations", false, Webhooks, "" },
+        { "admissionregistration.k8s.io/v1/mutatingadmissionpolicies", false,
+            $"spec: {{reinvocationPolicy: Never, matchConstraints: {{resourceRules: {Rules}}}, "
+                + "mutations: [{patchType: JSONPatch, jsonPatch: {expression: '[]'}}]}", "" },
+        { "admissionregistration.k8s.io/v1/mutatingadmissionpolicybindings", false, "spec: {policyName: none.example.com}", "" },
+        { "storagemigration.k8s.io/v1/storageversionmigrations", false,
+            "spec: {resource: {group: none.example.com, resource: nones}}", "" },
+        { "resource.k8s.io/v1/devicetaintrules", false, "spec: {taint: {key: example.com/none, effect: NoSchedule}}", "" },
+        { "certificates.k8s.io/v1/certificatesigningrequests", false,
+            "spec: {signerName: example.com/none, usages: [client auth], request: $PEM_REQUEST}", Conditions },
+        { "certificates.k8s.io/v1/clustertrustbundles", false, "spec: {trustBundle: $AUTHORITY}", "" },
+        { "certificates.k8s.io/v1/podcertificaterequests", true,
+            "spec: {signerName: example.com/none, podName: a, podUID: a, serviceAccountName: a, serviceAccountUID: a, nodeName: a, "
+                + "nodeUID: a, stubPKCS10Request: $REQUEST}", Conditions.Replace("Seen", "Denied", StringComparison.Ordinal) },
     };
 
     [Theory]
@@ -81,9 +124,14 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
             await cluster.EnsureNamespaceAsync(ns);
         }
 
+        KubeObject served = await cluster.Client.GetPathAsync(parts[0].Length == 0 ? "/api/v1" : $"/apis/{parts[0]}/{parts[1]}", None);
+        string[] names = [.. served.Root.Items("resources").Select(static r => r.Text("name"))];
+        Assert.Contains(parts[2], names);
+        Assert.True(status.Length == 0 || names.Contains(parts[2] + "/status"), "discovery lacks the status");
+
         ObjectKey key = new(ns, name);
         ListOptions ours = new() { LabelSelector = "life=" + parts[2] };
-        JsonObject wanted = YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject(); // the test data are YAML objects
+        JsonObject wanted = SpecRequests.Yaml(WithKeys(yaml)).AsObject();
         wanted["metadata"] = new JsonObject { ["name"] = name, ["labels"] = new JsonObject { ["life"] = parts[2] } };
 
         string from = (await cluster.Client.ListAsync(resource, "", ours, None)).ResourceVersion;
@@ -121,6 +169,20 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         await cluster.UntilAsync(resource, ns, name, o => o is null);
         await stop.CancelAsync();
         await watching;
+    }
+
+    /// <summary>Replaces <c>$AUTHORITY</c> with a CA certificate, and <c>$REQUEST</c> and <c>$PEM_REQUEST</c> with requests.</summary>
+    private static string WithKeys(string yaml)
+    {
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        CertificateRequest request = new("CN=life", key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority());
+        using X509Certificate2 authority = request.CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch.AddYears(200));
+        byte[] stub = new CertificateRequest("", key, HashAlgorithmName.SHA256).CreateSigningRequest();
+        return yaml.Replace("$AUTHORITY", JsonValue.Create(authority.ExportCertificatePem()).ToJsonString(), StringComparison.Ordinal)
+            .Replace("$PEM_REQUEST", Convert.ToBase64String(Encoding.ASCII.GetBytes(request.CreateSigningRequestPem())),
+                StringComparison.Ordinal)
+            .Replace("$REQUEST", Convert.ToBase64String(stub), StringComparison.Ordinal);
     }
 
     private async Task PassThroughStatusAsync(GroupVersionResource resource, ObjectKey key, string status)
