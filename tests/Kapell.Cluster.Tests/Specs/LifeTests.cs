@@ -193,7 +193,11 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
             new JsonObject { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { ["status"] = "patched" } },
                 ["status"] = wanted.DeepClone() },
             RequestOptions.For("status"), None);
-        Assert.Equal((before.Uid, "patched"), (patched.Uid, patched.Annotations["status"]));
+        Assert.Equal(before.Uid, patched.Uid);
+        Assert.True(Includes(patched.Status, wanted), patched.Status.ToString());
+
+        // A signer may write the status of a PodCertificateRequest, and nothing else.
+        Assert.Equal(resource.Resource != "podcertificaterequests", patched.Annotations.ContainsKey("status"));
         if (before.Spec.ValueKind == JsonValueKind.Object)
         {
             // Controllers may add fields at the same time, a node's podCIDR for example.
@@ -202,11 +206,16 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         }
 
         KubeObject updated = await cluster.ChangeAsync(resource, key, "status", json => json["status"] = wanted.DeepClone());
-        foreach ((string field, JsonNode? _) in wanted)
-        {
-            Assert.True(updated.Status.Has(field), field);
-        }
+        Assert.True(Includes(updated.Status, wanted), updated.Status.ToString());
     }
+
+    /// <summary>Returns true if a value has all fields and items of <paramref name="wanted"/>; the server may have added others.</summary>
+    private static bool Includes(JsonElement value, JsonNode? wanted) => wanted switch
+    {
+        JsonObject fields => fields.All(f => Includes(value.Get(f.Key), f.Value)),
+        JsonArray items => value.ValueKind == JsonValueKind.Array && items.All(i => value.EnumerateArray().Any(v => Includes(v, i))),
+        _ => value.ToString().Equals(wanted?.ToString(), StringComparison.OrdinalIgnoreCase), // JsonElement writes "True"
+    };
 
     private async Task WatchAsync(GroupVersionResource resource, ListOptions options, ChannelWriter<WatchEvent> to, CancellationToken stop)
     {
