@@ -7,8 +7,8 @@ using Kapell.Chaos.World;
 namespace Kapell.Chaos;
 
 /// <summary>
-/// A control plane of many processes. For some minutes workloads are created, scaled, updated and deleted while its parts are killed. At
-/// the end nothing may differ from what was asked for, and nothing may be left over. A seed repeats the changes and the kills.
+/// Chaos test of a multi-process control plane: creates, scales, updates and deletes workloads while components are killed. At the end the
+/// cluster must match the desired state, with nothing left over. A seed reproduces the changes and the kills.
 /// </summary>
 internal static class Program
 {
@@ -19,7 +19,7 @@ internal static class Program
         int seconds = Number(args, "--seconds", 60);
         int seed = Number(args, "--seed", Environment.TickCount & 0xffff);
         int spaces = Number(args, "--namespaces", 6);
-        StoryBook book = StoryBook.Write((ulong)seed, TimeSpan.FromSeconds(seconds), spaces, Landscape.PartNames);
+        ChaosPlan book = ChaosPlan.Write((ulong)seed, TimeSpan.FromSeconds(seconds), spaces, ChaosCluster.PartNames);
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"chaos: {seconds} s, seed {seed}, {book.Changes} changes, {book.Kills.Count} kills, story {book.Digest}"));
         if (args.Contains("--print"))
@@ -30,7 +30,7 @@ internal static class Program
 
         string state = Directory.CreateTempSubdirectory("kapell-chaos-").FullName;
         bool isGood = false;
-        await using (Landscape world = new(state, Text(args, "--program") ?? Landscape.Built, Number(args, "--nodes", 12)))
+        await using (ChaosCluster world = new(state, Text(args, "--program") ?? ChaosCluster.Built, Number(args, "--nodes", 12)))
         {
             try
             {
@@ -54,14 +54,14 @@ internal static class Program
         return isGood ? 0 : 1;
     }
 
-    private static async Task<bool> RunAsync(StoryBook book, Landscape world)
+    private static async Task<bool> RunAsync(ChaosPlan book, ChaosCluster world)
     {
         await world.StartAsync();
         IReadOnlyList<string> before = await world.Store.KeysAsync();
         long began = Stopwatch.GetTimestamp();
         using CancellationTokenSource stop = new();
         Task<int> kills = Killer.RunAsync(book.Kills, world, stop.Token);
-        Teller[] tellers = [.. book.Spaces.Select(s => new Teller(s, world))];
+        PlanRunner[] tellers = [.. book.Spaces.Select(s => new PlanRunner(s, world))];
         await Task.WhenAll(tellers.Select(static t => t.RunAsync()));
         await stop.CancelAsync();
         int killed = await kills;
@@ -78,7 +78,7 @@ internal static class Program
         return isSame && isEmpty;
     }
 
-    /// <summary>Twice in a row without a difference: a state that only passes by does not count.</summary>
+    /// <summary>Waits until two consecutive checks find no difference, so that a transient match does not pass.</summary>
     private static async Task<bool> SettleAsync(string what, Func<Task<IReadOnlyList<string>>> differences)
     {
         long began = Stopwatch.GetTimestamp();

@@ -4,7 +4,7 @@ using Kapell.Sim.World;
 
 namespace Kapell.Sim;
 
-/// <summary>Clients that ask one thing after another, each of some member.</summary>
+/// <summary>The simulated clients, each of which sends one request at a time to a random member.</summary>
 internal sealed class Workload(Simulation sim, Prng prng)
 {
     private readonly int _clients = prng.NextInt(1, 8);
@@ -16,7 +16,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
     private bool _ended;
     private readonly List<SimWatch> _watches = [];
 
-    /// <summary>The leases have come to their end, and the watches have told it all.</summary>
+    /// <summary>True once all leases have ended and all watches have caught up.</summary>
     public bool IsDone => sim.Leader?.Store.Leases.Count == 0 && _watches.TrueForAll(static w => w.IsUpToDate);
 
     public int WatchEvents => _watches.Sum(static w => w.Events);
@@ -25,7 +25,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
     {
         for (int i = 0; i < _clients; i++)
         {
-            sim.Agenda.In(prng.NextInt(0, 100_000), () => Next(null));
+            sim.EventQueue.In(prng.NextInt(0, 100_000), () => Next(null));
         }
 
         BeginWatches();
@@ -41,7 +41,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
             SimWatch watch = new(sim, prng.Split(), key, single: key.Length == 2 && prng.Chance(0.7), prng.NextInt(0, 6),
                 prng.Chance(0.3) ? prng.NextInt(1, 3_000_000) : 2000);
             _watches.Add(watch);
-            sim.Agenda.In(prng.NextInt(0, 8_000_000), () => watch.Connect());
+            sim.EventQueue.In(prng.NextInt(0, 8_000_000), () => watch.Connect());
         }
     }
 
@@ -49,10 +49,10 @@ internal sealed class Workload(Simulation sim, Prng prng)
     {
         if (waiting is { State: OperationState.Pending })
         {
-            // A client gives up before the server does, now and then; then it asks someone else.
+            // Keep waiting; occasionally a client times out before the server does and sends its next request.
             if (_ended || !prng.Chance(0.001))
             {
-                sim.Agenda.In(_pauseMicroseconds, () => Next(waiting));
+                sim.EventQueue.In(_pauseMicroseconds, () => Next(waiting));
                 return;
             }
         }
@@ -65,7 +65,7 @@ internal sealed class Workload(Simulation sim, Prng prng)
         if (!_ended)
         {
             Operation operation = Ask();
-            sim.Agenda.In(prng.NextInt(_pauseMicroseconds / 2, _pauseMicroseconds * 2), () => Next(operation));
+            sim.EventQueue.In(prng.NextInt(_pauseMicroseconds / 2, _pauseMicroseconds * 2), () => Next(operation));
         }
     }
 

@@ -3,23 +3,23 @@ using System.Diagnostics;
 using System.Globalization;
 using Kapell.Mutants;
 
-// Breaks lines of the control plane by chance, and shows which changes no test notices that needs no cluster.
+// Mutation testing: mutates random lines of the control plane and lists the mutants that the tests without a cluster miss.
 //   Kapell.Mutants --seed 7 [--count 50] [--folder DIR] [--only src/Kapell.Controllers/Jobs,src/Kapell.Scheduler]
-//   Kapell.Mutants --seed 7 --count 400 --reach    only which of the lines no test reaches: one run of all tests
+//   Kapell.Mutants --seed 7 --count 400 --reach    runs all tests once and only lists the lines that none reaches
 string[] projects = ["Kapell.ApiServer", "Kapell.Controllers", "Kapell.Kinds", "Kapell.Kubelet", "Kapell.Scheduler"];
 string[] tests = ["Kapell.Control.Tests", "Kapell.Kube.Tests"];
 string Argument(string name, string otherwise) =>
     Array.IndexOf(args, name) is var i and >= 0 && i + 1 < args.Length ? args[i + 1] : otherwise;
 int count = int.Parse(Argument("--count", "50"), CultureInfo.InvariantCulture),
     seed = int.Parse(Argument("--seed", "1"), CultureInfo.InvariantCulture);
-string root = BrokenCopy.Run("git", ["rev-parse", "--show-toplevel"], Environment.CurrentDirectory).Output.Trim(),
+string root = MutatedCopy.Run("git", ["rev-parse", "--show-toplevel"], Environment.CurrentDirectory).Output.Trim(),
     only = Argument("--only", "src/");
 string folder = Path.GetFullPath(Argument("--folder", Path.Combine(Path.GetTempPath(), "kapell-mutants")));
 
-// The compiler refuses some: a few more are drawn, and the first that are left count.
-IReadOnlyList<Mutant> drawn = Lottery.Draw(root, projects, only, seed, count + (count / 3) + 2);
+// Some mutants do not compile, so draw extra ones and keep the first that do.
+IReadOnlyList<Mutant> drawn = MutantSampler.Draw(root, projects, only, seed, count + (count / 3) + 2);
 (int Number, Mutant Mutant)[] mutants =
-    [.. new BrokenCopy(root, folder, tests).Build(drawn).Take(count).Select(static m => (m.Key, m.Value))];
+    [.. new MutatedCopy(root, folder, tests).Build(drawn).Take(count).Select(static m => (m.Key, m.Value))];
 Console.WriteLine($"{mutants.Length} mutants in one build, seed {seed}");
 Trials trials = new(folder, tests);
 trials.Explore();

@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// the CPU for them. A complete request is handled on the reader's thread up to its first wait, and its whole response goes out in one
 /// piece. It takes any <c>:authority</c>, as Go's server does: clients such as etcdctl put URLs there, which Kestrel refuses.
 /// </summary>
-internal sealed class Http2Connection : IHttp2Responder, IByteTaker
+internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 {
     private const int HeaderBlockBytesMax = 64 * 1024;
     private const int StreamWindow = 4 << 20;
@@ -24,7 +24,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     private readonly IHttp2Transport _transport;
     private readonly Http2Options _options;
     private readonly Http2Output _output;
-    private readonly Http2Farewell _farewell;
+    private readonly GracefulGoAway _farewell;
     private readonly Http2KeepAlive? _keepAlive;
     private readonly StreamDeadlines _deadlines;
     private readonly ConcurrentDictionary<int, Http2Stream> _streams = new();
@@ -44,7 +44,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         (_connection, _options, _time) = (connection, options, time);
         _transport = connection as IHttp2Transport ?? new PipeTransport(connection);
         _output = new Http2Output(_transport, Finished, _ => connection.Abort(), options.Pongs);
-        _farewell = new Http2Farewell(_output, time, _transport.Wake);
+        _farewell = new GracefulGoAway(_output, time, _transport.Wake);
         _deadlines = new StreamDeadlines(_streams, time);
         _keepAlive = options.KeepAlive is { } policy ? new Http2KeepAlive(policy, _output, time, () => connection.Abort()) : null;
     }
@@ -95,7 +95,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
     }
 
     public bool Respond(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers,
-        Lent owner, bool ends)
+        MessageMemory owner, bool ends)
     {
         try
         {
@@ -410,9 +410,11 @@ internal sealed class Http2Connection : IHttp2Responder, IByteTaker
         {
             _output.Allow(null, more);
         }
-        else if (_streams.TryGetValue(head.Stream, out Http2Stream? stream))
+        else if (_streams.TryGetValue(head.Stream, out Http2Stream? stream) && !_output.Allow(stream, more)
+            && _streams.TryRemove(head.Stream, out _))
         {
-            _output.Allow(stream, more);
+            Nuisance();
+            Over(stream);
         }
     }
 

@@ -37,13 +37,13 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     private bool _isEnded;
     private int _outgoing; // Queued messages of all streams.
     private bool _sentData; // Whether a DATA frame was sent since the last PING.
-    private readonly WaitingPongs? _pongs;
+    private readonly DelayedPingAcks? _pongs;
 
     /// <param name="closed">Called under the lock when a stream has sent its last frame.</param>
     /// <param name="ended">Called when the connection can no longer send.</param>
     /// <param name="pongs">The timer for delayed PING acknowledgements; null for no delay.</param>
-    public Http2Output(IHttp2Sink sink, Action<Http2Stream> closed, Action<Exception?> ended, HeldPongs? pongs = null) =>
-        (_sink, _closed, _ended, _pongs) = (sink, closed, ended, pongs is null ? null : new WaitingPongs(this, pongs));
+    public Http2Output(IHttp2Sink sink, Action<Http2Stream> closed, Action<Exception?> ended, PingAckTimer? pongs = null) =>
+        (_sink, _closed, _ended, _pongs) = (sink, closed, ended, pongs is null ? null : new DelayedPingAcks(this, pongs));
 
     /// <summary>The initial send window of new streams (the client's SETTINGS_INITIAL_WINDOW_SIZE).</summary>
     public int StreamWindow => Volatile.Read(ref _streamWindow);
@@ -122,7 +122,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     /// </summary>
     /// <returns>Whether the stream has room for more. If not, wait for <see cref="RoomAsync"/> before the next message.</returns>
     public bool Send(Http2Stream stream, ReadOnlySpan<byte> headers, ReadOnlyMemory<byte> data, ReadOnlyMemory<byte> trailers,
-        Lent owner, bool ends)
+        MessageMemory owner, bool ends)
     {
         lock (_lock)
         {
@@ -186,10 +186,12 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     }
 
     /// <summary>Applies a WINDOW_UPDATE to a stream, or to the connection if the stream is null.</summary>
-    public void Allow(Http2Stream? stream, int bytes)
+    /// <returns>False if the stream's window overflowed: RST_STREAM is sent, and the caller must abort the request.</returns>
+    public bool Allow(Http2Stream? stream, int bytes)
     {
         lock (_lock)
         {
+            bool overflowed = false;
             if (stream is null)
             {
                 _window += bytes;
@@ -198,7 +200,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
             else
             {
                 stream.SendWindow += bytes;
-                if (stream.SendWindow > int.MaxValue)
+                overflowed = stream.SendWindow > int.MaxValue;
+                if (overflowed)
                 {
                     Drop(stream);
                     Put(FrameType.ResetStream, 0, stream.Id, [0, 0, 0, (byte)Http2ErrorCode.FlowControlError]);
@@ -209,6 +212,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
 
             PumpBlocked();
             Kick();
+            return !overflowed;
         }
     }
 

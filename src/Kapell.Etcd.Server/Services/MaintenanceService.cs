@@ -24,6 +24,12 @@ internal sealed class MaintenanceService(
     : Maintenance.MaintenanceBase
 {
     private const int PieceBytes = 32 * 1024;
+
+    // 3.6 is the one target that etcd 3.7 accepts, so the refusal names the next step.
+    private static readonly EtcdError DowngradeNeedless = new(StatusCode.InvalidArgument,
+        "etcdserver: invalid downgrade target version: an earlier Kapell needs no downgrade job, and etcd cannot read these files. "
+        + "To move to etcd 3.6, restore a snapshot with its etcdutl");
+
     private readonly ILogger _logger = logs.CreateLogger("etcd");
 
     public override async Task<AlarmResponse> Alarm(AlarmRequest request, ServerCallContext context)
@@ -148,12 +154,15 @@ internal sealed class MaintenanceService(
             {
                 RemainingBytes = (ulong)(total - sent),
                 Blob = UnsafeByteOperations.UnsafeWrap(piece),
-                Version = EtcdVersion.Storage,
+                Version = EtcdVersion.Snapshot,
             };
             await responseStream.WriteAsync(response, context.CancellationToken);
         }
 
-        SnapshotResponse digest = new() { Blob = UnsafeByteOperations.UnsafeWrap(hash.GetHashAndReset()), Version = EtcdVersion.Storage };
+        SnapshotResponse digest = new()
+        {
+            Blob = UnsafeByteOperations.UnsafeWrap(hash.GetHashAndReset()), Version = EtcdVersion.Snapshot,
+        };
         await responseStream.WriteAsync(digest, context.CancellationToken);
         times.Snapshots.Observe(shared.Time.GetElapsedTime(began).TotalSeconds);
     }
@@ -175,12 +184,13 @@ internal sealed class MaintenanceService(
     {
         await authenticator.RequireAdministratorAsync(context);
 
-        // No older version can read Kapell's files, so every target is refused and no downgrade job ever exists.
+        // No downgrade job ever exists: earlier releases of Kapell read today's files, and no release of etcd does.
         EtcdError refusal = request.Action switch
         {
             DowngradeRequest.Types.DowngradeAction.Cancel => EtcdError.NoDowngrade,
             DowngradeRequest.Types.DowngradeAction.Validate or DowngradeRequest.Types.DowngradeAction.Enable =>
-                IsVersion(request.Version) ? EtcdError.BadDowngradeTarget : EtcdError.BadDowngradeVersion,
+                !IsVersion(request.Version) ? EtcdError.BadDowngradeVersion
+                    : request.Version.Split('.') is ["3", "6", ..] ? DowngradeNeedless : EtcdError.BadDowngradeTarget,
             _ => new EtcdError(StatusCode.Unknown, "etcdserver: unknown method"),
         };
         throw refusal.ToException();

@@ -1,6 +1,6 @@
 namespace Kapell.Network.Dns;
 
-/// <summary>The types of records that the server knows. Others are passed on as bytes.</summary>
+/// <summary>The DNS record types that the server interprets. Other numbers are valid too.</summary>
 internal enum DnsType : ushort
 {
     A = 1,
@@ -8,6 +8,7 @@ internal enum DnsType : ushort
     Cname = 5,
     Soa = 6,
     Ptr = 12,
+    Mx = 15,
     Txt = 16,
     Aaaa = 28,
     Srv = 33,
@@ -15,7 +16,7 @@ internal enum DnsType : ushort
     Any = 255,
 }
 
-/// <summary>How a question ended (RFC 1035, 4.1.1).</summary>
+/// <summary>The response code, RCODE (RFC 1035, 4.1.1).</summary>
 internal enum DnsCode
 {
     NoError = 0,

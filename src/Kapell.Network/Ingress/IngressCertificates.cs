@@ -9,26 +9,29 @@ using Kapell.Machinery;
 namespace Kapell.Network.Ingress;
 
 /// <summary>
-/// The certificate for each host, from the secrets that ingresses name; others get one that nobody trusts, as they would from nginx.
+/// Selects the TLS certificate for a host from the Secrets that Ingresses name. Other hosts get a self-signed default certificate, as with
+/// ingress-nginx.
 /// </summary>
 internal sealed class IngressCertificates(TimeProvider time) : IDisposable
 {
-    private readonly ConcurrentDictionary<string, X509Certificate2?> _read = new(StringComparer.Ordinal); // by the secret's uid and version
+    private readonly ConcurrentDictionary<string, X509Certificate2?> _read = new(StringComparer.Ordinal); // key: Secret uid and version
     private readonly Lazy<X509Certificate2> _other = new(() => Make(time.GetUtcNow()));
     private volatile Dictionary<string, X509Certificate2> _hosts = new(StringComparer.OrdinalIgnoreCase);
 
-    /// <param name="ingresses">The oldest first: it keeps a host's certificate.</param>
+    /// <param name="ingresses">The Ingresses, oldest first. If several name a host, the oldest one's certificate is served.</param>
     /// <returns>Ingresses whose certificate for a host is not served, with the reason.</returns>
     public IReadOnlyList<(KubeObject Ingress, string Message)> Take(IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets)
     {
         Dictionary<string, X509Certificate2> hosts = new(StringComparer.OrdinalIgnoreCase);
         Dictionary<string, KubeObject> owners = new(StringComparer.OrdinalIgnoreCase);
         List<(KubeObject, string)> refused = [];
+        HashSet<string> named = new(StringComparer.Ordinal);
         foreach (KubeObject ingress in ingresses)
         {
             foreach (JsonElement tls in ingress.Spec.Items("tls"))
             {
-                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret && Read(secret) is { } certificate)
+                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret
+                    && Read(secret, named) is { } certificate)
                 {
                     foreach (string host in tls.Items("hosts").Select(static h => h.GetString() ?? ""))
                     {
@@ -46,6 +49,12 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
 
         _hosts = hosts;
+        foreach (string unused in _read.Keys.Except(named))
+        {
+            // A handshake may still use the certificate, so the garbage collector releases it.
+            _read.TryRemove(unused, out _);
+        }
+
         return refused;
     }
 
@@ -70,7 +79,14 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
     }
 
-    private X509Certificate2? Read(KubeObject secret) => _read.GetOrAdd(secret.Uid + " " + secret.ResourceVersion, _ =>
+    private X509Certificate2? Read(KubeObject secret, HashSet<string> named)
+    {
+        string key = secret.Uid + " " + secret.ResourceVersion;
+        named.Add(key);
+        return _read.GetOrAdd(key, _ => Parse(secret));
+    }
+
+    private static X509Certificate2? Parse(KubeObject secret)
     {
         try
         {
@@ -78,9 +94,9 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException or FormatException)
         {
-            return null; // The hosts get the other one: one broken secret does not stop the rest.
+            return null; // Hosts of an invalid Secret get the default certificate; other hosts are unaffected.
         }
-    });
+    }
 
     private static string Text(KubeObject secret, string key) =>
         Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(key)));

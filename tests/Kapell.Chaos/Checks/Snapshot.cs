@@ -4,8 +4,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Checks;
 
-/// <summary>All objects of one kind in one list, read anew for each look.</summary>
-internal sealed class Snapshot(Landscape world)
+/// <summary>The cluster's objects for one check, read with one list request per resource.</summary>
+internal sealed class Snapshot(ChaosCluster world)
 {
     private readonly Dictionary<GroupVersionResource, ILookup<string, KubeObject>> _read = [];
 

@@ -5,10 +5,8 @@ using Kapell.Machinery;
 
 namespace Kapell.Chaos.Checks;
 
-/// <summary>
-/// Compares what was asked for with what there is: nothing missing, nothing twice, nothing without an owner, nothing counted wrongly.
-/// </summary>
-internal sealed class StateCheck(Landscape world, IReadOnlyList<WantedSpace> spaces)
+/// <summary>Compares the desired state with the cluster and reports missing, duplicate and orphaned objects and wrong counts.</summary>
+internal sealed class StateCheck(ChaosCluster world, IReadOnlyList<WantedSpace> spaces)
 {
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
     private static readonly GroupVersionResource[] Owners = [Resources.ReplicaSets, Resources.Deployments, Resources.StatefulSets,

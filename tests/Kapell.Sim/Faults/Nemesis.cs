@@ -4,8 +4,8 @@ using Kapell.Sim.World;
 namespace Kapell.Sim.Faults;
 
 /// <summary>
-/// Draws faults. Each seed has its own mix: a run without crashes finds what a run full of them never comes to. What it never does is
-/// what no cluster survives: destroying the disks of a majority.
+/// Injects random faults. Each seed enables its own mix of fault kinds, because a run without crashes reaches states that a run full of
+/// crashes never does. The nemesis never destroys the disks of a majority, which no cluster survives.
 /// </summary>
 internal sealed class Nemesis(Simulation sim, Prng prng)
 {
@@ -19,7 +19,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
     private readonly MembershipTask? _membership = prng.Chance(0.5) ? new MembershipTask(sim, prng.Split()) : null;
     private bool _ended;
 
-    /// <summary>No change of the membership is half done.</summary>
+    /// <summary>True if no membership change is in progress.</summary>
     public bool IsDone => _membership?.IsIdle ?? true;
 
     public void Begin()
@@ -50,14 +50,14 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
         _membership?.End();
     }
 
-    private void Rest() => sim.Agenda.In(prng.NextInt(1, _restMilliseconds) * 1000L, () =>
+    private void Rest() => sim.EventQueue.In(prng.NextInt(1, _restMilliseconds) * 1000L, () =>
     {
         if (!_ended)
         {
             Strike();
             if (sim.Options.Moves && prng.Chance(0.1))
             {
-                // One of them, or all at once.
+                // Give a new address to one member, or to all at once.
                 SimMember[] members = [.. sim.Members];
                 int one = prng.NextInt(0, members.Length * 2);
                 members.Where((_, i) => i == one || one >= members.Length).ToList().ForEach(m => sim.Network.Move(m.Number));
@@ -79,7 +79,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
                 break;
             case 2 when _pauses && member.Runs:
                 sim.Pause(number);
-                sim.Agenda.In(prng.NextInt(10, 4000) * 1000L, () => sim.Resume(number));
+                sim.EventQueue.In(prng.NextInt(10, 4000) * 1000L, () => sim.Resume(number));
                 break;
             case 3 when _cuts:
                 Cut(number, members);
@@ -98,7 +98,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
                 break;
             case 9 when _fullDisks:
                 member.Disk.CapacityBytes = member.Disk.Paths.Sum(p => (long)member.Disk.Content(p).Length) + prng.NextInt(0, 20_000);
-                sim.Agenda.In(prng.NextInt(100, 5000) * 1000L, () => FreeDisk(member));
+                sim.EventQueue.In(prng.NextInt(100, 5000) * 1000L, () => FreeDisk(member));
                 break;
             default:
                 members.Where(static m => !m.Runs).ToList().ForEach(m => sim.Start(m.Number));
@@ -130,7 +130,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
 
         if (prng.Chance(0.8))
         {
-            sim.Agenda.In(prng.NextInt(1, 3000) * 1000L, () => sim.Start(number));
+            sim.EventQueue.In(prng.NextInt(1, 3000) * 1000L, () => sim.Start(number));
         }
     }
 

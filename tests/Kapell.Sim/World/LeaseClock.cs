@@ -4,8 +4,8 @@ using Kapell.Etcd.Replica.Machine;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// A lease lives at least its time after it was granted or renewed by the leader of the newest term, by the simulation's clock; less what
-/// the leader's own may run fast. That it ends at all is looked at when the run does.
+/// Checks that no lease expires before its TTL has passed since its grant or its last renewal by the newest leader, allowing for that
+/// leader's clock drift. The end of the run checks that leases expire at all.
 /// </summary>
 internal sealed class LeaseClock(Simulation sim)
 {
@@ -13,18 +13,18 @@ internal sealed class LeaseClock(Simulation sim)
 
     public int Expired { get; private set; }
 
-    /// <summary>The client asked for it at this time, in microseconds; it cannot have begun earlier.</summary>
+    /// <summary>Records a grant requested at time <paramref name="asked"/>, in microseconds; the TTL cannot start earlier.</summary>
     public void Asked(long id, long ttlSeconds, long asked) => _leases[id] = (asked + (ttlSeconds * 1_000_000), false);
 
     public void Renewed(long id, long ttlSeconds)
     {
         if (_leases.TryGetValue(id, out (long AliveUntil, bool Wanted) lease))
         {
-            _leases[id] = (Math.Max(lease.AliveUntil, sim.Agenda.Now + (ttlSeconds * 1_000_000)), lease.Wanted);
+            _leases[id] = (Math.Max(lease.AliveUntil, sim.EventQueue.Now + (ttlSeconds * 1_000_000)), lease.Wanted);
         }
     }
 
-    /// <summary>A client asked for its end.</summary>
+    /// <summary>Records that a client has requested the lease's revocation.</summary>
     public void Revoked(long id) => _leases[id] = (0, true);
 
     public void Applied(Command command)
@@ -36,9 +36,9 @@ internal sealed class LeaseClock(Simulation sim)
         }
 
         Expired++;
-        if (sim.Agenda.Now < lease.AliveUntil - (lease.AliveUntil / 1_000_000 * sim.Options.ClockDriftMillionths))
+        if (sim.EventQueue.Now < lease.AliveUntil - (lease.AliveUntil / 1_000_000 * sim.Options.ClockDriftMillionths))
         {
-            throw sim.Fail($"lease {revoke.ID} ended {(lease.AliveUntil - sim.Agenda.Now) / 1000} ms before its time");
+            throw sim.Fail($"lease {revoke.ID} ended {(lease.AliveUntil - sim.EventQueue.Now) / 1000} ms before its time");
         }
     }
 }

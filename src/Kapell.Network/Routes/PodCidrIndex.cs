@@ -1,0 +1,41 @@
+using System.Buffers.Binary;
+using System.Net;
+
+namespace Kapell.Network.Routes;
+
+/// <summary>Tracks the nodes' pod CIDRs, and detects overlaps between CIDRs of any size.</summary>
+internal sealed class PodCidrIndex
+{
+    private readonly Dictionary<(uint First, int Length), string> _ranges = [];
+    private readonly Dictionary<(uint First, int Length), string> _inside = []; // each enclosing CIDR, and a node within it
+
+    /// <returns>The node whose CIDR overlaps this one, or null if the CIDR was free and is now recorded for this node.</returns>
+    public string? Take(IPNetwork range, string node)
+    {
+        (uint First, int Length)[] wider = [.. Wider(range)];
+        if (_inside.TryGetValue(wider[0], out string? owner) || wider.Any(w => _ranges.TryGetValue(w, out owner)))
+        {
+            return owner;
+        }
+
+        _ranges[wider[0]] = node;
+        foreach ((uint, int) one in wider)
+        {
+            _inside.TryAdd(one, node);
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the CIDR itself and all CIDRs that contain it.</summary>
+    private static IEnumerable<(uint First, int Length)> Wider(IPNetwork range)
+    {
+        uint first = BinaryPrimitives.ReadUInt32BigEndian(range.BaseAddress.GetAddressBytes());
+        for (int length = range.PrefixLength; length > 0; length--)
+        {
+            yield return (first & (uint.MaxValue << (32 - length)), length);
+        }
+
+        yield return (0, 0);
+    }
+}
