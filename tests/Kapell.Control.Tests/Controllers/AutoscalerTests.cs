@@ -67,8 +67,9 @@ public sealed class AutoscalerTests
         cluster.Create("{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: web}, spec: {maxReplicas: 1, "
             + "scaleTargetRef: {apiVersion: apps/v1, kind: ReplicaSet, name: web}}}");
         cluster.Pass(TimeSpan.FromSeconds(35));
-        Assert.Equal(asked, string.Join(' ',
-            cluster.Link.Requests.Where(static r => r.StartsWith(Metrics, StringComparison.Ordinal)).Select(static r => r.Split('/')[3])));
+        Assert.Equal(asked, string.Join(' ', cluster.Link.Requests
+            .Where(static r => r.StartsWith(Metrics, StringComparison.Ordinal) && r.Contains("/pods", StringComparison.Ordinal))
+            .Select(static r => r.Split('/')[3])));
     }
 
     private static void AddPods(FakeCluster cluster, int count)
