@@ -16,7 +16,8 @@ namespace Kapell.Sim.World;
 
 /// <summary>
 /// One run of a member's process: the product's replica, log, loader and checkpoint receiver on an in-memory disk. Simulated events replace
-/// the threads of <c>ReplicaHost</c>, <c>LogWriter</c> and <c>CheckpointScheduler</c>, which only add scheduling to <see cref="ReplicaTurns"/>.
+/// the threads of <c>ReplicaHost</c>, <c>LogWriter</c> and <c>CheckpointScheduler</c>, which only add scheduling to
+/// <see cref="ReplicaTurns"/>.
 /// </summary>
 internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
 {
