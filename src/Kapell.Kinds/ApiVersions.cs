@@ -2,13 +2,15 @@ using Kapell.ApiServer.Registry;
 
 namespace Kapell.Kinds;
 
-/// <summary>Derives the records of a kind whose beta version has the same fields as its stable version, and the same storage.</summary>
+/// <summary>
+/// Derives the resource definitions of a kind whose beta version has the same fields as its stable version, and the same storage.
+/// </summary>
 internal static class ApiVersions
 {
     /// <summary>The number of minor releases between the deprecation of a beta API and its removal.</summary>
     private const int ReleasesUntilRemoval = 3;
 
-    /// <summary>Returns the record of the beta version.</summary>
+    /// <summary>Returns the resource definition of the beta version.</summary>
     /// <param name="deprecatedIn">The minor release that deprecated the version; null if it is not deprecated yet.</param>
     /// <param name="namesReplacement">True if upstream's warning names the stable version.</param>
     public static ResourceDefinition BetaOf(ResourceDefinition stable, string version, int? deprecatedIn, bool namesReplacement)
@@ -29,7 +31,7 @@ internal static class ApiVersions
     }
 
     /// <summary>
-    /// Returns the stable record with v1beta1 as its storage version, so that a release that knows only v1beta1 can read the objects after
+    /// Returns the v1 definition with v1beta1 as its storage version, so that a release that knows only v1beta1 can read the objects after
     /// a rollback. Objects stored as v1 are read too.
     /// </summary>
     public static ResourceDefinition StoredAsBeta(ResourceDefinition stable) => stable with

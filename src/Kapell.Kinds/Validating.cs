@@ -148,7 +148,7 @@ internal static class Validating
     public static bool IsEmptySelector(JsonObject selector) =>
         selector.Object("matchLabels") is not { Count: > 0 } && !selector.HasItems("matchExpressions");
 
-    /// <summary>Validates an IP address, and refuses the forms that programs read in different ways.</summary>
+    /// <summary>Validates an IP address, and refuses ambiguous forms: leading zeros and IPv4-mapped IPv6 addresses.</summary>
     /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation IsValidIPForLegacyField</remarks>
     public static void IP(List<FieldError> errors, FieldPath path, string value) => Messages(errors, path, value,
         !IsIP(value, out _) ? [BadIP]

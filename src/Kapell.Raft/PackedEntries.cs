@@ -24,7 +24,7 @@ internal sealed class PackedEntries(LogIndex first)
     private Place[] _places = [];
     private int _head;
 
-    /// <summary>The index of the first entry; if there is none, of the next entry to be added.</summary>
+    /// <summary>The index of the first entry, or of the next entry to be added if the list is empty.</summary>
     public LogIndex First { get; private set; } = first;
 
     public int Count { get; private set; }

@@ -38,7 +38,7 @@ public sealed record RaftStart
     /// <summary>The last persisted term, vote and commit index.</summary>
     public HardState HardState { get; init; }
 
-    /// <summary>The newest checkpoint; if there is none, index zero and no members.</summary>
+    /// <summary>The newest checkpoint's metadata; index zero and no members before the first checkpoint.</summary>
     public SnapshotMetadata Snapshot { get; init; } = new(default, ConfState.Empty);
 
     /// <summary>The log after the checkpoint, without gaps.</summary>

@@ -51,7 +51,7 @@ internal sealed class GangPlacement(PodProfile profile, IReadOnlyList<PodInfo> p
     {
         if (profile.GangPreemption is not { } preemption || pods.Any(p => !Preemption.MayPreempt(p, cache.Nodes)))
         {
-            // The victims of an earlier attempt may still be terminating: keep the nominations, and preempt no more.
+            // Preemption is not allowed, or an earlier attempt's victims are still terminating: keep the existing nominations.
             return pods.Where(static p => p.NominatedNode.Length > 0).ToDictionary(static p => p.Uid,
                 static p => new PreemptionPlan(p.NominatedNode, []));
         }

@@ -25,7 +25,9 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
 
     public OptionalInformer TaintRules { get; } = new(Resources.DeviceTaintRules, client, informers, time);
 
-    /// <summary>Optional because the role of a cluster autoscaler that was set up for an earlier release does not allow them.</summary>
+    /// <summary>
+    /// The CSIDrivers; optional, because the role of a cluster autoscaler that an earlier release set up cannot list them.
+    /// </summary>
     public OptionalInformer CsiDrivers { get; } = new(new("storage.k8s.io", "v1", "csidrivers"), client, informers, time);
 
     public OptionalInformer PodGroups { get; } = new(Resources.PodGroups, client, informers, time);

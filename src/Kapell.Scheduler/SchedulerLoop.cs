@@ -33,7 +33,7 @@ internal sealed class SchedulerLoop(
     private readonly SemaphoreSlim _bindings = new(BindingsMax);
     private readonly HashSet<Task> _underWay = [];
     private readonly GroupStatusWriter _groupStatus = new(sources.Client, sources.PodGroups, sources.Time);
-    private PodGroups? _groups; // created for the first pod of a group, so that a cluster without any pays nothing
+    private PodGroups? _groups; // created for the first pod of a group, so that clusters without groups do no extra work
     private CancellationToken _running;
 
     private DateTimeOffset Now => sources.Time.GetUtcNow();
@@ -337,7 +337,7 @@ internal sealed class SchedulerLoop(
             if (turn.Gang.Count > 0)
             {
                 await PlaceGangAsync(profile, group, turn, began, stopping);
-                _bindings.Release(); // each pod of the gang has taken a slot of its own
+                _bindings.Release(); // each pod of the gang has acquired its own binding slot
                 return;
             }
         }

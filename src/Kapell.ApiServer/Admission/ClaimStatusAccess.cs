@@ -61,7 +61,9 @@ internal sealed class ClaimStatusAccess(IAuthorizer access) : IAdmission
     private async ValueTask<bool> AllowsAsync(AuthorizationAttributes wanted, CancellationToken cancellation) =>
         (await access.AuthorizeAsync(wanted, cancellation)).Allowed;
 
-    /// <summary>The drivers whose entries were added, changed or removed. Entries that go with the allocation do not count.</summary>
+    /// <summary>
+    /// The drivers whose entries were added, changed or removed. Entries that are removed together with the allocation are ignored.
+    /// </summary>
     private static IEnumerable<string> ChangedDrivers(JsonObject? now, JsonObject? before)
     {
         IEnumerable<JsonObject> Only(JsonObject? one, JsonObject? other) =>

@@ -24,8 +24,8 @@ internal sealed class ClusterTrustBundleAttest(IAuthorizer access) : IAdmission
     }
 
     /// <summary>
-    /// True for the updates of the garbage collector and of storage migration. Labels count as content, because pods select bundles by
-    /// them.
+    /// True if an update keeps the spec, labels and annotations, as garbage collection and storage migration do. Pods select bundles by
+    /// label, so a change of labels needs the verb too.
     /// </summary>
     private static bool KeepsContent(AdmissionRequest request) =>
         request.OldObject is { } old && JsonNode.DeepEquals(old["spec"], request.Object?["spec"])

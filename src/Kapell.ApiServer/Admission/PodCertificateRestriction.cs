@@ -49,7 +49,9 @@ internal sealed class PodCertificateRestriction(IObjectLookup objects, IAuthoriz
     private static bool Mounts(KubeObject pod, string signer) => pod.Spec.Items("volumes")
         .SelectMany(static v => v.Get("projected").Items("sources")).Any(s => s.Get("podCertificate").Text("signerName") == signer);
 
-    /// <summary>Returns the object that the fields PREFIXName and PREFIXUID name.</summary>
+    /// <summary>
+    /// Returns the object that a pair of spec fields, such as podName and podUID, refers to; throws if it is missing or has another UID.
+    /// </summary>
     private async ValueTask<KubeObject> NamedAsync(string resource, string space, JsonObject? spec, string prefix,
         CancellationToken cancellation)
     {

@@ -2,7 +2,7 @@ using Kapell.ApiServer.Http;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Adds the finalizer that keeps a new PodGroup until none of its pods is left to run.</summary>
+/// <summary>Adds the finalizer that blocks the deletion of a PodGroup until all its pods are terminal or deleted.</summary>
 internal sealed class PodGroupProtection : IAdmission
 {
     public bool Handles(AdmissionRequest request) =>

@@ -7,7 +7,9 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 
-/// <summary>Refuses a resize that the pod's node can never carry out: it is not Linux, or the requests exceed its allocatable.</summary>
+/// <summary>
+/// Refuses a resize that the pod's node can never apply: the node is not Linux, or the requests exceed its allocatable resources.
+/// </summary>
 /// <remarks>Kubernetes: plugin/pkg/admission/podresize</remarks>
 internal sealed class PodResizeValidator(IObjectLookup objects) : IAdmission
 {

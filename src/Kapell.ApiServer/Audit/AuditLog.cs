@@ -127,7 +127,9 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
         }
     }
 
-    /// <summary>True for PREFIX, a timestamp and the extension, with or without .gz. Other files in the folder are never deleted.</summary>
+    /// <summary>
+    /// True for the name of a rotated log: the prefix, a timestamp, the extension and an optional .gz. Rotation deletes no other files.
+    /// </summary>
     private static bool IsBackup(string file, string prefix, string ending)
     {
         ReadOnlySpan<char> rest = file.StartsWith(prefix, StringComparison.Ordinal) ? file.AsSpan(prefix.Length) : [];

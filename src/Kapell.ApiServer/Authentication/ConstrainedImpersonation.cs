@@ -5,7 +5,7 @@ namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
 /// Authorizes impersonation that is limited to certain requests (KEP-5284). The caller needs <c>impersonate:MODE</c> on the identity, and
-/// <c>impersonate-on:MODE:VERB</c> on what the request is about.
+/// <c>impersonate-on:MODE:VERB</c> on the requested resource.
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/impersonation/mode.go</remarks>
 internal sealed class ConstrainedImpersonation(IAuthorizer access)

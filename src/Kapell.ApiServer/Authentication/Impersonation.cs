@@ -73,7 +73,7 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
         return wanted with { Groups = GroupsOf(name, ServiceAccountTokens.AccountOf(name), groups) };
     }
 
-    /// <summary>Demands the verb impersonate, which is good for any request, on each part of the identity.</summary>
+    /// <summary>Requires the unconstrained verb impersonate on the user name, the UID, each group and each extra.</summary>
     private async ValueTask DemandUnconstrainedAsync(UserInfo asking, UserInfo wanted, CancellationToken cancellation)
     {
         (string name, string uid) = (wanted.Name, wanted.Uid);

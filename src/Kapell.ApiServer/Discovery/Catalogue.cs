@@ -42,7 +42,7 @@ public sealed class Catalogue
         ResourceSet set = new(resources);
         if (aggregated.Any(static a => a.Group == UsageEndpoint.Group))
         {
-            // Clients choose the newest listed version: with a metrics-server of v1beta1 only, a built-in v1 would bypass it.
+            // Clients choose the newest listed version: the built-in v1 would bypass a metrics-server that serves only v1beta1.
             endpoints = [.. endpoints.Where(static e => e is not UsageEndpoint)];
         }
 

@@ -16,7 +16,9 @@ public sealed class CommonFlags
     /// <summary>How many minor versions back upstream can emulate.</summary>
     private const int EmulatedMax = 3;
 
-    /// <summary>The oldest emulated version that earlier releases accepted. Their command lines must keep working.</summary>
+    /// <summary>
+    /// The oldest minor version that earlier Kapell releases accepted for --emulated-version. Their command lines must keep working.
+    /// </summary>
     private const int EmulatedOldest = 32;
 
     private readonly FlagSet _flags;

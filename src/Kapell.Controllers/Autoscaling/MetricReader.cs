@@ -10,7 +10,7 @@ internal sealed class MetricReader(KubeClient client, TimeProvider time)
 {
     private static readonly TimeSpan BetaPeriod = TimeSpan.FromMinutes(10);
 
-    // Until this time, in UTC ticks, metrics.k8s.io/v1 is known not to be served. Workers share the field through Interlocked.
+    // The time, in UTC ticks, until which v1beta1 is read without trying metrics.k8s.io/v1 first. Accessed through Interlocked.
     private long _betaUntil;
 
     /// <summary>Returns each pod's usage of a resource.</summary>

@@ -88,7 +88,7 @@ internal sealed class ScalingHistory(long initial, DateTimeOffset since)
             long changed = _changes.Where(c => c.At > now.AddSeconds(-p.Seconds)).Sum(static c => c.Change);
             long before = current - changed;
             return p.Type == "Pods" ? before + (isUp ? p.Value : -p.Value)
-                : isUp ? Math.Max(1, (long)Math.Ceiling(before * (1 + (p.Value / 100.0)))) // a percentage must be able to leave zero
+                : isUp ? Math.Max(1, (long)Math.Ceiling(before * (1 + (p.Value / 100.0)))) // a percentage of zero replicas is zero
                 : (long)(before * (1 - (p.Value / 100.0)));
         })];
         // The policy that allows the largest change wins, unless selectPolicy is Min.

@@ -7,7 +7,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Certificates;
 
-/// <summary>Deletes each PodCertificateRequest a quarter of an hour after its creation, whether or not it was answered.</summary>
+/// <summary>Deletes each PodCertificateRequest 15 minutes after its creation, whether or not it was answered.</summary>
 /// <remarks>Kubernetes: pkg/controller/certificates/cleaner/pcrcleaner.go</remarks>
 internal sealed class PodCertificateCleaner(KubeClient client, Informer requests, TimeProvider time) : IReconciler<ObjectKey>
 {

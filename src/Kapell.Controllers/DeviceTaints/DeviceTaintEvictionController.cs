@@ -145,7 +145,10 @@ internal sealed class DeviceTaintEvictionController : IReconciler<TaintWork>
         }
     }
 
-    /// <summary>Sets the rule's EvictionInProgress condition. A rule that does not evict gets a forecast, once per generation.</summary>
+    /// <summary>
+    /// Sets the rule's EvictionInProgress condition. For a rule without the effect NoExecute, the message says how many pods it would
+    /// evict, once per generation.
+    /// </summary>
     private async Task ReportAsync(ObjectKey key, CancellationToken cancellation)
     {
         if (_rules.Get(key) is not { IsDeleting: false } rule

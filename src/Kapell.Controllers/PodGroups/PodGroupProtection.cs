@@ -8,7 +8,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.PodGroups;
 
-/// <summary>Keeps a finalizer on each PodGroup, and removes it from a deleted group once all its pods have finished or are gone.</summary>
+/// <summary>Keeps a finalizer on each PodGroup, and removes it from a deleted group once all its pods are terminal or deleted.</summary>
 /// <remarks>Kubernetes: pkg/controller/scheduling/podgroupprotection</remarks>
 internal sealed class PodGroupProtection(KubeClient client, Informer groups, Informer pods) : IReconciler<ObjectKey>
 {

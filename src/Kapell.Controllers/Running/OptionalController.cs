@@ -5,7 +5,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Controllers.Running;
 
-/// <summary>Starts a controller once the API server serves its resource, which an older server lacks or which is off by default.</summary>
+/// <summary>
+/// Starts a controller once the API server serves its resource. The resource may be off by default, or unknown to an older server.
+/// </summary>
 /// <param name="versions">The versions of the resource that the controller can use, the preferred one first.</param>
 /// <param name="create">Creates the controller for the served version. Clients and event recorders must be created beforehand.</param>
 internal sealed class OptionalController(KubeClient client, IReadOnlyList<GroupVersionResource> versions, TimeProvider time, ILogger log,
@@ -39,7 +41,7 @@ internal sealed class OptionalController(KubeClient client, IReadOnlyList<GroupV
                 }
                 catch (StatusException e) when (e.IsNotFound)
                 {
-                    // This version of the group is not served.
+                    // The server does not serve this group version: try the next one.
                 }
                 catch (Exception e) when (!cancellation.IsCancellationRequested)
                 {

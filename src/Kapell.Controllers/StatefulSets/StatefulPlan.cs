@@ -214,7 +214,7 @@ internal static class StatefulPlan
         for (int i = replicas.Length - 1; i >= partition; i--)
         {
             // An outdated pod that is unavailable is replaced at once: that costs no availability, and a broken revision could otherwise
-            // never be rolled back. With OrderedReady, such a pod has already stopped the sync.
+            // never be rolled back. With OrderedReady, an unavailable pod ends the sync before this point.
             if (replicas[i] is { IsDeleting: false } pod && StatefulPods.RevisionOf(pod) != update.Name && !pod.IsFinished()
                 && (!IsAvailable(set, pod, now) || left-- > 0))
             {

@@ -11,7 +11,7 @@ namespace Kapell.Controllers.Volumes;
 
 /// <summary>
 /// Removes the protection finalizer, which admission adds, from a deleted claim once no pod uses it, and from a deleted volume once it is
-/// no longer bound. It also keeps the condition Unused of bound claims.
+/// no longer bound. It also maintains the Unused condition of bound claims.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/volume/pvcprotection, pkg/controller/volume/pvprotection</remarks>
 internal sealed class VolumeProtection : IReconciler<ObjectKey>
@@ -93,7 +93,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         return ReconcileResult.Done;
     }
 
-    /// <summary>Sets the condition Unused. A pod that is not scheduled yet uses its claims too.</summary>
+    /// <summary>Updates a claim's Unused condition. Every non-terminal pod that names the claim uses it, even an unscheduled one.</summary>
     private async Task<ReconcileResult> MarkUseAsync(KubeObject claim, Informer pods, CancellationToken cancellation)
     {
         bool unused = pods.Store.ByIndex(PodIndex, claim.Key.ToString()).All(static p => p.IsFinished());
@@ -117,7 +117,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         }
         catch (StatusException e) when (e.Code == 403)
         {
-            // The default role of an older API server lacks the claims' status. The condition is set after the server's upgrade.
+            // An older API server's default role does not allow persistentvolumeclaims/status: retry until the server is upgraded.
             return ReconcileResult.After(ForbiddenPause);
         }
     }

@@ -11,7 +11,9 @@ public static class ExtendedDeviceQuota
     private const string DevicesOfClass = ".deviceclass.resource.k8s.io/devices";
     private static readonly GroupResource Claims = new("resource.k8s.io", "resourceclaims");
 
-    /// <summary>True for a key of a quota's spec.hard that claims can use, such as <c>requests.example.com/gpu</c>.</summary>
+    /// <summary>
+    /// True for a key of a quota's spec.hard that ResourceClaims can be charged to, such as <c>requests.example.com/gpu</c>.
+    /// </summary>
     public static bool Counts(string line) =>
         line.StartsWith(Requests, StringComparison.Ordinal) && line.Contains('/', StringComparison.Ordinal);
 

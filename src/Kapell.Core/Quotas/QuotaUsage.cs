@@ -9,7 +9,7 @@ namespace Kapell.Core.Quotas;
 public static class QuotaUsage
 {
     private const string DevicesOfClass = ".deviceclass.resource.k8s.io/devices";
-    private const long ClaimDevicesMax = 32; // charged for allocationMode All, because no claim is allocated more
+    private const long ClaimDevicesMax = 32; // charged for allocationMode All: the most devices that a claim can be allocated
     private static readonly GroupResource DeviceClaims = new("resource.k8s.io", "resourceclaims");
     private static readonly Quantity One = Quantity.FromValue(1, QuantityFormat.DecimalSI);
     private static readonly string[] Counted = ["configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", "resourcequotas",
@@ -138,7 +138,8 @@ public static class QuotaUsage
         }
     }
 
-    // Only one alternative of a firstAvailable request is allocated, so each class is charged its largest.
+    // Only one alternative of a firstAvailable request is allocated, so each device class is charged the largest count among its
+    // alternatives.
     private static void Devices(Dictionary<string, Quantity> usage, KubeObject claim)
     {
         foreach (JsonElement request in claim.Spec.Get("devices").Items("requests"))

@@ -37,7 +37,7 @@ internal static class LeadershipTransfer
 
     /// <summary>
     /// Before a leader stops, transfers leadership to the most up-to-date connected voter, so the cluster need not wait for an election
-    /// timeout. Returns when that voter leads, if there is none, or after one second.
+    /// timeout. Returns when that voter leads or after one second, and at once if no voter qualifies.
     /// </summary>
     /// <remarks>etcd: server/etcdserver/server.go TryTransferLeadershipOnShutdown</remarks>
     public static async Task BeforeStoppingAsync(SharedStore shared, Func<ulong, bool> isConnected)

@@ -126,7 +126,7 @@ public sealed class MemberRegistry
         return null;
     }
 
-    /// <summary>Sets the name and client URLs that a member has published. Ignored if it is no longer a member.</summary>
+    /// <summary>Sets the name and client URLs that a member has published. Ignored if the member was removed.</summary>
     public void SetAttributes(Member attributes)
     {
         if (_members.TryGetValue(attributes.ID, out Member? member))

@@ -25,7 +25,7 @@ internal sealed class MaintenanceService(
 {
     private const int PieceBytes = 32 * 1024;
 
-    // 3.6 is the one target that etcd 3.7 accepts, so the refusal names the next step.
+    // 3.6 is the only downgrade target that etcd 3.7 accepts, so the error for it explains how to move to etcd 3.6.
     private static readonly EtcdError DowngradeNeedless = new(StatusCode.InvalidArgument,
         "etcdserver: invalid downgrade target version: an earlier Kapell needs no downgrade job, and etcd cannot read these files. "
         + "To move to etcd 3.6, restore a snapshot with its etcdutl");
@@ -184,7 +184,7 @@ internal sealed class MaintenanceService(
     {
         await authenticator.RequireAdministratorAsync(context);
 
-        // No downgrade job ever exists: earlier releases of Kapell read today's files, and no release of etcd does.
+        // No downgrade job ever exists: earlier releases of Kapell read the current data files, and no release of etcd does.
         EtcdError refusal = request.Action switch
         {
             DowngradeRequest.Types.DowngradeAction.Cancel => EtcdError.NoDowngrade,

@@ -39,7 +39,7 @@ internal static class AutoscalerValidation
             Metric(errors, metric, Spec.Child("metrics").Index(i++));
         }
 
-        // The other metrics are measured on pods, so they could never scale up from zero.
+        // Resource, ContainerResource and Pods metrics are measured on pods, so they cannot trigger a scale-up from zero.
         if (spec.LongOrNull("minReplicas") == 0 && !spec.Items("metrics").Any(static m => m.Text("type") is "Object" or "External"))
         {
             errors.Add(FieldError.Forbidden(Spec.Child("metrics"),

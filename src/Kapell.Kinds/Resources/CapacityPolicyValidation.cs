@@ -103,7 +103,7 @@ internal static class CapacityPolicyValidation
 
     private static void Steps(List<FieldError> errors, FieldPath path, Quantity step, Quantity min, Quantity[] onSteps, Quantity total)
     {
-        // Whole numbers are divided as they are, because large capacities in thousandths would overflow.
+        // Whole numbers are not converted to milli-units, because large capacities would overflow.
         Quantity[] all = [step, min, .. onSteps];
         bool whole = all.All(static q => q == Quantity.FromValue(q.Value, q.Format));
         bool exact = whole || all.All(static q => q == Quantity.FromMilliValue(q.MilliValue, q.Format));

@@ -18,7 +18,7 @@ internal static class DeviceClaimStatus
     public static void Prepare(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         Strategies.UpdateStatus(updated, old, facts);
-        // The client that deallocates a claim need not know the drivers' entries, so the server removes them with their devices.
+        // The server removes the status.devices entries of deallocated devices, so the deallocating client need not know them.
         HashSet<string> freed = [.. AllocatedDevices(old).Except(AllocatedDevices(updated))];
         if (updated.Object("status").Array("devices") is { } devices && devices.RemoveAll(d => freed.Contains(DeviceKey(d))) > 0
             && devices.Count == 0)

@@ -132,7 +132,7 @@ internal static class DeviceResources
         ],
     };
 
-    // Both functions also drop the fields whose feature gates are off in upstream 1.37.
+    // DefaultClaim and DefaultSlice also drop the fields whose feature gates are off in upstream 1.37.
     private static void DefaultClaim(JsonObject? spec)
     {
         foreach (JsonObject request in spec.Object("devices").Items("requests"))

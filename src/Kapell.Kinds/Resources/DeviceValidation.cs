@@ -69,7 +69,9 @@ internal static class DeviceValidation
         return errors;
     }
 
-    /// <summary>Validates the conditions that the scheduler waits for before it binds a pod, and those that make it give up.</summary>
+    /// <summary>
+    /// Validates a device's bindingConditions, which the scheduler awaits before it binds a pod, and its bindingFailureConditions.
+    /// </summary>
     public static void BindingConditions(List<FieldError> errors, FieldPath path, JsonObject device)
     {
         const string Success = "bindingConditions", Failure = "bindingFailureConditions";

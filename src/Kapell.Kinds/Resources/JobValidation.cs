@@ -245,7 +245,8 @@ internal static class JobValidation
     }
 
     /// <summary>
-    /// Returns the part of a pod template that is immutable even while the job is at rest: all but the scheduling directives (KEP-2926) and
+    /// Returns the part of a pod template that is immutable even while the job is suspended: all but the scheduling directives (KEP-2926)
+    /// and
     /// the containers' resources (KEP-5440).
     /// </summary>
     private static JsonObject WithoutMutableFields(JsonObject? template)

@@ -3,7 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Kinds.Resources;
 
-/// <summary>One block of a PEM text. Unlike .NET's reader, which skips them, this one also returns blocks with RFC 1421 headers.</summary>
+/// <summary>One block of a PEM text. Blocks with RFC 1421 headers, which .NET's reader skips, are parsed too.</summary>
 internal sealed record PemBlock(string Label, bool HasHeaders, byte[] Bytes)
 {
     private const string Begin = "-----BEGIN ", Dashes = "-----";
@@ -41,7 +41,7 @@ internal sealed record PemBlock(string Label, bool HasHeaders, byte[] Bytes)
         }
     }
 
-    /// <summary>Parses the block as an X.509 certificate, which the caller disposes; null if it is none.</summary>
+    /// <summary>Parses the block as an X.509 certificate, which the caller disposes; null if the bytes are not a certificate.</summary>
     public X509Certificate2? ToCertificate()
     {
         try

@@ -49,7 +49,7 @@ internal static class PodCertificateResource
     private static void PrepareStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         Strategies.UpdateOnlyStatus(updated, old, facts);
-        // This one check runs here, because validation functions do not get the server's time.
+        // The clock skew of notBefore is checked here, because validation functions do not get the server's time.
         if (PodCertificateValidation.ClockError(updated, old, facts.Now) is { } error)
         {
             throw new StatusException(Status.Invalid(new GroupKind(Group, Kind), old.Object("metadata").Text("name"), [error]));

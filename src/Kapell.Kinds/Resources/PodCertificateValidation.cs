@@ -71,7 +71,7 @@ internal static class PodCertificateValidation
             : IsBeingIssued(updated, old) ? ChainErrors(status, old.Object("spec")) : [];
     }
 
-    /// <summary>Returns an error if a certificate that is being issued does not begin near the server's time.</summary>
+    /// <summary>Returns an error if the notBefore of a newly issued certificate is five minutes or more from the server's time.</summary>
     public static FieldError? ClockError(JsonObject updated, JsonObject old, DateTimeOffset now) =>
         IsBeingIssued(updated, old) && KubeTime.TryParse(updated.Object("status").Text("notBefore"), out DateTimeOffset start)
             && (start - now).Duration() >= ClockSkewMax

@@ -31,7 +31,7 @@ internal static class StorageResources
         ReturnDeletedObject = true,
         Default = static o =>
         {
-            o.Object("status")?.Remove("healthStatus"); // As upstream: its feature gate is off.
+            o.Object("status")?.Remove("healthStatus"); // The field's feature gate is off upstream.
             VolumeDefaults.ClaimSpec(o.ObjectOrNew("spec"));
             o.ObjectOrNew("status").DefaultText("phase", "Pending");
         },
@@ -196,7 +196,7 @@ internal static class StorageResources
         ReturnDeletedObject = true,
         Default = static o =>
         {
-            o.Remove("status"); // As upstream: its feature gate is off.
+            o.Remove("status"); // The field's feature gate is off upstream.
             if (o.ObjectOrNew("spec")["drivers"] is null)
             {
                 o["spec"]!["drivers"] = new JsonArray();

@@ -22,7 +22,7 @@ internal sealed class CsiDriver : IDisposable
 
     public NodeGetInfoResponse Info { get; private set; }
 
-    /// <summary>When the driver's volume limit was last considered for an update, and the time until the next.</summary>
+    /// <summary>The timestamp of the last check whether to refresh the driver's volume limit, and the delay until the next check.</summary>
     public (long At, TimeSpan Wait)? LimitChecked { get; set; }
 
     /// <summary>True if the driver stages a volume once per node before publishing it to each pod (STAGE_UNSTAGE_VOLUME).</summary>
@@ -52,7 +52,7 @@ internal sealed class CsiDriver : IDisposable
         }
     }
 
-    /// <summary>Asks the driver again how many volumes this node can have.</summary>
+    /// <summary>Refreshes the node's volume limit with a NodeGetInfo call.</summary>
     /// <returns>True if the limit has changed.</returns>
     public async Task<bool> UpdateLimitAsync(CancellationToken cancellation)
     {

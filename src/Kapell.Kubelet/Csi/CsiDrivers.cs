@@ -55,7 +55,7 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Fun
         }
     }
 
-    // KEP-4876: a CSIDriver with nodeAllocatableUpdatePeriodSeconds is asked for its volume limit that often.
+    // KEP-4876: refreshes a driver's volume limit at the interval of its CSIDriver's nodeAllocatableUpdatePeriodSeconds.
     private async Task UpdateLimitAsync(KubeClient api, CsiDriver driver, CancellationToken stopping)
     {
         driver.LimitChecked = (time.GetTimestamp(), CompareEvery);

@@ -22,7 +22,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     VolumeOwnership ownership, KubeClient? client)
 {
     private const string DataFile = "vol_data.json"; // upstream's file name, so that its kubelet can take over the node
-    private const string UnpublishedFile = "vol_data.unpublished.json"; // DataFile's name from unpublishing until unstaging is done
+    private const string UnpublishedFile = "vol_data.unpublished.json"; // DataFile, renamed between unpublishing and unstaging
     private const string TokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
     private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _published = new(StringComparer.Ordinal);
@@ -153,7 +153,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         }
     }
 
-    /// <summary>The file that describes each CSI volume of the pod that is not torn down completely.</summary>
+    /// <summary>The paths of the vol_data files of the pod's CSI volumes that are not completely torn down.</summary>
     private IEnumerable<string> Records(string uid)
     {
         string all = Path.Combine(options.PodDir(uid), "volumes", "kubernetes.io~csi");

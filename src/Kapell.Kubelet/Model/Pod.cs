@@ -58,7 +58,7 @@ internal sealed class ContainerSpec
     public string ImagePullPolicy => Json.Text("imagePullPolicy") is { Length: > 0 } policy ? policy
         : ImageName.TagOf(Image) is "latest" ? "Always" : "IfNotPresent";
 
-    /// <summary>This container with the image and pull policy of an image volume, so that the volume is pulled in its name.</summary>
+    /// <summary>Returns a spec for pulling an image volume: the container's name with the volume's image and pull policy.</summary>
     public ContainerSpec WithImageOf(JsonElement volume) => new(KubeObject.From(new JsonObject
     {
         ["name"] = Name, ["image"] = volume.Get("image").Text("reference"), ["imagePullPolicy"] = volume.Get("image").Text("pullPolicy"),

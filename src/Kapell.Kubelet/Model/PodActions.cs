@@ -44,7 +44,9 @@ internal static class PodPlanner
         return changed ? PlanNewSandbox(pod, runtime, attempt, sandbox) : PlanInSandbox(pod, runtime, verdicts, attempt, sandbox);
     }
 
-    /// <summary>The IDs of the containers to supersede if an exit has just matched a RestartAllContainers rule; otherwise empty.</summary>
+    /// <summary>
+    /// The IDs of the container instances to replace because an exit code matches a RestartAllContainers rule; empty if no rule matches.
+    /// </summary>
     public static string[] ToSupersede(Pod pod, RuntimePod runtime) =>
         runtime.ReadySandbox is not null && pod.InitContainers.Concat(pod.Containers).Any(
             c => runtime.Latest(c.Name) is { State: RunState.Exited, IsSuperseded: false } last && !IsOfOldSandbox(last, runtime)

@@ -58,7 +58,10 @@ internal sealed record ContainerInfo
 
     public string LogPath { get; init; } = "";
 
-    /// <summary>True if a RestartAllContainers rule fired after this instance was created: it is replaced however it ends.</summary>
+    /// <summary>
+    /// True if a RestartAllContainers rule fired after this instance was created: it is replaced regardless of its exit code and restart
+    /// policy.
+    /// </summary>
     public bool IsSuperseded { get; init; }
 }
 
@@ -76,7 +79,7 @@ internal sealed record RuntimePod
     public bool AnyAlive => Sandboxes.Any(s => s.Ready)
         || Containers.Any(c => c.State is RunState.Running or RunState.Created or RunState.Unknown);
 
-    /// <summary>This state with the given containers marked as <see cref="ContainerInfo.IsSuperseded"/>.</summary>
+    /// <summary>Returns a copy with the given containers marked as <see cref="ContainerInfo.IsSuperseded"/>.</summary>
     public RuntimePod Superseding(IReadOnlyCollection<string> ids) =>
         ids.Count == 0 ? this : this with { Containers = [.. Containers.Select(c => c with { IsSuperseded = ids.Contains(c.Id) })] };
 

@@ -58,7 +58,9 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
         }.Superseding(Superseded(uid));
     }
 
-    /// <summary>Records the containers that a RestartAllContainers rule replaces, so that a restarted kubelet finishes the work.</summary>
+    /// <summary>
+    /// Records the containers that a RestartAllContainers rule replaces, so that the restart continues if the kubelet itself restarts.
+    /// </summary>
     public void Supersede(string uid, IEnumerable<string> ids) =>
         AtomicFile.Write(SupersededFile(uid), Encoding.UTF8.GetBytes(string.Join('\n', ids)));
 

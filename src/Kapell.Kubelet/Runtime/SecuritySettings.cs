@@ -138,7 +138,8 @@ internal static class SecuritySettings
         }
     }
 
-    // Earlier releases looked only in the usual root, and installers of profiles write there, so it stays the fallback.
+    // Seccomp profiles missing from --root-dir are read from /var/lib/kubelet: installers write there, and earlier releases looked only
+    // there.
     private static string ProfilePath(string rootDir, string name) =>
         Path.Combine(File.Exists(Path.Combine(rootDir, "seccomp", name)) ? rootDir : UsualRoot, "seccomp", name);
 

@@ -14,7 +14,7 @@ namespace Kapell.Kubelet.Runtime;
 /// <remarks>Kubernetes: pkg/kubelet/userns</remarks>
 internal sealed class UserNamespaces(KubeletOptions options)
 {
-    /// <summary>Ranges are multiples of this size, and the IDs below it stay the host's.</summary>
+    /// <summary>Ranges are multiples of this size, and lower IDs are reserved for the host.</summary>
     public const long Unit = 65536;
 
     private const string Failure = "CreatePodSandboxError";

@@ -41,7 +41,7 @@ internal sealed class KubeletTraces : IDisposable
 
     /// <summary>
     /// Starts the span of a CRI call within a sampled trace; null otherwise. Probes inherit the span of the sync that started them and
-    /// outlive it, so a span that has ended is no parent.
+    /// outlive it, so an ended span is never used as a parent.
     /// </summary>
     public Activity? BeginCall(string name) => Activity.Current is { Recorded: true, IsStopped: false } current && current.Source == _source
         ? _source.StartActivity(name, ActivityKind.Client) : null;

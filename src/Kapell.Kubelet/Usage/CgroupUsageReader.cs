@@ -133,7 +133,8 @@ internal sealed class CgroupUsageReader(string mount = "/sys/fs/cgroup", string 
     }
 
     // As cAdvisor does, the root cgroup reports the devices that hold a mounted file system. A line of diskstats is "MAJOR MINOR NAME
-    // reads merged sectors ms writes merged sectors ...". btrfs shows an anonymous device number in mountinfo, so names count too.
+    // reads merged sectors ms writes merged sectors ...". btrfs shows an anonymous device number in mountinfo, so devices are also matched
+    // by name.
     private List<DiskUsage> MountedDisks()
     {
         HashSet<string> mounted = [.. Lines(proc + "/self/mountinfo").SelectMany(static l => l.Split(' '))];

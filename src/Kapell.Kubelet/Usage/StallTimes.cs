@@ -6,7 +6,7 @@ namespace Kapell.Kubelet.Usage;
 
 /// <summary>
 /// Pressure stall information (PSI, KEP-4205): how long tasks waited for CPU, memory and I/O. Totals are nanoseconds, averages are
-/// percentages. A resource is null where the kernel has no PSI, as for the cgroups of version 1.
+/// percentages. A resource is null where the kernel has no PSI, as with cgroup v1.
 /// </summary>
 internal sealed record StallTimes(PsiStats? Cpu, PsiStats? Memory, PsiStats? Io)
 {

@@ -68,7 +68,7 @@ internal sealed class PodCertificates(KubeClient? client, string nodeName, Kubel
         }
     }
 
-    /// <returns>Why no new certificate is there; empty once one was issued.</returns>
+    /// <returns>Why the new certificate has not been issued; empty once it has.</returns>
     private async Task<string> StepAsync(KubeClient api, Pod pod, JsonElement source, Entry entry, CancellationToken cancellation)
     {
         if (entry.Refusal is (string why, DateTimeOffset until) && time.GetUtcNow() < until)
@@ -80,7 +80,7 @@ internal sealed class PodCertificates(KubeClient? client, string nodeName, Kubel
         KubeObject? request = entry.Request.Length == 0 ? null : await FindAsync(api, pod.Namespace, entry.Request, cancellation);
         if (request is null)
         {
-            // A key that got no answer is reused: generating an RSA key on every retry would take seconds of CPU.
+            // The key of an unanswered request is reused: generating an RSA key on every retry would take seconds of CPU.
             entry.Key ??= PodKey.Generate(source.Text("keyType"));
             entry.Request = await CreateAsync(api, pod, source, entry.Key, cancellation);
             return waiting;
@@ -108,7 +108,7 @@ internal sealed class PodCertificates(KubeClient? client, string nodeName, Kubel
         return refusal;
     }
 
-    // A list, because the node authorizer permits it at once, whereas a get is refused until the authorizer has seen the new request.
+    // The request is read with a list: the node authorizer refuses a get until its own watch has seen the new request.
     private async Task<KubeObject?> FindAsync(KubeClient api, string ns, string name, CancellationToken cancellation)
     {
         ListOptions own = new() { FieldSelector = $"spec.nodeName={nodeName},metadata.name={name}" };

@@ -34,7 +34,7 @@ internal sealed class TrustBundles(KubeClient? client, TimeProvider time)
             .Order(StringComparer.Ordinal));
     }
 
-    // Certificates are encoded anew, which drops comments and makes equal ones equal as text.
+    // Re-encoding drops comments and normalizes the PEM text, so that duplicate certificates compare equal.
     private static IEnumerable<string> Certificates(string pem)
     {
         for (int at = 0; PemEncoding.TryFind(pem.AsSpan(at), out PemFields found); at += found.Location.End.Value)

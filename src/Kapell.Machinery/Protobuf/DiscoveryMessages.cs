@@ -2,11 +2,11 @@ using System.Text.Json;
 
 namespace Kapell.Machinery.Protobuf;
 
-/// <summary>Encodes the discovery documents, which are no resources and so have no schema.</summary>
+/// <summary>Encodes the discovery documents in protobuf. They are not resources, so they have no schema for the generic encoder.</summary>
 /// <remarks>Kubernetes: apimachinery/pkg/apis/meta/v1/generated.proto</remarks>
 internal static class DiscoveryMessages
 {
-    /// <returns>False if the kind is not one of discovery; nothing is written then.</returns>
+    /// <returns>False if the kind is not a discovery document; nothing is written then.</returns>
     public static bool TryWrite(WireWriter wire, string kind, JsonElement json)
     {
         switch (kind)

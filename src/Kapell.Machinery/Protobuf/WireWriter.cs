@@ -59,7 +59,7 @@ internal sealed class WireWriter
         Length += bytes.Length;
     }
 
-    /// <summary>Writes a nested message, also an empty one.</summary>
+    /// <summary>Writes a nested message, even if it is empty.</summary>
     public void Message(int field, Action<WireWriter> write)
     {
         int start = Begin(field);

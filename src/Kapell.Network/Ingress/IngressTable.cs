@@ -48,7 +48,7 @@ internal sealed class IngressTable
 
         foreach (List<Rule> rules in _hosts.Values)
         {
-            // The sort must be stable, so that the oldest Ingress keeps a path that several name.
+            // The sort must be stable, so that the oldest Ingress wins a path that several Ingresses define.
             Rule[] sorted = [.. rules.OrderByDescending(static r => r.Path.Length).ThenByDescending(static r => r.IsExact)];
             rules.Clear();
             rules.AddRange(sorted);

@@ -5,7 +5,7 @@ using Kapell.Scheduler.Queue;
 
 namespace Kapell.Scheduler.Groups;
 
-/// <summary>What a pod's group allows when the pod's turn has come.</summary>
+/// <summary>The decision for a dequeued pod of a PodGroup: wait, schedule it alone, or schedule it with its gang.</summary>
 /// <param name="Obstacle">Why the pod must wait for its group; null if it need not.</param>
 /// <param name="Gang">The pending pods, which are placed together; empty if the pod is scheduled alone.</param>
 /// <param name="Needed">How many of <paramref name="Gang"/> must fit.</param>
@@ -37,7 +37,7 @@ internal sealed class PodGroups(OptionalInformer groups, SchedulerCache cache, S
     public void PodGone(ObjectKey key, string uid, DateTimeOffset now)
     {
         _members.Remove(key, uid);
-        RetryMembers(key, now); // the pod may have been the one that differed from the others
+        RetryMembers(key, now); // the pod's different schedulerName or priority may have blocked the group
     }
 
     /// <summary>Retries the pods of a new or changed group, and marks the group as scheduled once enough of them are bound.</summary>

@@ -111,7 +111,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
     /// <summary>True if the pod is queued and not in flight.</summary>
     internal bool IsWaiting(string uid) => _pods.TryGetValue(uid, out Waiting? waiting) && waiting.Place != Place.InFlight;
 
-    /// <summary>Puts a waiting pod in flight regardless of its turn and back-off, to schedule it with its gang.</summary>
+    /// <summary>Puts a waiting pod in flight regardless of its queue position and back-off, to schedule it with its gang.</summary>
     internal void Take(string uid)
     {
         Waiting waiting = _pods[uid];

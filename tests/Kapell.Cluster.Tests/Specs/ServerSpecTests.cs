@@ -18,7 +18,7 @@ public sealed class ServerSpecTests(ClusterFixture cluster) : IClassFixture<Clus
         HashSet<string> named = await AggregatedAsync();
         Assert.Superset(new HashSet<string> { "apps/v1/deployments", "apiextensions.k8s.io/v1/customresourcedefinitions" }, named);
 
-        // The groups of other tests' definitions may lag in one of the two documents.
+        // The groups of other tests' CRDs are skipped, because one of the two discovery documents may lag.
         foreach (string name in (await GetAsync("/apis")).Items("groups").Select(static g => g.Text("name")).Where(IsBuiltIn))
         {
             JsonElement group = await GetAsync("/apis/" + name);

@@ -36,7 +36,7 @@ internal static class SpecRequests
         string propagation = "Background") =>
         cluster.Client.DeleteAsync(resource, key, new DeleteOptions { PropagationPolicy = propagation }, Cancellation);
 
-    /// <summary>Waits until a namespace has exactly so many pods, all running and none terminating.</summary>
+    /// <summary>Waits until a namespace has exactly the given number of pods, all running and none terminating.</summary>
     public static Task<IReadOnlyList<KubeObject>> RunningAsync(this ClusterFixture cluster, string ns, int count) =>
         cluster.UntilListAsync(Resources.Pods, ns, pods => pods.Count == count && pods.All(IsRunning));
 

@@ -100,7 +100,7 @@ public sealed class WorkloadSpecTests(ClusterFixture cluster) : IClassFixture<Cl
         const string Ns = "adoption";
         await cluster.AddPodAsync(Ns, "p", metadata: "labels: {a: b}");
         await cluster.AddAsync(Resources.ReplicationControllers, Ns, "rc", $"spec: {{{Template}}}");
-        await cluster.UntilAsync(Resources.Pods, Ns, "p", static p => p is null || HasOwner(p)); // a late cache may replace the pod
+        await cluster.UntilAsync(Resources.Pods, Ns, "p", static p => p is null || HasOwner(p)); // a stale cache may cause a replacement
         KubeObject pod = (await cluster.RunningAsync(Ns, 1))[0];
         await cluster.MergeAsync(Resources.Pods, pod.Key, "metadata: {labels: {a: other}}");
         await cluster.UntilAsync(Resources.Pods, Ns, pod.Name, static p => !HasOwner(p!));

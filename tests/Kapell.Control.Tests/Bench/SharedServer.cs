@@ -36,7 +36,7 @@ internal sealed class SharedServer
             EtcdServers = [], EtcdCompactionInterval = TimeSpan.Zero, AdvertiseAddress = "192.0.2.1", PriorityAndFairness = false,
             TokenAuthFile = tokens,
 
-            // The first two plugins add many fields to each pod. The others need a Node object, and would hide how kubelets answer resizes.
+            // The first two plugins add many fields to each pod. The resize validators need a Node, and would hide the kubelet's refusals.
             DisableAdmissionPlugins = ["ServiceAccount", "DefaultTolerationSeconds", "PodResizeValidator", "NodeDeclaredFeatureValidator"],
         });
         _server = ApiServerBuilder.Build(options, _store, Time, 1, new LoggerFactory([Log]), new NoNetwork());

@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Replication;
 
-/// <summary>Tests one leader of three members, whose follower is played by the test, when its leadership is interrupted.</summary>
+/// <summary>Tests the leader of a three-member cluster when its leadership is interrupted. The test acts as the follower.</summary>
 public sealed class LeaderChangeTests : IReadyLog, IMessageSender, IReplicaDuties, IOutcome<ApplyOutcome>, IDisposable
 {
     private const long TickMilliseconds = 100;

@@ -7,7 +7,9 @@ namespace Kapell.Kube.Tests.Server;
 /// <summary>Compares the API server's bootstrap roles and bindings with upstream's.</summary>
 public sealed class BootstrapRightsTests
 {
-    /// <summary>This role is not compared: Kapell's migrator also gets objects and updates the status of CRDs.</summary>
+    /// <summary>
+    /// The role that is not compared with upstream's: Kapell's migrator also gets objects and updates the status of CRDs.
+    /// </summary>
     private const string NotCompared = "system:controller:storage-version-migrator-controller";
 
     [Fact]

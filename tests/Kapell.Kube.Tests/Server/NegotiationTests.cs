@@ -2,7 +2,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
 
-/// <summary>Tests representations that a request cannot have.</summary>
+/// <summary>Tests Accept headers that ask for a representation that the response cannot have.</summary>
 public sealed class NegotiationTests
 {
     private const string Maps = "/api/v1/namespaces/default/configmaps";

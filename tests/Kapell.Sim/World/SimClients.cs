@@ -122,7 +122,7 @@ internal sealed class SimClients(Simulation sim)
     /// </summary>
     public void KeepAliveBy(MemberProcess leader, long lease) => leader.Input(() =>
     {
-        // Without a recent proof of leadership the product confirms with a quorum, which only the newest leader can do.
+        // A leader without a recent proof of leadership confirms it with a quorum, which succeeds only in the highest term.
         bool newest = leader.Replica.Raft.Term.Value == sim.Checks.HighestTerm;
         if (leader.Replica.RenewLease(lease, out bool proven) is > 0 and long ttl && (proven || newest || sim.Breakage.RenewsWithoutProof))
         {

@@ -1,6 +1,6 @@
 namespace Kapell.ApiServer.Admission.Extensions;
 
-/// <summary>The names that belong to one of the four admission plugins for webhooks and policies.</summary>
+/// <summary>The name, settings kind and resources of one of the four admission plugins for webhooks and policies.</summary>
 /// <param name="SettingsKind">The kind of the plugin's entry in --admission-control-config-file.</param>
 /// <param name="Resource">The plural of its policies or webhook configurations.</param>
 /// <param name="Bindings">The plural of its bindings; empty for webhooks.</param>

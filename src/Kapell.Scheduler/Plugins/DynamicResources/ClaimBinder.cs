@@ -20,7 +20,7 @@ internal sealed class ClaimBinder(DeviceSources from, KubeClient client, TimeSpa
     private readonly ClaimWriter _writer = new(client);
     private readonly ClaimWait _wait = new(from.Claims, bindingTimeout, time);
 
-    // The pods of a gang often share a claim. One write at a time keeps them from running into each other's conflicts.
+    // The pods of a gang often share a claim. Writes to one claim are serialized to avoid update conflicts.
     private readonly Lock _gate = new(); // guards the field below
     private readonly Dictionary<string, Task> _lastWrite = new(StringComparer.Ordinal); // by claim UID
 
@@ -69,7 +69,7 @@ internal sealed class ClaimBinder(DeviceSources from, KubeClient client, TimeSpa
         if (extended is not null)
         {
             claim = await extended.CreateAsync(client, stopping);
-            await _wait.CachedAsync(claim, stopping); // a reservation takes a claim that the cache lacks for deleted
+            await _wait.CachedAsync(claim, stopping); // ClaimReservations treats an uncached claim as deleted
         }
 
         JsonObject? allocation = item.Allocation is { } planned ? JsonObject.Create(planned) : null;

@@ -32,7 +32,9 @@ internal sealed class ClaimReservations
         }
     }
 
-    /// <summary>Drops one pod's part in a reservation. The reservation ends with its last pod, unless it has been persisted.</summary>
+    /// <summary>
+    /// Releases one pod's reference to a reservation. The reservation ends with its last pod, unless it has been persisted.
+    /// </summary>
     public void Remove(string claim)
     {
         lock (_gate)

@@ -91,7 +91,9 @@ internal sealed class DeviceAllocator(DevicePools pools, DeviceUsage taken, Devi
         return false;
     }
 
-    /// <summary>True if the device, or the share of it, is left after the other claims and the results so far.</summary>
+    /// <summary>
+    /// True if the device, or the share of it, is still available, given the other claims' allocations and the results so far.
+    /// </summary>
     private bool IsFree(DeviceResult wanted)
     {
         DeviceId id = wanted.Device.Id;
@@ -102,7 +104,7 @@ internal sealed class DeviceAllocator(DevicePools pools, DeviceUsage taken, Devi
 
         if (wanted.Request.IsAdmin)
         {
-            return true; // admin access ignores other claims, and takes nothing from them
+            return true; // admin access ignores other claims, and consumes no capacity
         }
 
         if (wanted.Share is null ? IsUsed(id) : taken.IsExclusive(id) || !wanted.Share.All(s => HasRoom(wanted.Device, s.Key, s.Value)))

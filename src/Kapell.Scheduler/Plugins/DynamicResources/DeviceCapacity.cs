@@ -6,7 +6,9 @@ namespace Kapell.Scheduler.Plugins.DynamicResources;
 /// <summary>Computes how much of a device's capacity a request consumes (KEP-5075). Pure.</summary>
 internal static class DeviceCapacity
 {
-    /// <summary>Returns the amount of each of the device's capacities that the request would get; null if it can never be served.</summary>
+    /// <summary>
+    /// Returns the amount of each of the device's capacities that the request would get; null if the device can never satisfy it.
+    /// </summary>
     public static Dictionary<string, Quantity>? Consumed(Device device, DeviceRequest request)
     {
         Dictionary<string, Quantity> asked = new(StringComparer.Ordinal), consumed = new(StringComparer.Ordinal);

@@ -3,7 +3,7 @@ using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Plugins.DynamicResources;
 
-/// <summary>The devices, and the shares of devices, that are allocated to claims. Allocations with admin access do not count.</summary>
+/// <summary>The devices, and the shares of devices, that are allocated to claims. Allocations with admin access are ignored.</summary>
 internal sealed class DeviceUsage
 {
     private readonly HashSet<DeviceId> _exclusive = [];

@@ -27,7 +27,7 @@ internal sealed class ExtendedClaim
         Draft = KubeObject.From(Document(new JsonObject { ["name"] = pod.Name + "-extended-resources", ["uid"] = pod.Uid }));
     }
 
-    /// <summary>The claim for the device search, before it exists. It has the pod's UID.</summary>
+    /// <summary>An in-memory stand-in for the claim, used to allocate devices before the claim is created. Its UID is the pod's.</summary>
     public KubeObject Draft { get; }
 
     /// <summary>Returns the UID of the pod for whose extended resources the claim was created; null for any other claim.</summary>
@@ -37,7 +37,7 @@ internal sealed class ExtendedClaim
     /// <summary>Deletes the claims of earlier attempts, which frees their devices.</summary>
     public static async Task DeleteAsync(KubeClient client, KubeObject pod, IEnumerable<KubeObject> leftOver, CancellationToken stopping)
     {
-        // If only the answer to an earlier binding was lost, the pod runs with such a claim.
+        // An earlier binding may have succeeded although its response was lost; the pod then uses one of these claims.
         if ((await client.GetAsync(Resources.Pods, pod.Key, stopping)).Spec.Has("nodeName"))
         {
             throw new DeviceException("the pod is already bound");

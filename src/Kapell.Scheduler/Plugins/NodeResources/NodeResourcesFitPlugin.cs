@@ -21,7 +21,7 @@ public sealed class NodeResourcesFitPlugin : IFilterPlugin, IScorePlugin
 
     internal ScoringStrategy Strategy { get; init; } = ScoringStrategy.Default;
 
-    /// <summary>Tells whether a device class provides an extended resource; null if devices are not allocated.</summary>
+    /// <summary>Returns true if a DeviceClass provides the extended resource. Null if dynamic resource allocation is off.</summary>
     internal Func<string, bool>? IsBackedByDevices { get; init; }
 
     /// <inheritdoc/>
