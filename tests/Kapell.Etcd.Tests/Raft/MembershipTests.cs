@@ -92,7 +92,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public void A_leader_that_is_removed_steps_down_and_the_others_go_on()
+    public void A_removed_leader_steps_down_and_the_others_elect_a_new_one()
     {
         TestNetwork network = new(3, seed: 6);
         TestMember leader = network.Elect();
@@ -106,7 +106,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public void Several_voters_are_replaced_through_a_joint_configuration_that_is_left_by_itself()
+    public void Several_voters_are_replaced_through_a_joint_configuration_with_auto_leave()
     {
         TestNetwork network = new(3, seed: 7);
         network.Elect();
@@ -169,7 +169,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public void Proposals_are_refused_while_too_many_bytes_wait()
+    public void Proposals_are_refused_while_too_many_bytes_are_uncommitted()
     {
         TestNetwork network = new(3, seed: 9, configure: static c => c with { UncommittedBytesMax = 100 });
         TestMember leader = network.Elect();

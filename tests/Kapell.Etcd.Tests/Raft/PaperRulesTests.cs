@@ -16,7 +16,7 @@ public sealed class PaperRulesTests
 
     // Figure 2, followers: "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote".
     [Fact]
-    public void Granting_a_vote_begins_the_election_timeout_anew()
+    public void Granting_a_vote_resets_the_election_timer()
     {
         TestMember member = Founder();
         Tick(member, 9);
@@ -27,7 +27,7 @@ public sealed class PaperRulesTests
 
     // Figure 2, followers: an AppendEntries RPC from the current leader resets the election timeout too.
     [Fact]
-    public void Hearing_the_leader_begins_the_election_timeout_anew()
+    public void A_message_from_the_leader_resets_the_election_timer()
     {
         TestMember member = Founder();
         Term term = new(5);
@@ -43,7 +43,7 @@ public sealed class PaperRulesTests
 
     // §5.2: "If the leader's term [...] is at least as large as the candidate's current term, then the candidate recognizes the leader".
     [Fact]
-    public void A_candidate_that_hears_a_leader_of_its_term_follows_it()
+    public void A_candidate_steps_down_for_a_leader_of_its_term()
     {
         TestMember member = Candidate();
         Term term = member.Node.Term;
@@ -53,7 +53,7 @@ public sealed class PaperRulesTests
 
     // §5.2: "If the term in the RPC is smaller than the candidate's current term, then the candidate rejects the RPC and continues".
     [Fact]
-    public void A_candidate_that_hears_a_leader_of_an_older_term_goes_on()
+    public void A_candidate_does_not_step_down_for_a_leader_of_an_older_term()
     {
         TestMember member = Candidate();
         Term term = member.Node.Term;
@@ -89,7 +89,7 @@ public sealed class PaperRulesTests
     // Figure 2, leaders: "Upon election: send initial empty AppendEntries RPCs (heartbeat) to each server; repeat during idle periods";
     // §8: "each leader commit[s] a blank no-op entry into the log at the start of its term".
     [Fact]
-    public void A_new_leader_speaks_at_once_with_an_empty_entry_and_then_in_every_interval()
+    public void A_new_leader_sends_an_empty_entry_at_once_and_then_periodic_heartbeats()
     {
         TestMember member = Leader(out Term term);
         member.Pump();
@@ -106,7 +106,7 @@ public sealed class PaperRulesTests
 
     // Figure 2, AppendEntries 3: "If an existing entry conflicts with a new one [...], delete the existing entry and all that follow it".
     [Fact]
-    public void The_first_entry_that_differs_takes_all_behind_it_with_it()
+    public void A_conflicting_entry_is_deleted_with_all_that_follow_it()
     {
         TestMember member = Founder();
         LogPosition founded = Last(member);
@@ -118,7 +118,7 @@ public sealed class PaperRulesTests
 
     // Figure 2, AppendEntries 3 and 4: only a conflict deletes entries. A delayed request must not truncate the log.
     [Fact]
-    public void A_request_whose_entries_are_all_there_shortens_nothing()
+    public void An_append_of_existing_entries_does_not_truncate_the_log()
     {
         TestMember member = Founder();
         LogPosition founded = Last(member);
@@ -131,7 +131,7 @@ public sealed class PaperRulesTests
 
     // Figure 2, AppendEntries 5: "set commitIndex = min(leaderCommit, index of last new entry)".
     [Fact]
-    public void What_lies_beyond_the_last_new_entry_is_not_committed_by_it()
+    public void A_follower_commits_no_further_than_the_last_new_entry()
     {
         TestMember member = Founder();
         LogPosition founded = Last(member);
@@ -143,7 +143,7 @@ public sealed class PaperRulesTests
 
     // §5.3: "the leader retries AppendEntries RPCs indefinitely [...] until all followers eventually store all log entries".
     [Fact]
-    public void What_was_lost_is_sent_again_until_it_arrives()
+    public void Lost_entries_are_resent_until_the_follower_has_them()
     {
         TestNetwork network = new(3, seed: 9);
         TestMember leader = network.Elect();
@@ -191,7 +191,7 @@ public sealed class PaperRulesTests
 
     // §7, figure 13: a snapshot older than the follower's commit index is ignored.
     [Fact]
-    public void A_checkpoint_of_the_past_changes_nothing()
+    public void A_stale_checkpoint_is_ignored()
     {
         TestMember member = Founder();
         LogPosition before = Last(member);
@@ -203,7 +203,7 @@ public sealed class PaperRulesTests
 
     // Thesis §10.2.1: pipelining needs a limit on the bytes in flight to one follower.
     [Fact]
-    public void A_follower_that_does_not_answer_is_sent_no_more_than_the_bound()
+    public void The_bytes_in_flight_to_an_unresponsive_follower_are_limited()
     {
         const int bound = 10_000;
         TestMember member = Leader(out Term term, static c => c with { InflightBytesMax = bound, BytesPerMessageMax = 1000 });

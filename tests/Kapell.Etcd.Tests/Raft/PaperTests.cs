@@ -12,7 +12,7 @@ public sealed class PaperTests
     [Theory]
     [InlineData(Role.Follower)]
     [InlineData(Role.Leader)]
-    public void A_newer_term_in_a_message_is_followed(Role role)
+    public void A_message_with_a_higher_term_makes_the_member_a_follower_in_that_term(Role role)
     {
         TestNetwork network = new(3, seed: 1);
         TestMember leader = network.Elect();
@@ -64,7 +64,7 @@ public sealed class PaperTests
 
     // §5.1: "If a server receives a request with a stale term number, it rejects the request."
     [Fact]
-    public void A_request_of_an_older_term_changes_nothing_and_is_answered_with_ours()
+    public void A_request_with_a_stale_term_is_rejected_with_the_current_term()
     {
         TestNetwork network = new(3, seed: 2);
         network.Elect();
@@ -82,7 +82,7 @@ public sealed class PaperTests
 
     // §5.2: "To begin an election, a follower increments its current term [...] votes for itself and issues RequestVote RPCs".
     [Fact]
-    public void A_follower_that_hears_nothing_campaigns_within_twice_the_election_timeout()
+    public void A_follower_without_heartbeats_campaigns_within_twice_the_election_timeout()
     {
         TestNetwork network = new(3, seed: 3, configure: static c => c with { PreVote = false });
         TestMember member = network[1];
@@ -102,7 +102,7 @@ public sealed class PaperTests
 
     // §5.2: "Each server will vote for at most one candidate in a given term, on a first-come-first-served basis".
     [Fact]
-    public void Only_the_first_candidate_of_a_term_gets_the_vote_and_again_when_it_asks_again()
+    public void A_member_votes_for_one_candidate_per_term_and_repeats_that_vote()
     {
         TestMember voter = new TestNetwork(3, seed: 4)[1];
         Term term = new(7);
@@ -123,7 +123,7 @@ public sealed class PaperTests
 
     // Figure 2: "Persistent state on all servers (Updated on stable storage before responding to RPCs)".
     [Fact]
-    public void A_vote_is_only_sent_when_it_is_on_the_disk()
+    public void A_vote_is_sent_only_after_it_is_persisted()
     {
         TestMember voter = new TestNetwork(3, seed: 5, slowDisk: true)[1];
         LogPosition last = new(new Term(6), new LogIndex(50));
@@ -172,7 +172,7 @@ public sealed class PaperTests
 
     // §5.3: "If a follower's log is inconsistent with the leader's, the AppendEntries consistency check will fail [...]".
     [Fact]
-    public void A_follower_refuses_entries_after_one_that_it_does_not_have_and_says_where_to_look()
+    public void A_follower_rejects_an_append_whose_previous_entry_is_missing_and_returns_a_hint()
     {
         TestNetwork network = new(3, seed: 7);
         TestMember leader = network.Elect();
@@ -187,7 +187,7 @@ public sealed class PaperTests
 
     // §5.3: "the leader handles inconsistencies by forcing the followers' logs to duplicate its own."
     [Fact]
-    public void Entries_that_were_never_committed_give_way_to_those_of_the_new_leader()
+    public void A_new_leader_overwrites_conflicting_uncommitted_entries()
     {
         TestNetwork network = new(3, seed: 8);
         TestMember old = network.Elect();
@@ -212,7 +212,7 @@ public sealed class PaperTests
     [InlineData(2UL, 4UL, false)]
     [InlineData(2UL, 5UL, true)]
     [InlineData(3UL, 1UL, true)]
-    public void A_vote_needs_a_log_at_least_as_complete(ulong lastTerm, ulong lastIndex, bool granted)
+    public void A_vote_requires_a_candidate_log_at_least_as_up_to_date(ulong lastTerm, ulong lastIndex, bool granted)
     {
         RaftStart start = new()
         {
@@ -255,7 +255,7 @@ public sealed class PaperTests
     // §6: "if a server receives a RequestVote RPC within the minimum election timeout of hearing from a current leader, it does not
     // update its term or grant its vote."
     [Fact]
-    public void A_member_that_hears_its_leader_ignores_candidates_unless_the_leader_sent_them()
+    public void A_member_with_a_live_leader_ignores_vote_requests_except_in_a_leadership_transfer()
     {
         TestNetwork network = new(3, seed: 9);
         TestMember leader = network.Elect();
@@ -349,7 +349,7 @@ public sealed class PaperTests
 
     // Thesis §9.6: a member that was cut off does not disturb the cluster when it comes back.
     [Fact]
-    public void With_pre_vote_a_member_that_was_cut_off_comes_back_without_a_new_term()
+    public void With_pre_vote_a_partitioned_member_rejoins_without_raising_the_term()
     {
         TestNetwork network = new(3, seed: 13);
         TestMember leader = network.Elect();
@@ -365,7 +365,7 @@ public sealed class PaperTests
 
     // Thesis §3.10: leadership transfer.
     [Fact]
-    public void Leadership_is_handed_over_without_waiting_for_a_timeout()
+    public void A_leadership_transfer_does_not_wait_for_an_election_timeout()
     {
         TestNetwork network = new(3, seed: 14);
         TestMember leader = network.Elect();

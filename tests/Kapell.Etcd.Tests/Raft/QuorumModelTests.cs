@@ -12,7 +12,7 @@ public sealed class QuorumModelTests
     private static readonly MemberId Self = new(1);
 
     [Fact]
-    public void What_is_committed_is_what_a_slow_count_says()
+    public void The_commit_index_matches_a_naive_quorum_count()
     {
         Prng prng = new(11);
         for (int i = 0; i < Cases; i++)
@@ -46,7 +46,7 @@ public sealed class QuorumModelTests
     }
 
     [Fact]
-    public void An_election_is_won_by_the_votes_that_a_slow_count_says()
+    public void The_election_result_matches_a_naive_quorum_count()
     {
         Prng prng = new(12);
         for (int i = 0; i < Cases; i++)
@@ -72,7 +72,7 @@ public sealed class QuorumModelTests
 
     /// <summary>Thesis §4.1, §4.3: two disjoint quorums could decide differently, which would be a split brain.</summary>
     [Fact]
-    public void Majorities_before_and_after_any_change_meet()
+    public void Quorums_before_and_after_any_membership_change_intersect()
     {
         Prng prng = new(13);
         for (int run = 0; run < Cases; run++)

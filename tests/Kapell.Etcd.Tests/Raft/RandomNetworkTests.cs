@@ -9,7 +9,7 @@ public sealed class RandomNetworkTests
     [InlineData(3, 120, false)]
     [InlineData(5, 30, false)]
     [InlineData(3, 60, true)]
-    public void Promises_hold_under_loss_reorder_crashes_and_slow_disks_and_the_cluster_recovers(
+    public void Safety_holds_under_loss_reordering_crashes_and_slow_disks_and_the_cluster_recovers(
         int members, int seeds, bool changesMembership)
     {
         for (ulong seed = 1; seed <= (ulong)seeds; seed++)
