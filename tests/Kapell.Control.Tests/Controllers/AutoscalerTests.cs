@@ -61,6 +61,8 @@ public sealed class AutoscalerTests
         using FakeCluster cluster = new(AutoscalerController.Create);
         cluster.Link.Faults.Add(
             new Fault(r => r.StartsWith($"{Metrics}{served}/", StringComparison.Ordinal)) { Document = () => Cpu(cluster, 100) }.Always());
+        cluster.Link.Faults.Add(
+            new Fault(static r => r.StartsWith(Metrics, StringComparison.Ordinal)) { Answer = (404, "NotFound") }.Always());
         cluster.Create("{apiVersion: apps/v1, kind: ReplicaSet, metadata: {name: web}, spec: {selector: {matchLabels: {app: web}}, "
             + "template: {metadata: {labels: {app: web}}, spec: {containers: [{name: a, image: a}]}}}}");
         AddPods(cluster, 1);
