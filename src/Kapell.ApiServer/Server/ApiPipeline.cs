@@ -6,6 +6,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Tracing;
+using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
 using Kapell.Client;
 using Kapell.Machinery;
@@ -125,7 +126,9 @@ internal sealed class ApiPipeline(
     private ISubresourceEndpoint? EndpointOf(RequestInfo info) =>
         info.IsResourceRequest && aggregation.Find(info.Path) is null
             && _endpoints.TryGetValue((new GroupResource(info.Group, info.Resource), info.Version, info.Subresource),
-                out ISubresourceEndpoint? endpoint) ? endpoint : null;
+                out ISubresourceEndpoint? endpoint)
+            // An APIService for one version of the metrics API replaces all built-in versions, so that autoscalers fall back to it.
+            && (info.Group != UsageEndpoint.Group || source.Current.Knows(info.Group, info.Version)) ? endpoint : null;
 
     private async Task ServeAsync(HttpContext context, RequestInfo info, ISubresourceEndpoint? endpoint, MeasuredRequest measured,
         long began, CancellationToken cancellation)
