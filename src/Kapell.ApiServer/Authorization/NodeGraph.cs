@@ -27,20 +27,8 @@ internal sealed class NodeGraph
 
             // A finished pod's references stay until the pod is deleted, because the kubelet still cleans up after it.
             // Kubernetes: plugin/pkg/auth/authorizer/node/graph_populator.go
-            _state = node.Length == 0 ? state.Without(pod.Key) : state.With(node, pod.Key, MirrorPods.Is(pod) ? [] : ReferencesOf(pod));
+            _state = node.Length == 0 ? state.Without(pod.Key) : state.With(node, pod.Key, MirrorPods.Is(pod) ? [] : PodReferences.Of(pod));
         }
-    }
-
-    /// <summary>The pod's references, including the claim that the scheduler created for its extended resources.</summary>
-    private static HashSet<PodReference> ReferencesOf(KubeObject pod)
-    {
-        HashSet<PodReference> references = PodReferences.Of(pod);
-        if (pod.Status.Get("extendedResourceClaimStatus").Text("resourceClaimName") is { Length: > 0 } claim)
-        {
-            references.Add(new PodReference("resourceclaims", claim));
-        }
-
-        return references;
     }
 
     public void Remove(ObjectKey pod)

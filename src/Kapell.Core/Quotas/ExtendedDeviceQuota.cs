@@ -1,3 +1,4 @@
+using Kapell.Core.Devices;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
@@ -50,9 +51,8 @@ public static class ExtendedDeviceQuota
 
     /// <summary>The pod for whose extended resources the scheduler created the claim; null for any other claim.</summary>
     private static KubeObject? PodOf(KubeObject claim, Func<string, KubeObject?> pods) =>
-        claim.Metadata.Get("annotations").Text("resource.kubernetes.io/extended-resource-claim") != "true" ? null
-        : claim.Metadata.Items("ownerReferences").Where(static o => o.Bool("controller") && o.Text("kind") == "Pod")
-            .Select(o => pods(o.Text("name")) is { } pod && pod.Uid == o.Text("uid") ? pod : null)
-            .FirstOrDefault(pod => pod?.Status.Get("extendedResourceClaimStatus").Text("resourceClaimName") is { } own
-                && (own.Length == 0 || own == claim.Name));
+        ExtendedResourceClaim.PodOf(claim) is (string name, string uid) && pods(name) is { } pod && pod.Uid == uid
+            // The scheduler names the claim in the pod's status after creating it, and before the binding.
+            && pod.Status.Get("extendedResourceClaimStatus").Text("resourceClaimName") is var own
+            && (own == claim.Name || (own.Length == 0 && pod.Spec.Text("nodeName").Length == 0)) ? pod : null;
 }

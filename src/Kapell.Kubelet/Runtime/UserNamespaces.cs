@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Files;
@@ -52,9 +53,20 @@ internal sealed class UserNamespaces(KubeletOptions options)
 
     private static string FileIn(string podDir) => Path.Combine(podDir, "userns");
 
-    private static (long First, long Count)? Recorded(string podDir) => File.Exists(FileIn(podDir))
-        && JsonBytes.ParseObject(File.ReadAllBytes(FileIn(podDir))).Items("uidMappings").FirstOrDefault() is { } mapping
-            ? (mapping.Long("hostId"), mapping.Long("length")) : null;
+    private static (long First, long Count)? Recorded(string podDir)
+    {
+        try
+        {
+            return File.Exists(FileIn(podDir))
+                && JsonBytes.ParseObject(File.ReadAllBytes(FileIn(podDir))).Items("uidMappings").FirstOrDefault() is { } mapping
+                    ? (mapping.Long("hostId"), mapping.Long("length")) : null;
+        }
+        catch (Exception e) when (e is JsonException or FormatException)
+        {
+            // The pod may be running with an unknown range, so no other range is known to be free.
+            throw new StartException(Failure, $"{FileIn(podDir)} is damaged ({e.Message}): delete the pod with that UID");
+        }
+    }
 
     private (long First, long Count) Allocate(string uid)
     {

@@ -59,7 +59,7 @@ internal sealed class TrustBundles(KubeClient? client, TimeProvider time)
             _listed = new Listed(bundles, time.GetUtcNow());
             return bundles;
         }
-        catch (Exception e) when (e is HttpRequestException or TimeoutException)
+        catch (Exception e) when (e is HttpRequestException or TimeoutException or StatusException { Code: 429 or >= 500 })
         {
             return known?.Bundles ?? throw new VolumeException("failed to list ClusterTrustBundles: " + e.Message);
         }

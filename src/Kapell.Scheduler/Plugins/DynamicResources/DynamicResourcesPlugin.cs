@@ -195,7 +195,8 @@ internal sealed class DynamicResourcesPlugin(DeviceSources? from, KubeClient cli
         {
             DevicePools.Index(sources);
             IReadOnlyList<KubeObject> claims = sources.Claims.List();
-            _leftOver = _extended.Length == 0 ? [] : [.. claims.Where(c => ExtendedClaim.OwnerOf(c) == pod.Uid)];
+            _leftOver = _extended.Length == 0 ? []
+                : [.. claims.Where(c => c.Namespace == pod.Namespace && ExtendedClaim.OwnerOf(c) == pod.Uid)];
 
             // The cache can show an allocation before its reservation ends, and shares of a device must not count twice.
             IEnumerable<KubeObject> others = claims.Except(_leftOver).Where(c => !unseen.ContainsKey(ExtendedClaim.OwnerOf(c) ?? c.Uid));

@@ -10,7 +10,6 @@ namespace Kapell.Scheduler.Plugins.DynamicResources;
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go</remarks>
 internal sealed class ExtendedClaim
 {
-    private const string Annotation = "resource.kubernetes.io/extended-resource-claim";
     private readonly KubeObject _pod;
     private readonly JsonArray _requests = [];
     private readonly JsonArray _mappings = [];
@@ -31,8 +30,7 @@ internal sealed class ExtendedClaim
     public KubeObject Draft { get; }
 
     /// <summary>Returns the UID of the pod for whose extended resources the claim was created; null for any other claim.</summary>
-    public static string? OwnerOf(KubeObject claim) => claim.Annotations.ContainsKey(Annotation)
-        ? claim.Metadata.Items("ownerReferences").Select(static r => r.Text("uid")).FirstOrDefault() : null;
+    public static string? OwnerOf(KubeObject claim) => ExtendedResourceClaim.PodOf(claim)?.Uid;
 
     /// <summary>Deletes the claims of earlier attempts, which frees their devices.</summary>
     public static async Task DeleteAsync(KubeClient client, KubeObject pod, IEnumerable<KubeObject> leftOver, CancellationToken stopping)
@@ -73,7 +71,7 @@ internal sealed class ExtendedClaim
     private JsonObject Document(JsonObject metadata)
     {
         metadata["namespace"] = _pod.Namespace;
-        metadata["annotations"] = new JsonObject { [Annotation] = "true" };
+        metadata["annotations"] = new JsonObject { [ExtendedResourceClaim.Annotation] = "true" };
         metadata["ownerReferences"] = new JsonArray(
             new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Pod", ["name"] = _pod.Name, ["uid"] = _pod.Uid, ["controller"] = true });
         return new JsonObject
