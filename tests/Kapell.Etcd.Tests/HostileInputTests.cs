@@ -78,7 +78,7 @@ public sealed class HostileInputTests
             log.Sync();
         }
 
-        Assert.Contains("is of member 0 of cluster 9",
+        Assert.Contains("names member 0 of cluster 9",
             Assert.Throws<InvalidDataException>(() => ReplicaLoader.Load(disk, settings, new Prng(1))).Message, StringComparison.Ordinal);
     }
 

@@ -27,7 +27,7 @@ public sealed class ComponentImagesTests
     }
 
     [Theory]
-    [InlineData("--kubernetes-version=latest", "--kubernetes-version: \"latest\" is no version")]
+    [InlineData("--kubernetes-version=latest", "--kubernetes-version: \"latest\" is not a Kubernetes")]
     [InlineData("--etcd-tag=a/b", "\"a/b\" cannot be the tag of etcd")]
     public void A_malformed_tag_is_refused(string flag, string message) =>
         Assert.StartsWith(message, Assert.Throws<FlagException>(() => Images(flag)).Message, StringComparison.Ordinal);
