@@ -85,7 +85,7 @@ internal static class SealedFile
             {
                 _closed = true;
                 Seal(Last);
-                ArrayPool<byte>.Shared.Return(_piece); // holds ciphertext only
+                ArrayPool<byte>.Shared.Return(_piece); // the buffer holds only ciphertext, so it need not be cleared
                 key.Dispose();
             }
 

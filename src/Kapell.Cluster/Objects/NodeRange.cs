@@ -51,7 +51,7 @@ internal static class NodeRange
     }
 
     /// <summary>Infers the cluster CIDR from the nodes' pod CIDRs, for an etcd that was restored without the cluster's settings.</summary>
-    /// <returns>Null if <paramref name="network"/> contains all pod CIDRs.</returns>
+    /// <returns>The inferred CIDR; null if <paramref name="network"/> already contains all pod CIDRs.</returns>
     public static async Task<string?> OtherNetworkAsync(ClusterClient client, string network, CancellationToken stopping)
     {
         JsonArray all = (await client.TryReadAsync(Nodes, stopping))?["items"] as JsonArray ?? [];

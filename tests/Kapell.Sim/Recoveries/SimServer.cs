@@ -23,7 +23,7 @@ internal sealed class SimServer(int number, EpochStore store)
     /// <summary>The servers of this server's store as last seen; models <c>MemberFiles.Known</c>.</summary>
     public IReadOnlyList<SimServer> Known { get; set; } = [];
 
-    /// <summary>The servers known before this server's recoveries; models <c>MemberFiles.FormerServers</c>.</summary>
+    /// <summary>The members before any <c>kapell recover</c> on this server; models <c>MemberFiles.FormerServers</c>.</summary>
     public HashSet<SimServer> Former { get; } = [];
 
     /// <summary>True while this server's member is stopped and it is trying to join the store of a newer epoch.</summary>
