@@ -147,6 +147,7 @@ public sealed class PlacementTrial
     /// <summary>The scope of a trial. Disposing of it undoes the trial's changes.</summary>
     public readonly struct Trial(PlacementTrial owner, int from) : IDisposable
     {
+        /// <inheritdoc/>
         public void Dispose() => owner.Back(from);
     }
 }

@@ -33,20 +33,28 @@ public abstract class PassThroughDisk(IDisk disk) : IDisk
     /// <summary>Base class for file decorators: delegates every call to another file.</summary>
     protected abstract class PassThroughFile(IDiskFile file) : IDiskFile
     {
+        /// <inheritdoc/>
         public long Length => file.Length;
 
+        /// <inheritdoc/>
         public int Read(long offset, Span<byte> buffer) => file.Read(offset, buffer);
 
+        /// <inheritdoc/>
         public virtual void Write(long offset, ReadOnlySpan<byte> bytes) => file.Write(offset, bytes);
 
+        /// <inheritdoc/>
         public virtual void SetLength(long length) => file.SetLength(length);
 
+        /// <inheritdoc/>
         public virtual void WriteBack(long offset, long length) => file.WriteBack(offset, length);
 
+        /// <inheritdoc/>
         public virtual void Flush() => file.Flush();
 
+        /// <inheritdoc/>
         public virtual void FlushContent(long offset, long length) => file.FlushContent(offset, length);
 
+        /// <inheritdoc/>
         public void Dispose()
         {
             file.Dispose();
