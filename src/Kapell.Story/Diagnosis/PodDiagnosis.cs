@@ -33,7 +33,8 @@ internal sealed class PodDiagnosis(IDiagnosisTexts texts)
             : node is null || NodeDiagnosis.IsSilent(node)
             ? new Finding(Health.Ill, texts.NodeGone(on), NodeDiagnosis.Message(node), $"kapell why node/{on}")
             : Containers(pod, events, at)
-                ?? (pod.Status.Text("phase") == "Failed" ? new Finding(Health.Ill, pod.Status.Text("reason"), pod.Status.Text("message"))
+                ?? (pod.Status.Text("phase") == "Failed"
+                    ? new Finding(Health.Ill, texts.PodFailed(pod.Status.Text("reason")), pod.Status.Text("message"))
                     : Mounts(events, at) ?? new Finding(Health.Waiting, texts.Starting));
     }
 

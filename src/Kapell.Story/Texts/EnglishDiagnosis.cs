@@ -21,6 +21,8 @@ internal sealed class EnglishDiagnosis : IDiagnosisTexts
 
     public string NoNodeFits => "has no node: none fits";
 
+    public string PodFailed(string reason) => "has failed" + (reason.Length > 0 ? $" ({reason})" : "");
+
     public string NodeGone(string node) => $"is on node {node}, which does not answer";
 
     public string ImageMissing(string image) => $"cannot get its image {image}";

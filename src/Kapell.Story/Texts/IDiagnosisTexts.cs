@@ -26,6 +26,9 @@ internal interface IDiagnosisTexts
 
     string NodeGone(string node);
 
+    /// <param name="reason">The pod's status.reason, such as Evicted; may be empty.</param>
+    string PodFailed(string reason);
+
     string ImageMissing(string image);
 
     string ConfigMissing { get; }

@@ -21,6 +21,8 @@ internal sealed class KoreanDiagnosis : IDiagnosisTexts
 
     public string NoNodeFits => "노드가 없습니다: 맞는 노드가 없습니다";
 
+    public string PodFailed(string reason) => "실패했습니다" + (reason.Length > 0 ? $" ({reason})" : "");
+
     public string NodeGone(string node) => $"노드 {node}에 있지만 그 노드가 응답하지 않습니다";
 
     public string ImageMissing(string image) => $"이미지를 가져올 수 없습니다: {image}";

@@ -63,6 +63,10 @@ public sealed class DiagnosisTests
         Assert.Equal("노드 n에 있지만 그 노드가 응답하지 않습니다", new PodDiagnosis(new KoreanDiagnosis()).Of(pod, [], null).Text);
     }
 
+    [Fact]
+    public void A_rejected_pod_is_reported_with_its_reason() => Assert.Equal("has failed (OutOfcpu)",
+        _english.Of(Pod("""{"nodeName":"n"}""", """{"phase":"Failed","reason":"OutOfcpu"}"""), [], Object(Well)).Text);
+
     private static KubeObject Pod(string spec, string status) =>
         Object($$"""{"metadata":{"name":"p","namespace":"default"},"spec":{{spec}},"status":{{status}} }""");
 
