@@ -34,9 +34,10 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver re
             _tcp.SetRawSocketOption(SocketLevel, ReusePort, BitConverter.GetBytes(1));
         }
 
-        _udp.Bind(address);
+        // With port 0, TCP chooses the number: a machine has far more TCP ports in use than UDP ports.
         _tcp.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
-        _tcp.Bind(address.Port == 0 ? (IPEndPoint)_udp.LocalEndPoint! : address);
+        _tcp.Bind(address);
+        _udp.Bind(address.Port == 0 ? (IPEndPoint)_tcp.LocalEndPoint! : address);
         _tcp.Listen();
     }
 
