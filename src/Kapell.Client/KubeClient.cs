@@ -302,6 +302,11 @@ public sealed class KubeClient : IDisposable
         {
             return response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation);
         }
+        catch (System.Net.Sockets.SocketException e)
+        {
+            // SocketsHttpHandler does not wrap ENOTCONN, which occurs if the server resets a connection right after accepting it.
+            throw new HttpRequestException(HttpRequestError.ConnectionError, e.Message, e);
+        }
         finally
         {
             ClientMeters.Request(request, (int?)response?.StatusCode, _time.GetElapsedTime(began));

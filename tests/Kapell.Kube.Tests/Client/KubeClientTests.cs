@@ -13,6 +13,14 @@ public sealed class KubeClientTests
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
 
     [Fact]
+    public async Task A_connection_that_is_reset_at_once_is_reported_like_any_failed_connection()
+    {
+        using FakeServer server = new(static (_, _) =>
+            throw new System.Net.Sockets.SocketException((int)System.Net.Sockets.SocketError.NotConnected));
+        await Assert.ThrowsAsync<HttpRequestException>(() => server.Client(new FakeTimeProvider()).ListAsync(Resources.Pods, "n", None));
+    }
+
+    [Fact]
     public async Task A_list_gives_its_items_the_kind_that_the_server_left_out()
     {
         using FakeServer server = new((_, _) => FakeServer.Json(
