@@ -137,7 +137,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
 
     /// <summary>
     /// Finds a page to evacuate among the next <paramref name="budget"/> pages: one that is less than half live or, while there is too much
-    /// dead space overall, one that is no more live than the average. Never the page being appended to.
+    /// dead space overall, one whose live share is at most the average. The page being appended to is never chosen.
     /// </summary>
     public bool FindSparse(int budget, out PageWalk walk, out bool isSparse)
     {

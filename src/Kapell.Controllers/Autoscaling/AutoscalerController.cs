@@ -125,7 +125,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             SayNotZero(status);
         }
 
-        // Without the condition ScaledToZero, zero replicas mean that a user has paused the workload.
+        // Zero replicas mean that a user has paused the workload, unless the autoscaler has the condition ScaledToZero.
         if (current == 0 && !scaledToZero)
         {
             status["desiredReplicas"] = 0L;
