@@ -35,7 +35,7 @@ public sealed class DirectoryLock : IDisposable
                 throw new DirectoryLockedException(directory, File.Exists(named) ? Holder(File.ReadAllBytes(named)) : Holder([]));
             }
 
-            File.WriteAllBytes(named, id);
+            UnsyncedFile.Write(named, id);
             return new DirectoryLock(file);
         }
 

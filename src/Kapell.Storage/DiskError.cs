@@ -10,10 +10,13 @@ internal static class DiskError
     private const int QuotaExceededOnMac = 69;
     private const int InUse = 11; // EAGAIN from flock
     private const int InUseOnMac = 35;
+    private const int NotEmpty = 39;
+    private const int NotEmptyOnMac = 66;
     private const int WindowsBase = unchecked((int)0x8007_0000);
     private const int WindowsSharingViolation = WindowsBase | 32;
     private const int WindowsHandleDiskFull = WindowsBase | 39;
     private const int WindowsDiskFull = WindowsBase | 112;
+    private const int WindowsNotEmpty = WindowsBase | 145;
 
     /// <param name="number">A Linux errno.</param>
     public static bool IsFull(int number) => number is NoSpace or QuotaExceeded;
@@ -24,6 +27,10 @@ internal static class DiskError
         || (OperatingSystem.IsMacOS() && e.HResult == QuotaExceededOnMac)
         // On Unix the HResult is the errno, except for the few that have a Windows name.
         || (!OperatingSystem.IsWindows() && Marshal.GetLastSystemError() == NoSpace);
+
+    /// <summary>True if deleting a directory failed because it has entries.</summary>
+    public static bool IsNotEmpty(IOException e) =>
+        e.HResult == (OperatingSystem.IsWindows() ? WindowsNotEmpty : OperatingSystem.IsMacOS() ? NotEmptyOnMac : NotEmpty);
 
     /// <summary>True if opening a file failed because another process has locked it (a sharing violation).</summary>
     public static bool IsInUse(IOException e) =>

@@ -5,6 +5,8 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Storage;
 
+#pragma warning disable RS0030 // FileMode.Create: the callers of IDisk sync what they create.
+
 /// <summary>The <see cref="IDisk"/> on the real file system.</summary>
 public sealed class FileDisk : IDisk
 {
@@ -59,7 +61,7 @@ public sealed class FileDisk : IDisk
     }
 
     /// <inheritdoc/>
-    public void Rename(string from, string to) => Do(from, "rename", () => File.Move(from, to, overwrite: true));
+    public void Rename(string from, string to) => Do(from, "rename", () => UnsyncedFile.Rename(from, to));
 
     /// <inheritdoc/>
     public void Delete(string path) => Do(path, "delete", () => File.Delete(path));
@@ -181,7 +183,7 @@ public sealed class FileDisk : IDisk
         {
             if (!Platform.IsLinux)
             {
-                Do(path, "flush", () => RandomAccess.FlushToDisk(handle));
+                Do(path, "flush", () => PortableFiles.Sync(handle));
             }
             else if (Native.FdataSync(handle) != 0)
             {

@@ -16,6 +16,11 @@ internal static partial class Native
     private const int EmptyPath = 0x1000; // AT_EMPTY_PATH
     private const int OpenReadWriteCreateFlags = 0x2 | 0x40 | 0x80000; // O_RDWR, O_CREAT, O_CLOEXEC
     private const uint OwnerOnlyMode = 0x180; // 0600
+    private const int OpenUnnamedFlags = 0x2 | 0x400000 | 0x80000; // O_RDWR, __O_TMPFILE, O_CLOEXEC
+    private const int CurrentDirectory = -100; // AT_FDCWD
+    private const int FollowLink = 0x400; // AT_SYMLINK_FOLLOW
+    private const uint WantType = 0x1, WantInode = 0x100, WantMount = 0x1000; // STATX_TYPE, STATX_INO, STATX_MNT_ID
+    private const int TypeMask = 0xF000, RegularFile = 0x8000;
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     public static partial int FdataSync(SafeFileHandle file);
@@ -42,11 +47,49 @@ internal static partial class Native
         }
     }
 
+    /// <summary>The mount, device and inode of an open directory; null on failure.</summary>
+    public static FolderIdentity? Identify(SafeFileHandle directory)
+    {
+        FileStatus status = default;
+        if (Statx(directory, "", EmptyPath, WantInode | WantMount, ref status) != 0)
+        {
+            return null;
+        }
+
+        ulong mount = (status.Mask & WantMount) != 0 ? status.Mount : ((ulong)status.DeviceMajor << 32) | status.DeviceMinor;
+        return new FolderIdentity(mount, new DeviceNumber(status.DeviceMajor, status.DeviceMinor), status.Inode);
+    }
+
+    /// <summary>True if the path leads to a directory, a device, a pipe or a socket.</summary>
+    public static bool IsOtherThanFile(string path)
+    {
+        FileStatus status = default;
+        return Statx(CurrentDirectory, path, 0, WantType, ref status) == 0 && (status.Mode & TypeMask) != RegularFile;
+    }
+
+    /// <summary>Creates a file without a name (O_TMPFILE); null if that fails, or if there is no /proc for <see cref="Link"/>.</summary>
+    public static SafeFileHandle? OpenUnnamed(string directory) =>
+        Directory.Exists("/proc/self/fd") && OpenFile(directory, OpenUnnamedFlags | FolderCalls.FolderOnly, OwnerOnlyMode) is >= 0 and var d
+            ? new SafeFileHandle(d, ownsHandle: true) : null;
+
+    /// <summary>Gives a file from <see cref="OpenUnnamed"/> a name; returns zero on success.</summary>
+    public static int Link(SafeFileHandle file, string path) =>
+        LinkAt(CurrentDirectory, $"/proc/self/fd/{file.DangerousGetHandle()}", CurrentDirectory, path, FollowLink);
+
+    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    public static partial int Fsync(SafeFileHandle file);
+
     [LibraryImport("libc", EntryPoint = "flock", SetLastError = true)]
     public static partial int Flock(SafeFileHandle file, int operation);
 
     [LibraryImport("libc", EntryPoint = "statx", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Statx(SafeFileHandle directory, string path, int flags, uint mask, ref FileStatus status);
+
+    [LibraryImport("libc", EntryPoint = "statx", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Statx(int directory, string path, int flags, uint mask, ref FileStatus status);
+
+    [LibraryImport("libc", EntryPoint = "linkat", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int LinkAt(int fromDirectory, string from, int toDirectory, string to, int flags);
 
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
     private static partial int SyncFileRange(SafeFileHandle file, long offset, long length, uint flags);
@@ -84,14 +127,26 @@ internal static partial class Native
         return Close(descriptor) == 0 ? error : error == 0 ? Marshal.GetLastPInvokeError() : error;
     }
 
-    // The two fields of struct statx that are needed.
+    // The fields of struct statx that are needed.
     [StructLayout(LayoutKind.Explicit, Size = 256)]
     private struct FileStatus
     {
+        [FieldOffset(0)]
+        public uint Mask;
+
+        [FieldOffset(28)]
+        public ushort Mode;
+
+        [FieldOffset(32)]
+        public ulong Inode;
+
         [FieldOffset(136)]
         public uint DeviceMajor;
 
         [FieldOffset(140)]
         public uint DeviceMinor;
+
+        [FieldOffset(144)]
+        public ulong Mount;
     }
 }

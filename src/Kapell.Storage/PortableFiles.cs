@@ -6,8 +6,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Storage;
 
 /// <summary>
-/// Flushes directories on macOS and Windows, which .NET cannot open. Files need no such help: the runtime flushes them, on macOS with
-/// F_FULLFSYNC, because fsync does not flush the device's cache there.
+/// Flushes files and directories on macOS and Windows. .NET cannot open a directory. It flushes a file with F_FULLFSYNC on macOS, because
+/// fsync does not flush the device's cache there.
 /// </summary>
 internal static partial class PortableFiles
 {
@@ -36,7 +36,21 @@ internal static partial class PortableFiles
             throw Error(path);
         }
 
-        RandomAccess.FlushToDisk(directory);
+        Sync(directory);
+    }
+
+    /// <exception cref="IOException">The file cannot be flushed.</exception>
+    public static void Sync(SafeFileHandle file)
+    {
+        // On Unix the runtime ignores a failed fsync, and the kernel reports a write error only once: ask first.
+        if (!OperatingSystem.IsWindows() && Fsync(file) != 0)
+        {
+            throw Error("fsync");
+        }
+
+#pragma warning disable RS0030 // Only this call flushes the device's cache on macOS and Windows.
+        RandomAccess.FlushToDisk(file);
+#pragma warning restore RS0030
     }
 
     [SupportedOSPlatform("windows")]
@@ -61,6 +75,9 @@ internal static partial class PortableFiles
     // Declared without the mode argument, which only O_CREAT needs: macOS on arm64 passes variadic arguments differently.
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
+
+    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    private static partial int Fsync(SafeFileHandle file);
 
     [LibraryImport("kernel32", EntryPoint = "CreateFileW", SetLastError = true, StringMarshalling = StringMarshalling.Utf16)]
     private static partial SafeFileHandle CreateFile(string path, uint access, uint share, nint security, uint creation, uint flags,
