@@ -5,26 +5,27 @@ using YamlDotNet.Core.Events;
 namespace Kapell.Machinery.Yaml;
 
 /// <summary>Builds JSON from a YAML parser's events. It counts the nodes, because a few aliases can expand to billions of values.</summary>
-internal sealed class YamlComposer(IParser parser)
+internal sealed class YamlComposer(IParser parser, bool withLines)
 {
     private readonly Dictionary<AnchorName, JsonNode?> _anchors = [];
+    private Dictionary<string, long> _lines = [];
+    private List<string> _duplicates = [];
     private int _nodes;
 
-    public List<string> Duplicates { get; } = [];
-
-    public List<JsonNode?> Documents(int max)
+    public List<YamlDocument> Documents(int max)
     {
-        List<JsonNode?> documents = [];
+        List<YamlDocument> documents = [];
         parser.Consume<StreamStart>();
         while (documents.Count < max && !parser.Accept<StreamEnd>(out _))
         {
             parser.Consume<DocumentStart>();
             _anchors.Clear();
+            (_lines, _duplicates) = ([], []);
             JsonNode? document = Node(0, "");
             parser.Consume<DocumentEnd>();
             if (document is not null)
             {
-                documents.Add(document);
+                documents.Add(new YamlDocument(document, _lines, _duplicates));
             }
         }
 
@@ -60,7 +61,9 @@ internal sealed class YamlComposer(IParser parser)
             JsonArray list = [];
             while (!parser.TryConsume<SequenceEnd>(out _))
             {
-                list.Add(Node(depth + 1, $"{path}[{list.Count}]"));
+                string place = $"{path}[{list.Count}]";
+                KeepLine(place, parser.Current!);
+                list.Add(Node(depth + 1, place));
             }
 
             return Anchored(sequence.Anchor, list);
@@ -91,16 +94,25 @@ internal sealed class YamlComposer(IParser parser)
             Scalar name = parser.Consume<Scalar>();
             string key = KeyText(name);
             string place = path.Length == 0 ? key : path + "." + key;
-            if (result.ContainsKey(key) && Duplicates.Count < 100)
+            if (result.ContainsKey(key) && _duplicates.Count < 100)
             {
-                Duplicates.Add($"line {name.Start.Line}: key \"{key}\" already set in map");
+                _duplicates.Add($"line {name.Start.Line}: key \"{key}\" already set in map");
             }
 
+            KeepLine(place, name);
             result[key] = Node(depth + 1, place);
         }
 
         Merge(result, merged);
         return result;
+    }
+
+    private void KeepLine(string place, ParsingEvent start)
+    {
+        if (withLines)
+        {
+            _lines[place] = start.Start.Line;
+        }
     }
 
     // JSON keys are strings: a key that YAML resolves to a number or boolean is converted to that value's text.

@@ -29,6 +29,11 @@ internal static class YamlNumbers
             return JsonValue.Create(negative ? -number : number);
         }
 
+        if (!negative && digits[0] != '0' && ulong.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out ulong large))
+        {
+            return JsonValue.Create(large);
+        }
+
         bool decimalForm = digits.All(c => char.IsAsciiDigit(c) || c is '.' or 'e' or 'E' or '-' or '+') && digits.Any(char.IsAsciiDigit)
             && (char.IsAsciiDigit(digits[0]) || digits[0] == '.');
         return decimalForm && double.TryParse(plain, NumberStyles.Float, CultureInfo.InvariantCulture, out double real)

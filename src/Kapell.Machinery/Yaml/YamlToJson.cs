@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Nodes;
 using YamlDotNet.Core;
 using YamlDotNet.Core.Events;
@@ -17,8 +16,6 @@ public static class YamlToJson
 
     /// <summary>The maximum number of values after aliases are expanded.</summary>
     public const int NodesMax = 200_000;
-
-    private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
     /// <summary>Converts the first YAML document. An empty document becomes JSON null.</summary>
     /// <exception cref="StatusException">BadRequest: not YAML, too deep, too large.</exception>
@@ -40,19 +37,25 @@ public static class YamlToJson
 
     internal static List<JsonNode?> ConvertAll(ReadOnlySpan<byte> utf8, int documentsMax, out List<string> duplicates)
     {
-        string text;
         try
         {
-            text = Strict.GetString(utf8);
+            List<YamlDocument> documents = Read(utf8, documentsMax, withLines: false);
+            duplicates = [.. documents.SelectMany(static d => d.Duplicates)];
+            return [.. documents.Select(static d => d.Root)];
         }
-        catch (DecoderFallbackException e)
+        catch (FormatException e)
         {
-            throw Refused($"line {utf8[..e.Index].Count((byte)'\n') + 1}: the text is not UTF-8");
+            throw new StatusException(Status.BadRequest("error converting YAML to JSON: yaml: " + e.Message));
         }
+    }
 
+    /// <exception cref="FormatException">The content is not YAML, too deep or too large; the message names the line.</exception>
+    internal static List<YamlDocument> Read(ReadOnlySpan<byte> content, int documentsMax, bool withLines)
+    {
+        string text = FileText.Decode(content);
         try
         {
-            return Compose(text, documentsMax, out duplicates);
+            return Compose(text, documentsMax, withLines);
         }
         catch (Exception first) when (first is YamlException or InvalidOperationException or ArgumentException)
         {
@@ -61,7 +64,7 @@ public static class YamlToJson
             string indented = FlowIndentation.Indent(text);
             try
             {
-                return indented != text ? Compose(indented, documentsMax, out duplicates) : throw Fault(first, text);
+                return indented != text ? Compose(indented, documentsMax, withLines) : throw Fault(first, text);
             }
             catch (Exception second) when (second is YamlException or InvalidOperationException or ArgumentException)
             {
@@ -70,19 +73,15 @@ public static class YamlToJson
         }
     }
 
-    private static List<JsonNode?> Compose(string text, int documentsMax, out List<string> duplicates)
-    {
-        YamlComposer composer = new(new Parser(new StringReader(text)));
-        duplicates = composer.Duplicates;
-        return composer.Documents(documentsMax);
-    }
+    private static List<YamlDocument> Compose(string text, int documentsMax, bool withLines) =>
+        new YamlComposer(new Parser(new StringReader(text)), withLines).Documents(documentsMax);
 
-    private static StatusException Fault(Exception e, string text)
+    private static FormatException Fault(Exception e, string text)
     {
         if (e is not YamlException yaml)
         {
             // YamlDotNet throws other exception types for some invalid YAML, with messages that do not help the user.
-            return Refused("it is not valid YAML");
+            return new FormatException("it is not valid YAML");
         }
 
         string why = yaml.InnerException?.Message ?? yaml.Message;
@@ -96,16 +95,15 @@ public static class YamlToJson
             (line, why) = (tab < 0 ? line : tab + 1, "found a tab where only spaces may indent");
         }
 
-        return Refused($"line {line}: {why}");
+        return new FormatException($"line {line}: {why}");
     }
-
-    private static StatusException Refused(string why) => new(Status.BadRequest("error converting YAML to JSON: yaml: " + why));
 
     /// <summary>Resolves a scalar's value by the rules of YAML 1.1, as gopkg.in/yaml.v2 does.</summary>
     internal static JsonNode? Resolve(Scalar scalar)
     {
         string text = scalar.Value;
-        if (scalar.Style != ScalarStyle.Plain || (!scalar.Tag.IsEmpty && scalar.Tag.Value is "!!str" or "tag:yaml.org,2002:str" or "!"))
+        string tag = scalar.Tag.IsEmpty ? "" : scalar.Tag.Value.Replace("tag:yaml.org,2002:", "!!", StringComparison.Ordinal);
+        if (tag is "!!str" or "!" || (scalar.Style != ScalarStyle.Plain && tag is not ("!!null" or "!!bool" or "!!int" or "!!float")))
         {
             return JsonValue.Create(text);
         }
