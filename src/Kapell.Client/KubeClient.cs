@@ -291,6 +291,7 @@ public sealed class KubeClient : IDisposable
 
         request.Headers.TryAddWithoutValidation("User-Agent", Config.UserAgent);
         request.Headers.Authorization ??= _credentials.Header();
+        Config.Impersonate?.ApplyTo(request);
         if (request.Headers.Accept.Count == 0 && !request.Headers.Contains("Accept"))
         {
             request.Headers.Accept.Add(Json);

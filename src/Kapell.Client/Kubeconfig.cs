@@ -1,73 +1,76 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using System.Text.Json.Nodes;
 using Kapell.Base;
-using YamlDotNet.Core;
-using YamlDotNet.RepresentationModel;
+using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Client;
 
 /// <summary>
 /// A kubeconfig file: clusters, users, contexts and the current context. Relative paths are resolved against the file's folder. Exec and
-/// auth-provider plugins are refused with an error.
+/// auth-provider plugins and <c>proxy-url</c> are refused with an error.
 /// </summary>
 /// <remarks>Kubernetes: client-go/tools/clientcmd/api/v1</remarks>
 public sealed class Kubeconfig
 {
-    private const int FileBytesMax = 4 * 1024 * 1024;
-    private readonly YamlMappingNode _root;
-    private readonly string _folder;
-    private readonly string _source;
+    // Names may be any scalar: `kapell kubeconfig --user 101` writes the name without quotes.
+    private static readonly SettingsShape Shape = SettingsShape.Of("""
+        apiVersion: '|v1'
+        kind: '|Config'
+        current-context: scalar
+        preferences: {colors: bool, extensions: any}
+        extensions: any
+        contexts: [{name: scalar, context: {cluster: scalar, user: scalar, namespace: string, extensions: any}}]
+        clusters:
+        - name: scalar
+          cluster: {server: string, tls-server-name: string, insecure-skip-tls-verify: bool, certificate-authority: string,
+            certificate-authority-data: string, proxy-url: string, disable-compression: bool, extensions: any}
+        users:
+        - name: scalar
+          user: {client-certificate: string, client-certificate-data: string, client-key: string, client-key-data: string, token: string,
+            tokenFile: string, username: string, password: string, as: string, as-uid: string, as-groups: [string],
+            as-user-extra: {'*': [string]}, auth-provider: {'*': any}, exec: {'*': any}, extensions: any}
+        """);
 
-    private Kubeconfig(YamlMappingNode root, string folder, string source)
+    private static readonly string[] ImpersonationFields = ["as", "as-uid", "as-groups", "as-user-extra"];
+    private readonly SettingsDocument _file;
+    private readonly JsonObject _root;
+    private readonly string _folder;
+
+    private Kubeconfig(SettingsDocument file, string folder)
     {
-        _root = root;
-        _folder = folder;
-        _source = source;
+        if (file.IsEmpty)
+        {
+            throw new KubeconfigException(
+                "invalid configuration: no configuration has been provided, try setting KUBERNETES_MASTER environment variable");
+        }
+
+        // Like kubectl, ignore unknown fields and take the last of duplicate ones: many tools write this file.
+        (_file, _root, _folder) = (file, file.Read(Shape, warn: static _ => { }), folder);
+        foreach (string list in (string[])["clusters", "contexts", "users"])
+        {
+            HashSet<string> names = new(StringComparer.Ordinal);
+            if (_root.Items(list).FirstOrDefault(item => !names.Add(Name(item, "name"))) is { } twice)
+            {
+                throw file.Wrong(PathOf(twice, "name"), $"duplicate name \"{Name(twice, "name")}\" in list");
+            }
+        }
     }
 
     /// <summary>The name of the context that the file selects; empty if it selects none.</summary>
-    public string CurrentContext => Text(_root, "current-context");
+    public string CurrentContext => Name(_root, "current-context");
 
     /// <summary>Reads a kubeconfig file.</summary>
     /// <exception cref="KubeconfigException">The file is missing, too large or not a valid kubeconfig.</exception>
-    public static Kubeconfig Load(string path)
-    {
-        FileInfo file = new(path);
-        if (!file.Exists)
-        {
-            throw new KubeconfigException($"stat {path}: no such file or directory");
-        }
-
-        if (file.Length > FileBytesMax)
-        {
-            throw new KubeconfigException($"error loading config file \"{path}\": larger than {FileBytesMax} bytes");
-        }
-
-        return Parse(File.ReadAllText(path), Path.GetDirectoryName(Path.GetFullPath(path))!, path);
-    }
+    public static Kubeconfig Load(string path) => !File.Exists(path)
+        ? throw new KubeconfigException($"stat {path}: no such file or directory")
+        : Read(() => SettingsDocument.Load(path, File.OpenRead), Path.GetDirectoryName(Path.GetFullPath(path))!);
 
     /// <summary>Reads the text of a kubeconfig; <paramref name="folder"/> is what relative file names in it are relative to.</summary>
-    public static Kubeconfig Parse(string yaml, string folder, string source)
-    {
-        try
-        {
-            YamlStream stream = [];
-            stream.Load(new StringReader(yaml));
-            return stream.Documents.Count > 0 && stream.Documents[0].RootNode is YamlMappingNode root
-                ? new Kubeconfig(root, folder, source)
-                : throw new KubeconfigException(
-                    "invalid configuration: no configuration has been provided, try setting KUBERNETES_MASTER environment variable");
-        }
-        catch (YamlException e)
-        {
-            throw new KubeconfigException($"error loading config file \"{source}\": yaml: line {e.Start.Line}: {e.Message}");
-        }
-        catch (Exception e) when (e is InvalidOperationException or ArgumentException)
-        {
-            // YamlDotNet throws these for some invalid input, with messages that do not mention YAML.
-            throw new KubeconfigException($"error loading config file \"{source}\": yaml: it is not valid YAML");
-        }
-    }
+    public static Kubeconfig Parse(string yaml, string folder, string source) =>
+        Read(() => SettingsDocument.Parse(source, Encoding.UTF8.GetBytes(yaml)), folder);
 
     /// <summary>Loads a kubeconfig file and returns the configuration of its current context.</summary>
     public static RestConfig LoadRestConfig(string path) => Load(path).ToRestConfig();
@@ -77,30 +80,30 @@ public sealed class Kubeconfig
     public RestConfig ToRestConfig(string context = "")
     {
         string contextName = context.Length > 0 ? context : CurrentContext;
-        YamlMappingNode? contextNode = contextName.Length == 0 ? null : Named("contexts", contextName, "context");
+        JsonObject? contextNode = contextName.Length == 0 ? null : Named("contexts", contextName, "context");
         if (contextNode is null)
         {
             throw new KubeconfigException(contextName.Length == 0
-                ? $"invalid configuration: {_source} has no current-context"
+                ? $"invalid configuration: {_file.Source} has no current-context"
                 : $"context was not found for specified context: {contextName}");
         }
 
-        string clusterName = Text(contextNode, "cluster");
-        YamlMappingNode cluster = Named("clusters", clusterName, "cluster")
+        string clusterName = Name(contextNode, "cluster");
+        JsonObject cluster = Named("clusters", clusterName, "cluster")
             ?? throw new KubeconfigException(
                 $"invalid configuration: cluster \"{clusterName}\" was not found for context \"{contextName}\"");
-        string userName = Text(contextNode, "user");
-        YamlMappingNode user = Named("users", userName, "user") ?? (userName.Length == 0 ? [] :
+        string userName = Name(contextNode, "user");
+        JsonObject user = Named("users", userName, "user") ?? (userName.Length == 0 ? [] :
             throw new KubeconfigException($"invalid configuration: user \"{userName}\" was not found for context \"{contextName}\""));
-        RefusePlugins(user, userName);
-        string server = Text(cluster, "server");
+        RefuseUnsupported(cluster, user, userName);
+        string server = cluster.Text("server");
         if (!Uri.TryCreate(server.Contains("://", StringComparison.Ordinal) ? server : "http://" + server, UriKind.Absolute, out Uri? uri)
             || uri.Scheme is not ("http" or "https"))
         {
             throw new KubeconfigException($"invalid configuration: cluster \"{clusterName}\" has no usable server (\"{server}\")");
         }
 
-        bool insecure = Text(cluster, "insecure-skip-tls-verify") == "true";
+        bool insecure = cluster.Bool("insecure-skip-tls-verify");
         X509Certificate2Collection? authorities = Authorities(cluster);
         if (insecure && authorities is not null)
         {
@@ -109,29 +112,76 @@ public sealed class Kubeconfig
                     + $"\"{clusterName}\"");
         }
 
-        string ns = Text(contextNode, "namespace");
+        // Like Go's HTTP client, use a user name and password in the URL if there are no others.
+        string[] login = user.Text("username").Length > 0 ? [user.Text("username"), user.Text("password")]
+            : [.. uri.UserInfo.Split(':', 2).Select(Uri.UnescapeDataString), ""];
+        uri = uri.UserInfo.Length > 0 ? new UriBuilder(uri) { UserName = "", Password = "" }.Uri : uri;
+        string ns = contextNode.Text("namespace");
         return new RestConfig
         {
-            Server = uri, InsecureSkipTlsVerify = insecure, Authorities = authorities, TlsServerName = Text(cluster, "tls-server-name"),
-            ClientCertificate = ClientCertificate(user, userName), BearerToken = Text(user, "token"),
+            Server = uri, InsecureSkipTlsVerify = insecure, Authorities = authorities, TlsServerName = cluster.Text("tls-server-name"),
+            ClientCertificate = ClientCertificate(user, userName), BearerToken = user.Text("token"),
             BearerTokenFile = FileName(user, "tokenFile"),
-            Username = Text(user, "username"), Password = Text(user, "password"), Namespace = ns.Length > 0 ? ns : "default",
+            Username = login[0], Password = login[1], Namespace = ns.Length > 0 ? ns : "default", Impersonate = Impersonation(user),
         };
     }
 
-    private static void RefusePlugins(YamlMappingNode user, string userName)
+    private static Kubeconfig Read(Func<SettingsDocument> parse, string folder)
     {
-        foreach (string plugin in (ReadOnlySpan<string>)["exec", "auth-provider"])
+        try
         {
-            if (user.Children.ContainsKey(plugin))
-            {
-                throw new KubeconfigException(
-                    $"user \"{userName}\" uses the credential plugin \"{plugin}\", which is not supported: use a certificate or a token");
-            }
+            return new Kubeconfig(parse(), folder);
+        }
+        catch (FormatException e)
+        {
+            throw new KubeconfigException("error loading config file " + e.Message);
         }
     }
 
-    private X509Certificate2Collection? Authorities(YamlMappingNode cluster)
+    private void RefuseUnsupported(JsonObject cluster, JsonObject user, string userName)
+    {
+        if (Array.Find(["exec", "auth-provider"], user.Has) is { } plugin)
+        {
+            throw Wrong(user, plugin,
+                $"user \"{userName}\" uses the credential plugin \"{plugin}\", which is not supported: use a certificate or a token");
+        }
+
+        if (cluster.Text("proxy-url").Length > 0)
+        {
+            throw Wrong(cluster, "proxy-url", "a proxy is not supported: remove the field to connect directly");
+        }
+
+        if (user.Text("token").Length > 0 && user.Text("username").Length + user.Text("password").Length > 0)
+        {
+            throw Wrong(user, "username", "more than one authentication method found: keep either the token or the user name");
+        }
+    }
+
+    private ImpersonationConfig? Impersonation(JsonObject user)
+    {
+        // Ignoring a misspelled field would leave the client with the rights of its own credentials.
+        if (user.Select(static f => f.Key).Except(ImpersonationFields).FirstOrDefault(static name =>
+            name.StartsWith("as", StringComparison.OrdinalIgnoreCase) || name.StartsWith("act-as", StringComparison.OrdinalIgnoreCase)
+            || name.StartsWith("impersonat", StringComparison.OrdinalIgnoreCase)) is { } misspelled)
+        {
+            throw Wrong(user, misspelled, $"unknown field; there are {string.Join(", ", ImpersonationFields)}");
+        }
+
+        JsonObject extra = user.Object("as-user-extra") ?? [];
+        ImpersonationConfig other = new(user.Text("as"))
+        {
+            Uid = user.Text("as-uid"), Groups = [.. user.Texts("as-groups")],
+            Extra = extra.ToDictionary(static e => e.Key, e => (IReadOnlyList<string>)[.. extra.Texts(e.Key)]),
+        };
+        if (other.User.Length + other.Uid.Length + other.Groups.Count + extra.Count == 0)
+        {
+            return null;
+        }
+
+        return other.Fault() is { } fault ? throw Wrong(user, "as", fault) : other;
+    }
+
+    private X509Certificate2Collection? Authorities(JsonObject cluster)
     {
         string? pem = Pem(cluster, "certificate-authority");
         if (pem is null)
@@ -154,7 +204,7 @@ public sealed class Kubeconfig
             : throw new KubeconfigException("unable to load root certificates: unable to parse bytes as PEM block");
     }
 
-    private X509Certificate2? ClientCertificate(YamlMappingNode user, string userName)
+    private X509Certificate2? ClientCertificate(JsonObject user, string userName)
     {
         string? certificate = Pem(user, "client-certificate");
         string? key = Pem(user, "client-key");
@@ -179,18 +229,18 @@ public sealed class Kubeconfig
     }
 
     /// <summary>Reads a PEM field. The inline <c>-data</c> form takes precedence over the file, as in client-go.</summary>
-    private string? Pem(YamlMappingNode node, string field)
+    private string? Pem(JsonObject node, string field)
     {
-        string data = Text(node, field + "-data");
+        string data = node.Text(field + "-data");
         if (data.Length > 0)
         {
             try
             {
-                return System.Text.Encoding.UTF8.GetString(Convert.FromBase64String(data));
+                return Encoding.UTF8.GetString(Convert.FromBase64String(data));
             }
             catch (FormatException)
             {
-                throw new KubeconfigException($"error loading config file \"{_source}\": {field}-data: illegal base64 data");
+                throw Wrong(node, field + "-data", "illegal base64 data");
             }
         }
 
@@ -210,30 +260,19 @@ public sealed class Kubeconfig
         }
     }
 
-    private string FileName(YamlMappingNode node, string field)
+    private string FileName(JsonObject node, string field)
     {
-        string path = Text(node, field);
+        string path = node.Text(field);
         return path.Length == 0 ? "" : Path.Combine(_folder, path);
     }
 
-    private YamlMappingNode? Named(string list, string name, string body)
-    {
-        if (!_root.Children.TryGetValue(list, out YamlNode? node) || node is not YamlSequenceNode items)
-        {
-            return null;
-        }
+    private JsonObject? Named(string list, string name, string body) =>
+        _root.Items(list).FirstOrDefault(item => Name(item, "name") == name) is { } found ? found.Object(body) ?? [] : null;
 
-        foreach (YamlMappingNode item in items.Children.OfType<YamlMappingNode>())
-        {
-            if (Text(item, "name") == name)
-            {
-                return item.Children.TryGetValue(body, out YamlNode? inner) ? inner as YamlMappingNode ?? [] : [];
-            }
-        }
+    private KubeconfigException Wrong(JsonObject node, string field, string problem) =>
+        new($"invalid configuration: {_file.Where(PathOf(node, field))}: {problem}");
 
-        return null;
-    }
+    private static string PathOf(JsonObject node, string field) => $"{node.GetPath().TrimStart('$', '.')}.{field}";
 
-    private static string Text(YamlMappingNode node, string field) =>
-        node.Children.TryGetValue(field, out YamlNode? value) && value is YamlScalarNode { Value: { } text } ? text : "";
+    private static string Name(JsonObject node, string field) => node[field]?.ToString() ?? "";
 }

@@ -31,6 +31,9 @@ public sealed record RestConfig
     /// <summary>The password of <see cref="Username"/>.</summary>
     public string Password { get; init; } = "";
 
+    /// <summary>The identity to act as on every request; null for that of the credentials.</summary>
+    public ImpersonationConfig? Impersonate { get; init; }
+
     /// <summary>Checks the server's certificate against this name instead of the host in <see cref="Server"/>.</summary>
     public string TlsServerName { get; init; } = "";
 
@@ -54,4 +57,10 @@ public sealed record RestConfig
 
     /// <summary>Returns a copy with another user agent, such as <c>kube-controller-manager/v1.37.0 ... job-controller</c>.</summary>
     public RestConfig WithUserAgent(string component) => this with { UserAgent = component };
+
+    /// <summary>The configuration for a log, without the token and the password.</summary>
+    public override string ToString() =>
+        $"RestConfig {{ Server = {Server.GetComponents(UriComponents.HttpRequestUrl, UriFormat.UriEscaped)}, Namespace = {Namespace}, "
+        + $"ClientCertificate = {ClientCertificate?.Subject}, BearerTokenFile = {BearerTokenFile}, Username = {Username}, "
+        + $"Impersonate = {Impersonate?.User}, InsecureSkipTlsVerify = {InsecureSkipTlsVerify}, UserAgent = {UserAgent} }}";
 }

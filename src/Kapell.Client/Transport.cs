@@ -54,6 +54,7 @@ internal static class Transport
             KeepAlivePingTimeout = TimeSpan.FromSeconds(15), KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
             ConnectTimeout = TimeSpan.FromSeconds(30), ConnectCallback = ServerConnection.OpenAsync,
             InitialHttp2StreamWindowSize = WatchWindow, PooledConnectionIdleTimeout = TimeSpan.FromSeconds(90),
+            RequestHeaderEncodingSelector = ImpersonationConfig.SelectHeaderEncoding,
         };
     }
 }

@@ -40,7 +40,7 @@ internal sealed class RemoteServer
         _client = new HttpMessageInvoker(new SecondTryHandler(new SocketsHttpHandler
         {
             UseProxy = false, AllowAutoRedirect = false, UseCookies = false, PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
-            SslOptions = Tls(config),
+            SslOptions = Tls(config), RequestHeaderEncodingSelector = ImpersonationConfig.SelectHeaderEncoding,
             ConnectCallback = async (context, cancellation) =>
             {
                 IPAddress[] addresses = await network.ResolveAsync(context.DnsEndPoint.Host, cancellation);
@@ -149,6 +149,7 @@ internal sealed class RemoteServer
             request.Headers.TryAddWithoutValidation("User-Agent", "kube-apiserver");
             request.Headers.Authorization = token.Length > 0 ? new AuthenticationHeaderValue("Bearer", token)
                 : await CredentialsAsync(either.Token);
+            _config.Impersonate?.ApplyTo(request);
             if (body is not null)
             {
                 request.Content = new ByteArrayContent(body) { Headers = { ContentType = new MediaTypeHeaderValue("application/json") } };

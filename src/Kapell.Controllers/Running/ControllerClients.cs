@@ -45,7 +45,7 @@ internal sealed class ControllerClients(
             RestConfig own = config.WithUserAgent($"{config.UserAgent}/system:serviceaccount:{AccountNamespace}:{name}") with
             {
                 ClientCertificate = null, Username = "", Password = "", BearerTokenFile = "", BearerToken = "",
-                BearerTokenSource = () => _tokens[name],
+                BearerTokenSource = () => _tokens[name], Impersonate = null,
             };
             return new KubeClient(own, _accountTransport, time, logs);
         });

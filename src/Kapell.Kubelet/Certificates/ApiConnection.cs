@@ -45,7 +45,7 @@ internal sealed class ApiConnection : IDisposable
         _anonymous = new RestConfig
         {
             Server = any.Server, Authorities = any.Authorities, TlsServerName = any.TlsServerName,
-            InsecureSkipTlsVerify = any.InsecureSkipTlsVerify, UserAgent = UserAgent,
+            InsecureSkipTlsVerify = any.InsecureSkipTlsVerify, UserAgent = UserAgent, Impersonate = _own?.Impersonate,
         };
         _rotation = access.RotatesCertificate || _own is null ? new CertificateRotation(_store, time, random, log) : null;
         _shared = _rotation is null || _own is { ClientCertificate: null } ? any.WithUserAgent(UserAgent) : _anonymous;
