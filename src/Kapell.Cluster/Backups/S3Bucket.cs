@@ -7,7 +7,10 @@ using System.Xml.Linq;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>An S3 access key, and the region for request signatures.</summary>
-internal sealed record S3Credentials(string KeyId, string Secret, string Region);
+internal sealed record S3Credentials(string KeyId, string Secret, string Region)
+{
+    public override string ToString() => $"access key {KeyId} in {Region}";
+}
 
 /// <summary>
 /// A folder in a bucket of S3 or of a compatible server such as MinIO: <c>https://HOST/BUCKET/FOLDER</c>. Requests are signed with AWS

@@ -8,6 +8,9 @@ internal sealed record JoinCommandLine(string Server, string Token, string Autho
     /// <summary>True if the machine joins as a server, false if as a worker node.</summary>
     public bool IsForServer { get; init; }
 
-    public override string ToString() =>
+    /// <summary>The command to type, with the token.</summary>
+    public string Reveal() =>
         $"kapell join {Server} --token {Token} --ca-hash {AuthorityHash}{(IsForServer ? " --control-plane" : "")}";
+
+    public override string ToString() => $"invitation to {Server}";
 }

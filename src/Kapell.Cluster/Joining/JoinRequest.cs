@@ -2,4 +2,7 @@ namespace Kapell.Cluster.Joining;
 
 /// <summary>The arguments that <c>kapell invite</c> printed: the API server's URL, the bootstrap token and the CA hash.</summary>
 /// <param name="AuthorityHash">Empty: any CA that the token signs is trusted.</param>
-internal sealed record JoinRequest(Uri Server, string Token, string AuthorityHash);
+internal sealed record JoinRequest(Uri Server, string Token, string AuthorityHash)
+{
+    public override string ToString() => $"request to join {Server}";
+}

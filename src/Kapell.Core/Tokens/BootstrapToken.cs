@@ -74,4 +74,7 @@ public sealed record BootstrapToken(string Id, string Secret)
         return Convert.TryFromBase64String(secret.Root.Get("data").Text(key), buffer, out int length)
             ? Encoding.UTF8.GetString(buffer, 0, length) : "";
     }
+
+    /// <summary>The token's public ID, without the secret.</summary>
+    public override string ToString() => $"BootstrapToken {{ Id = {Id} }}";
 }

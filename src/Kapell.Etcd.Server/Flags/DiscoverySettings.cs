@@ -22,4 +22,6 @@ internal sealed record DiscoverySettings
     public required string Password { get; init; }
 
     public required TimeSpan RequestTimeout { get; init; }
+
+    public override string ToString() => $"discovery at {string.Join(',', Endpoints)}";
 }

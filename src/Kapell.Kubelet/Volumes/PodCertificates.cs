@@ -145,7 +145,10 @@ internal sealed class PodCertificates(KubeClient? client, string nodeName, Kubel
         return (await api.CreateAsync(Resources.PodCertificateRequests, pod.Namespace, request, cancellation)).Name;
     }
 
-    private sealed record Credential(string Key, string Chain, DateTimeOffset RefreshAt, DateTimeOffset EndsAt);
+    private sealed record Credential(string Key, string Chain, DateTimeOffset RefreshAt, DateTimeOffset EndsAt)
+    {
+        public override string ToString() => $"credential until {EndsAt:u}";
+    }
 
     private sealed class Entry
     {

@@ -25,6 +25,8 @@ internal sealed record PodKey(string Pem, byte[] Request)
         _ => throw new CryptographicException($"keyType \"{keyType}\" is unknown to this kubelet"),
     };
 
+    public override string ToString() => "private key of a pod";
+
     private static PodKey OfRsa(int bits)
     {
         using RSA key = RSA.Create(bits);

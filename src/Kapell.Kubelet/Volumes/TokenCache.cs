@@ -79,5 +79,8 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
         return new Token(text, now.Plus(life * 0.8 < AgeMax ? life * 0.8 : AgeMax), endsAt);
     }
 
-    private sealed record Token(string Text, DateTimeOffset RenewAt, DateTimeOffset EndsAt);
+    private sealed record Token(string Text, DateTimeOffset RenewAt, DateTimeOffset EndsAt)
+    {
+        public override string ToString() => $"token until {EndsAt:u}";
+    }
 }

@@ -67,7 +67,7 @@ internal static class InviteCommand
                     time) { IsForServer = isForServer.Value }.MakeAsync(address, until, stopping);
             remarks.WriteLine($"Run this as root on the machine that is to {(isForServer.Value ? "become a server" : "join")}:");
             await remarks.FlushAsync(stopping);
-            output.WriteLine(command);
+            output.WriteLine(command.Reveal());
             await output.FlushAsync(stopping);
             remarks.WriteLine($"It is good until {command.Expires.UtcDateTime:yyyy-MM-dd HH:mm} UTC, for " +
                 $"{(isForServer.Value ? "one machine, which gets the cluster's keys" : "any number of machines")}. To revoke it earlier:");

@@ -60,7 +60,7 @@ public sealed class InvitationTests : IAsyncLifetime
         _signing = SignAsync();
         JoinCommandLine first = await InviteAsync(Settings);
         Assert.Equal($"kapell join https://127.0.0.1:{Port.Address.Port} --token {first.Token} --ca-hash {first.AuthorityHash}",
-            first.ToString());
+            first.Reveal());
 
         // After a restart with other settings, the next invitation publishes them, and the first invitation stays valid.
         JoinCommandLine second = await InviteAsync(Settings with { SeccompDefault = true });
