@@ -4,6 +4,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Client.Members;
+using Kapell.Storage;
 
 namespace Kapell.Cluster;
 
@@ -25,10 +26,7 @@ internal static class BackupReplay
         }
 
         ClusterLayout layout = new(snapshot + ".replay");
-        if (Directory.Exists(layout.DataDir))
-        {
-            Directory.Delete(layout.DataDir, recursive: true); // left by an interrupted restore
-        }
+        FolderTree.Delete(layout.DataDir); // left by an interrupted restore
 
         try
         {
@@ -56,7 +54,7 @@ internal static class BackupReplay
         }
         finally
         {
-            Directory.Delete(layout.DataDir, recursive: true);
+            FolderTree.Delete(layout.DataDir);
         }
     }
 

@@ -5,6 +5,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Cluster;
@@ -63,13 +64,13 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
             }
         }
 
-        DeleteFolder(fresh);
+        FolderTree.Delete(fresh);
         await StoreRestore.RunAsync(snapshot, fresh, options.NodeName, peerUrl);
         string former = $"{layout.Etcd}.epoch-{new EpochFile(layout).Read().Number}";
         // An interrupted recovery may have used the name. Add a timestamp, because old data is never deleted.
         former += Directory.Exists(former) ? $".{time.GetUtcNow().UtcDateTime:yyyyMMdd'T'HHmmss}" : "";
-        Directory.Move(layout.Etcd, former);
-        Directory.Move(fresh, layout.Etcd);
+        DurableFile.Rename(layout.Etcd, former);
+        DurableFile.Rename(fresh, layout.Etcd);
         ClusterEpoch next = StoreRestore.BeginEpoch(layout);
         new MemberFiles(layout).ForgetOthers();
         File.Delete(snapshot);
@@ -142,14 +143,6 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         {
             await ending.CancelAsync();
             await ((Task)member).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    private static void DeleteFolder(string path)
-    {
-        if (Directory.Exists(path))
-        {
-            Directory.Delete(path, recursive: true);
         }
     }
 }

@@ -6,6 +6,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Storage;
 
 namespace Kapell.Cluster;
 
@@ -157,7 +158,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         }
 
         string aside = $"{layout.Etcd}.{time.GetUtcNow().UtcDateTime:yyyyMMdd'T'HHmmss}";
-        Directory.Move(layout.Etcd, aside);
+        DurableFile.Rename(layout.Etcd, aside);
         return aside;
     }
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Storage;
 
 namespace Kapell.Testing;
 
@@ -26,7 +27,7 @@ internal sealed class KeptLogs(string source, string parent, string name)
             {
                 // The files are still open for writing, so on Windows the reader needs FileShare.ReadWrite.
                 using FileStream from = new(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-                using FileStream to = File.Create(Path.Combine(_target, Path.GetFileName(file)));
+                using FileStream to = UnsyncedFile.Create(Path.Combine(_target, Path.GetFileName(file)));
                 from.CopyTo(to);
             }
 

@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Testing;
 
@@ -17,7 +18,7 @@ internal static class SharedCertificates
             Directory.CreateDirectory(layout.Pki);
             foreach ((string name, byte[] content) in _files ?? [])
             {
-                File.WriteAllBytes(layout.PkiFile(name), content);
+                UnsyncedFile.Write(layout.PkiFile(name), content, DurableFile.Private);
             }
         }
     }

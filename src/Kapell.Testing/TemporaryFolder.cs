@@ -1,3 +1,5 @@
+using Kapell.Storage;
+
 namespace Kapell.Testing;
 
 /// <summary>Removes the folder of a cluster or store that has stopped.</summary>
@@ -13,7 +15,7 @@ internal static class TemporaryFolder
         {
             try
             {
-                folder.Delete(recursive: true);
+                FolderTree.Delete(folder.FullName);
                 return;
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException

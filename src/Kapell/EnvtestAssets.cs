@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Storage;
 
 namespace Kapell.Cli;
 
@@ -28,7 +29,7 @@ internal static class EnvtestAssets
         Directory.CreateDirectory(folder);
         foreach (string program in Programs)
         {
-            await WriteAsync(Path.Combine(folder, program), program);
+            Write(Path.Combine(folder, program), program);
         }
 
         string kubectl = Path.Combine(folder, "kubectl");
@@ -41,22 +42,19 @@ internal static class EnvtestAssets
         return 0;
     }
 
-    private static async Task WriteAsync(string file, string program)
+    private static void Write(string file, string program)
     {
         string self = Environment.ProcessPath!; // not null on any supported platform
         string[] call = Path.GetFileNameWithoutExtension(self) == "dotnet"
             ? [self, Path.Combine(AppContext.BaseDirectory, "kapell.dll"), program] : [self, program];
         if (OperatingSystem.IsWindows())
         {
-            await File.WriteAllTextAsync(file + ".cmd", $"@{string.Join(' ', call.Select(static c => $"\"{c}\""))} %*\r\n");
+            DurableFile.WriteText(file + ".cmd", $"@{string.Join(' ', call.Select(static c => $"\"{c}\""))} %*\r\n");
             return;
         }
 
-        await File.WriteAllTextAsync(file,
+        DurableFile.WriteText(file,
             $"#!/bin/sh\nexec {string.Join(' ', call.Select(static c => $"'{c.Replace("'", "'\\''", StringComparison.Ordinal)}'"))} "
-                + $"\"$@\"\n");
-        File.SetUnixFileMode(file,
-            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute | UnixFileMode.GroupRead | UnixFileMode.GroupExecute
-            | UnixFileMode.OtherRead | UnixFileMode.OtherExecute);
+                + $"\"$@\"\n", DurableFile.Program);
     }
 }

@@ -81,6 +81,13 @@ public sealed partial class SourceTests
     public void No_server_watches_files() => Assert.Empty(
         Repository.Files("*.cs", "src").Where(static f => WatchingBuilder().IsMatch(File.ReadAllText(f))).Select(Repository.Relative));
 
+    /// <summary>A shell's recursive delete walks into mounts. The tour types one to stage a disaster, inside its own lab.</summary>
+    [Fact]
+    public void No_script_deletes_recursively() => Assert.Empty(
+        Repository.Files("*.cs", "src").Concat(Repository.Files("*", "packaging")).Select(Repository.Relative)
+            .Where(static f => f != "src/Kapell/Tour/ServerChapters.cs")
+            .Where(static f => RecursiveRemove().IsMatch(File.ReadAllText(Path.Combine(Repository.Root, f)))));
+
     [Fact]
     public void No_tests_sleep()
     {
@@ -152,6 +159,10 @@ public sealed partial class SourceTests
     // Matches event IDs in LoggerMessage attributes (named or positional) and in EventId constructors.
     [GeneratedRegex(@"(?:EventId = |new EventId\(|LoggerMessage\(\s*)(\d+)")]
     private static partial Regex EventNumber();
+
+    // Advice to the user, after a colon, does not match.
+    [GeneratedRegex(@"(?<!: )\brm (-\S+ )*(-[a-z]*[rR]|--recursive)|\bfind .* -delete\b|""rm"", \[""-")]
+    private static partial Regex RecursiveRemove();
 
     [GeneratedRegex("\"{3,}")]
     private static partial Regex RawQuotes();

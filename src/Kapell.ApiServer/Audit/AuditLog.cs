@@ -3,8 +3,8 @@ using System.IO.Compression;
 using System.Text.Json.Nodes;
 using System.Threading.Channels;
 using Kapell.ApiServer.Http;
-using Kapell.Base;
 using Kapell.Client;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Audit;
@@ -83,20 +83,16 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
         }
     }
 
-    private FileStream Open()
+    private BufferedStream Open()
     {
         Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(options.Path))!);
-        return new FileStream(
-            options.Path, OwnerOnly.Create(
-                new FileStreamOptions { Mode = FileMode.Append, Access = FileAccess.Write,
-                    Share = FileShare.ReadWrite | FileShare.Delete }));
+        return new BufferedStream(UnsyncedFile.Append(options.Path, DurableFile.Private));
     }
 
     private static void Compress(string path)
     {
         using (FileStream plain = File.OpenRead(path))
-        using (FileStream packed = new(
-            path + ".gz", OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write })))
+        using (FileStream packed = UnsyncedFile.Create(path + ".gz", DurableFile.Private))
         using (GZipStream gzip = new(packed, CompressionLevel.Fastest))
         {
             plain.CopyTo(gzip);
@@ -112,7 +108,7 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
             ending = Path.GetExtension(options.Path);
         DateTimeOffset now = time.GetUtcNow();
         string full = Path.Combine(folder, $"{name}-{now.ToString(Stamp, CultureInfo.InvariantCulture)}{ending}");
-        File.Move(options.Path, full, overwrite: true);
+        UnsyncedFile.Rename(options.Path, full);
         if (options.Form.Compresses)
         {
             Compress(full);

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
 
@@ -86,7 +87,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         using S3Bucket bucket = Open(new Uri(copy, "."), FromEnvironment());
         try
         {
-            await using FileStream target = System.IO.File.Create(file);
+            await using FileStream target = UnsyncedFile.Create(file, DurableFile.Private);
             await bucket.GetAsync(copy.Segments[^1], target, stopping);
         }
         catch (Exception e) when (e is IOException or HttpRequestException)

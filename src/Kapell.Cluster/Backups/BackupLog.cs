@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
 using System.Text;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
 
@@ -47,10 +48,17 @@ internal sealed class BackupLog(string backup, string phrase)
         }
 
         BinaryPrimitives.WriteInt32LittleEndian(bytes.GetBuffer(), (int)bytes.Length - sizeof(int));
-        using FileStream file = new(File,
-            Base.OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Append, Access = FileAccess.Write }));
+        using FileStream file = UnsyncedFile.Append(File, DurableFile.Private);
+        if (file.Length == 0)
+        {
+            DurableFile.SyncName(File);
+        }
+
         bytes.WriteTo(file);
-        file.Flush(flushToDisk: record.Changes.Count > 0);
+        if (record.Changes.Count > 0)
+        {
+            DurableFile.Sync(file);
+        }
     }
 
     /// <summary>Reads all records in order. A last record that was torn by a crash is skipped.</summary>

@@ -10,6 +10,7 @@ using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Client.Members;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
 
@@ -80,7 +81,8 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <param name="withVolumes">True to include the local-path volumes. Pods may write to them during the backup.</param>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
-        string snapshot = file + ".store", partial = file + ".partial";
+        string snapshot = file + ".store";
+        using FileDraft draft = new(file);
         EtcdClientOptions store = new StoreMembers(layout, etcdPort, time).Options([$"https://127.0.0.1:{etcdPort}"]);
         try
         {
@@ -91,9 +93,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             BackupFacts facts = new(began, status.Revision,
                 File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "",
                 withVolumes);
-            IReadOnlyList<string> leftOut = await Task.Run(() => Write(partial, snapshot, facts), stopping);
+            IReadOnlyList<string> leftOut = await Task.Run(() => Write(draft.Stream, snapshot, facts), stopping);
             File.Delete(file + BackupLog.Ending); // the log of an earlier backup with this name
-            File.Move(partial, file, overwrite: true);
+            draft.Commit();
             return leftOut.Count == 0 ? facts : facts with
             {
                 LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes, too deep or not named in UTF-8, such as "
@@ -103,7 +105,6 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         finally
         {
             File.Delete(snapshot);
-            File.Delete(partial);
         }
     }
 
@@ -171,11 +172,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <returns>See <see cref="VolumeArchive.Write"/>.</returns>
-    private IReadOnlyList<string> Write(string partial, string snapshot, BackupFacts facts)
+    private IReadOnlyList<string> Write(Stream target, string snapshot, BackupFacts facts)
     {
         IReadOnlyList<string> leftOut = [];
-        using FileStream target = new(partial,
-            OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }));
         using (Stream closed = SealedFile.Write(target, BackupPhrase.Ensure(layout)))
         using (GZipStream packed = new(closed, CompressionLevel.Fastest))
         using (TarWriter tar = new(packed, TarEntryFormat.Pax))
@@ -193,7 +192,6 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             }
         }
 
-        target.Flush(flushToDisk: true);
         return leftOut;
     }
 

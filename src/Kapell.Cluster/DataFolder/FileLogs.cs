@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using Kapell.Base;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster.DataFolder;
@@ -62,10 +63,10 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, I
         {
             _file = null;
             old.Dispose();
-            File.Move(path, path + ".1", overwrite: true);
+            UnsyncedFile.Rename(path, path + ".1");
         }
 
-        return _file ??= new FileStream(path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
+        return _file ??= UnsyncedFile.Append(path);
     }
 
     private string Stamp() => time.GetUtcNow().ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);

@@ -1,3 +1,5 @@
+using Kapell.Storage;
+
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>Locks a data folder for one running kapell, with an advisory lock that the kernel drops when the process dies.</summary>
@@ -19,7 +21,7 @@ internal sealed class InstanceLock : IDisposable
         {
             Directory.CreateDirectory(layout.DataDir);
             FileStream file = new(layout.LockFile, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
-            File.WriteAllText(layout.PidFile, Environment.ProcessId + "\n");
+            UnsyncedFile.WriteText(layout.PidFile, Environment.ProcessId + "\n");
             File.Delete(layout.ReadyFile);
             File.Delete(layout.WaitingFile);
             return new InstanceLock(file, layout.PidFile);

@@ -1,21 +1,19 @@
-using Kapell.Base;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>Writes small files of the data folder atomically. Secrets have mode 0600 from the first byte.</summary>
 internal static class PrivateFile
 {
-    private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-    private const UnixFileMode Everybody = Owner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
-
     /// <param name="durable">False skips fsync, so a crash of the machine may lose the file.</param>
-    public static void Write(string path, ReadOnlySpan<byte> content, bool durable = true) => Write(path, content, Owner, durable);
+    public static void Write(string path, ReadOnlySpan<byte> content, bool durable = true) =>
+        Write(path, content, DurableFile.Private, durable);
 
     /// <summary>Writes a world-readable file, such as a certificate.</summary>
     public static void WritePublic(string path, ReadOnlySpan<byte> content, bool durable = true) =>
-        Write(path, content, Everybody, durable);
+        Write(path, content, DurableFile.Public, durable);
 
-    public static void Publish(string path) => SetMode(path, Everybody);
+    public static void Publish(string path) => SetMode(path, DurableFile.Public);
 
     /// <summary>Sets the Unix mode. Does nothing on Windows, where files inherit the ACL of their folder.</summary>
     public static void SetMode(string path, UnixFileMode mode)
@@ -28,16 +26,13 @@ internal static class PrivateFile
 
     private static void Write(string path, ReadOnlySpan<byte> content, UnixFileMode mode, bool durable)
     {
-        string partial = path + ".partial";
-        File.Delete(partial);
-        using (FileStream file = new(partial,
-            OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write })))
+        if (durable)
         {
-            file.Write(content);
-            file.Flush(flushToDisk: durable);
+            DurableFile.Write(path, content, mode);
         }
-
-        SetMode(partial, mode); // the umask may have cleared bits
-        File.Move(partial, path, overwrite: true);
+        else
+        {
+            UnsyncedFile.Replace(path, content, mode);
+        }
     }
 }

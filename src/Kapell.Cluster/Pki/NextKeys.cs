@@ -5,6 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Pki;
 
@@ -71,13 +72,7 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     }
 
     /// <summary>Deletes the new keys, once their rotation is complete or superseded.</summary>
-    public void Delete()
-    {
-        if (Directory.Exists(Folder))
-        {
-            Directory.Delete(Folder, recursive: true);
-        }
-    }
+    public void Delete() => FolderTree.Delete(Folder);
 
     /// <summary>Applies a step to this server's key files. Components that cache the keys must be restarted.</summary>
     /// <param name="step">The step after the last completed one, or that one again.</param>

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Upgrades;
 
@@ -82,20 +83,14 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
 
     private async Task WriteAsync(string digest, Func<Stream, CancellationToken, Task> write, CancellationToken stopping)
     {
-        string partial = PathOf(digest) + ".partial";
-        await using (FileStream to = new(partial, FileMode.Create))
+        using FileDraft draft = new(PathOf(digest), DurableFile.Private | UnixFileMode.UserExecute);
+        await write(draft.Stream, stopping);
+        draft.Stream.Position = 0;
+        if (Convert.ToHexStringLower(await SHA256.HashDataAsync(draft.Stream, stopping)) != digest)
         {
-            await write(to, stopping);
-            to.Flush(flushToDisk: true);
-        }
-
-        if (await DigestOfAsync(partial, stopping) != digest)
-        {
-            File.Delete(partial);
             throw new UpException("the downloaded program has another SHA-256 than the upgrade names", "try again");
         }
 
-        PrivateFile.SetMode(partial, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        File.Move(partial, PathOf(digest), overwrite: true);
+        draft.Commit();
     }
 }

@@ -1,8 +1,8 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using System.Text;
 using Kapell.Base;
+using Kapell.Storage;
 
 namespace Kapell.Component.Access;
 
@@ -38,10 +38,8 @@ public static class SelfSigned
         try
         {
             Directory.CreateDirectory(folder);
-            File.WriteAllText(certFile, made.ExportCertificatePem());
-            using FileStream file = new(
-                keyFile, OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }));
-            file.Write(Encoding.ASCII.GetBytes(key.ExportPkcs8PrivateKeyPem()));
+            DurableFile.WriteText(certFile, made.ExportCertificatePem(), DurableFile.Public);
+            DurableFile.WriteText(keyFile, key.ExportPkcs8PrivateKeyPem());
             return (certFile, keyFile);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Storage;
 
 namespace Kapell.Component.Settings;
 
@@ -20,7 +21,7 @@ public sealed class WrittenSettings(FlagSet flags)
     {
         try
         {
-            File.WriteAllText(_file.Value, settings.ToJsonString(Indented) + "\n");
+            UnsyncedFile.WriteText(_file.Value, settings.ToJsonString(Indented) + "\n");
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -58,7 +58,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
                 disk.SyncDirectory(place.Directory);
             }
 
-            Directory.Delete(place.Directory, recursive: true);
+            FolderTree.Delete(place.Directory);
         }
     }
 

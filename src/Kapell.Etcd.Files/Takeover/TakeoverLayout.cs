@@ -50,7 +50,7 @@ internal sealed class TakeoverLayout
     {
         foreach (string left in new[] { Path.Combine(_data, Staging), NewLog }.Where(Directory.Exists))
         {
-            Directory.Delete(left, recursive: true);
+            FolderTree.Delete(left);
         }
     }
 
@@ -86,7 +86,7 @@ internal sealed class TakeoverLayout
         string member = Path.Combine(_data, Member);
         if (Directory.Exists(member) && !Directory.Exists(old))
         {
-            Directory.Move(member, old);
+            UnsyncedFile.Rename(member, old);
             _disk.SyncDirectory(_data);
         }
 
@@ -97,7 +97,7 @@ internal sealed class TakeoverLayout
             ExchangeLogs(_log, places[^1]);
         }
 
-        Directory.Move(Path.Combine(_data, Staging), member);
+        UnsyncedFile.Rename(Path.Combine(_data, Staging), member);
         _disk.SyncDirectory(_data);
         _disk.Delete(Path.Combine(member, Path.GetFileName(Marker)));
         return places;

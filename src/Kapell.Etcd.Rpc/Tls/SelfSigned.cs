@@ -1,7 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Kapell.Base;
+using Kapell.Storage;
 
 namespace Kapell.Etcd.Rpc.Tls;
 
@@ -24,9 +24,8 @@ internal static class SelfSigned
             Directory.CreateDirectory(directory);
             using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
             using X509Certificate2 certificate = Make(key, urls, years, now);
-            Write(keyFile, key.ExportECPrivateKeyPem(), UnixFileMode.UserRead | UnixFileMode.UserWrite);
-            Write(certFile, certificate.ExportCertificatePem(),
-                UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.OtherRead);
+            DurableFile.WriteText(keyFile, key.ExportECPrivateKeyPem());
+            DurableFile.WriteText(certFile, certificate.ExportCertificatePem(), DurableFile.Public);
         }
 
         return rules with { CertFile = certFile, KeyFile = keyFile, IsSelfSigned = true };
@@ -67,12 +66,5 @@ internal static class SelfSigned
         request.CertificateExtensions.Add(
             new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1"), new Oid("1.3.6.1.5.5.7.3.2")], false));
         return request.CreateSelfSigned(now.AddMinutes(-5), now.AddYears(Math.Max(1, years)));
-    }
-
-    private static void Write(string path, string pem, UnixFileMode mode)
-    {
-        using StreamWriter file = new(path,
-            OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }, mode));
-        file.Write(pem);
     }
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.IO.Compression;
 using System.Text;
+using Kapell.Storage;
 
 namespace Kapell.Etcd.Server.Logging;
 
@@ -60,7 +61,7 @@ internal sealed class RotatingFile : TextWriter
         base.Dispose(disposing);
     }
 
-    private FileStream Open() => new(_path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
+    private FileStream Open() => UnsyncedFile.Append(_path);
 
     private string Prefix => Path.GetFileNameWithoutExtension(_path) + "-";
 
@@ -70,7 +71,7 @@ internal sealed class RotatingFile : TextWriter
         string aside = Path.Combine(
             Path.GetDirectoryName(_path)!, Prefix + now.ToString(Stamp, CultureInfo.InvariantCulture) + Path.GetExtension(_path));
         _file.Dispose();
-        File.Move(_path, aside, overwrite: true);
+        UnsyncedFile.Rename(_path, aside);
         _file = Open();
 
         // Compress on another thread: 100 MB take a second, which would block all logging.
@@ -88,14 +89,14 @@ internal sealed class RotatingFile : TextWriter
         {
             if (rotation.Compress)
             {
-                string part = aside + ".gz.part";
+                using FileDraft packed = new(aside + ".gz", DurableFile.Public);
                 using (FileStream from = File.OpenRead(aside))
-                using (GZipStream to = new(File.Create(part), CompressionLevel.Fastest))
+                using (GZipStream to = new(packed.Stream, CompressionLevel.Fastest))
                 {
                     from.CopyTo(to);
                 }
 
-                File.Move(part, aside + ".gz", overwrite: true);
+                packed.Commit();
                 File.Delete(aside);
             }
 

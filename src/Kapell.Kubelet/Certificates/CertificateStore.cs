@@ -4,6 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Base;
 using Kapell.Kubelet.Files;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Certificates;
 
@@ -43,7 +44,7 @@ internal sealed class CertificateStore(string folder, string prefix)
         string link = Path.Combine(folder, prefix + "-updated.pem");
         File.Delete(link);
         File.CreateSymbolicLink(link, file);
-        File.Move(link, CurrentFile, overwrite: true);
+        DurableFile.Rename(link, CurrentFile);
         return certificate;
     }
 }

@@ -12,6 +12,7 @@ using Kapell.Kubelet.Plugins;
 using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Volumes;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Csi;
 
@@ -111,7 +112,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
                     await driver.Node.NodeUnpublishVolumeAsync(
                         new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = PluginPaths.ForDriver(options.RootDir, target) },
                         cancellationToken: cancellation);
-                    File.Move(record, unpublished, overwrite: true);
+                    UnsyncedFile.Rename(record, unpublished);
                     _published.TryRemove(target, out _);
                 }
 
@@ -174,12 +175,12 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             : await AttachedAsync(source, attachment, cancellation);
         Directory.CreateDirectory(folder);
         // Record the volume before calling the driver, so that teardown also finds a partly mounted one.
-        await File.WriteAllBytesAsync(Path.Combine(folder, DataFile), JsonBytes.Of(new JsonObject
+        DurableFile.Write(Path.Combine(folder, DataFile), JsonBytes.Of(new JsonObject
         {
             ["attachmentID"] = attachment, ["driverName"] = source.Driver, ["nodeName"] = options.NodeName, ["specVolID"] = source.Name,
             ["volumeHandle"] = source.Handle,
             ["volumeLifecycleMode"] = source.IsEphemeral ? "Ephemeral" : "Persistent", ["ephemeral"] = source.IsEphemeral,
-        }), cancellation);
+        }));
 
         JsonElement context = pod.Spec.Get("securityContext");
         int? group = context.Has("fsGroup") ? (int)context.Long("fsGroup") : null;

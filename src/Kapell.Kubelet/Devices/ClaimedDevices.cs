@@ -5,6 +5,7 @@ using Grpc.Core;
 using Kapell.Core.Devices;
 using Kapell.Kubelet.Devices.V1;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Devices;
 
@@ -44,8 +45,8 @@ internal sealed class ClaimedDevices(string podsDir, DeviceDrivers drivers, Func
         {
             // Record the claims before calling the drivers, so that partly prepared ones are unprepared too.
             Directory.CreateDirectory(Path.Combine(podsDir, pod.Uid));
-            await File.WriteAllBytesAsync(FileOf(pod.Uid),
-                JsonBytes.Of(new JsonArray([.. claims.Select(static c => (JsonNode)Describe(c.Claim))])), cancellation);
+            DurableFile.Write(FileOf(pod.Uid),
+                JsonBytes.Of(new JsonArray([.. claims.Select(static c => (JsonNode)Describe(c.Claim))])));
             JsonElement[] mappings = [.. extended.Items("requestMappings")];
             _prepared[pod.Uid] = [.. (await AskAsync(claims, cancellation)).Select(d => d with { Mappings = mappings })];
         }

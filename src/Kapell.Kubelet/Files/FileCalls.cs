@@ -22,7 +22,6 @@ internal static partial class FileCalls
     private const int PathOnly = 0x200000;
     private const int CreateNew = 0x40 | 0x80; // O_CREAT | O_EXCL
     private const int WriteOnly = 1;
-    private const int RemoveFolder = 0x200;
     private const int EmptyPath = 0x1000;
     private const int FolderNameAt = 19; // offset of d_name in struct dirent64 (64-bit glibc and musl)
     private static readonly bool Arm = RuntimeInformation.ProcessArchitecture == Architecture.Arm64;
@@ -51,8 +50,6 @@ internal static partial class FileCalls
         OpenAt(parent, name, WriteOnly | CreateNew | NoFollow | CloseOnExec, 0x180); // 0600
 
     public static bool MakeFolder(SafeFileHandle parent, byte[] name) => MakeFolderAt(parent, name, 0x1C0) == 0; // 0700
-
-    public static bool Delete(SafeFileHandle parent, byte[] name, bool folder) => UnlinkAt(parent, name, folder ? RemoveFolder : 0) == 0;
 
     public static bool Rename(SafeFileHandle from, byte[] name, SafeFileHandle to, byte[] newName) =>
         RenameAt(from, name, to, newName) == 0;
@@ -145,9 +142,6 @@ internal static partial class FileCalls
 
     [LibraryImport("libc", EntryPoint = "mkdirat", SetLastError = true)]
     private static partial int MakeFolderAt(SafeFileHandle folder, byte[] name, int mode);
-
-    [LibraryImport("libc", EntryPoint = "unlinkat", SetLastError = true)]
-    private static partial int UnlinkAt(SafeFileHandle folder, byte[] name, int flags);
 
     [LibraryImport("libc", EntryPoint = "renameat", SetLastError = true)]
     private static partial int RenameAt(SafeFileHandle from, byte[] name, SafeFileHandle to, byte[] newName);

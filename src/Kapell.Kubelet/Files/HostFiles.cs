@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Files;
@@ -15,7 +16,9 @@ internal sealed partial class HostFiles : IHostFiles
 
     public void MountMemory(string target, string options)
     {
-        if (!Mounts().Contains(target) && Mount("tmpfs", target, "tmpfs", 0, options) != 0)
+        // noswap keeps Secrets off the swap device. Kernels before 6.4 refuse the option, and so does a user namespace.
+        if (!MountTable.IsMountPoint(target) && Mount("tmpfs", target, "tmpfs", 0, options + ",noswap") != 0
+            && Mount("tmpfs", target, "tmpfs", 0, options) != 0)
         {
             throw FileCalls.Error($"mounting a tmpfs on {target}");
         }
@@ -23,7 +26,7 @@ internal sealed partial class HostFiles : IHostFiles
 
     public async Task MountAsync(string type, string source, string target, IReadOnlyList<string> options, CancellationToken cancellation)
     {
-        if (Mounts().Contains(target))
+        if (MountTable.IsMountPoint(target))
         {
             return;
         }
@@ -51,17 +54,17 @@ internal sealed partial class HostFiles : IHostFiles
     public void UnmountAll(string path)
     {
         // Unmount the deepest first. Mounts can be stacked on one path, so repeat until none is left.
-        string[] left = Below(path);
-        while (left.Length > 0)
+        IReadOnlyList<string> left = MountTable.AtOrBelow(path);
+        while (left.Count > 0)
         {
-            foreach (string mount in left.OrderByDescending(m => m.Length))
+            foreach (string mount in left)
             {
                 _ = Unmount(mount, Detach | NoFollow);
             }
 
-            int before = left.Length;
-            left = Below(path);
-            if (left.Length >= before)
+            int before = left.Count;
+            left = MountTable.AtOrBelow(path);
+            if (left.Count >= before)
             {
                 throw new IOException($"cannot unmount {left[0]}");
             }
@@ -69,13 +72,6 @@ internal sealed partial class HostFiles : IHostFiles
     }
 
     public void ChangeOwner(SafeFileHandle file, int user, int group) => FileCalls.ChangeOwner(file, user, group);
-
-    private static string[] Below(string path) => [.. Mounts().Where(m => m == path || m.StartsWith(path + "/", StringComparison.Ordinal))];
-
-    private static IEnumerable<string> Mounts() =>
-        File.ReadLines("/proc/self/mountinfo").Select(line => line.Split(' ')).Where(w => w.Length > 4)
-        .Select(w => w[4].Replace("\\040", " ", StringComparison.Ordinal).Replace("\\011", "\t", StringComparison.Ordinal)
-            .Replace("\\012", "\n", StringComparison.Ordinal).Replace("\\134", "\\", StringComparison.Ordinal));
 
     [LibraryImport("libc", EntryPoint = "mount", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Mount(string source, string target, string type, nuint flags, string data);

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
+using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Files;
@@ -115,22 +116,8 @@ internal sealed class OpenFolder : IDisposable
         }
     }
 
-    /// <summary>Deletes an entry recursively. The tree must not contain mount points.</summary>
-    public void Delete(string name)
-    {
-        Queue<byte[]> rest = new([FileCalls.Name(name)]);
-        int moved = 0;
-        while (rest.TryDequeue(out byte[]? next))
-        {
-            DeleteTree(Handle, next, 0, (folder, deep) =>
-            {
-                // A container can nest directories without limit: a subtree below DepthMax is moved up here and deleted later.
-                byte[] here = FileCalls.Name($"{name}.deep-{moved++}");
-                rest.Enqueue(here);
-                return FileCalls.Rename(folder, deep, Handle, here);
-            });
-        }
-    }
+    /// <summary>Deletes an entry recursively, as <see cref="FolderTree.Delete"/> does.</summary>
+    public void Delete(string name) => FolderTree.Delete(Path.Join(FileCalls.PathOf(Handle), name));
 
     /// <summary>The folder's own mode and group.</summary>
     public (UnixFileMode Mode, int Group) Owner()
@@ -151,38 +138,6 @@ internal sealed class OpenFolder : IDisposable
     public (long Bytes, long Inodes) Used() => Used(Handle, 0);
 
     public void Dispose() => Handle.Dispose();
-
-    private static void DeleteTree(SafeFileHandle parent, byte[] name, int depth, Func<SafeFileHandle, byte[], bool> later)
-    {
-        if (FileCalls.Delete(parent, name, folder: false) || Marshal.GetLastPInvokeError() == FileCalls.NotThere)
-        {
-            return;
-        }
-
-        using (SafeFileHandle folder = FileCalls.OpenFolder(parent, name))
-        {
-            if (folder.IsInvalid)
-            {
-                throw FileCalls.Error("deleting " + Encoding.UTF8.GetString(name));
-            }
-
-            if (depth >= DepthMax)
-            {
-                _ = later(parent, name) ? 0 : throw FileCalls.Error("moving a deep folder");
-                return;
-            }
-
-            foreach (byte[] child in FileCalls.List(folder))
-            {
-                DeleteTree(folder, child, depth + 1, later);
-            }
-        }
-
-        if (!FileCalls.Delete(parent, name, folder: true))
-        {
-            throw FileCalls.Error("deleting folder " + Encoding.UTF8.GetString(name));
-        }
-    }
 
     private static void Walk(SafeFileHandle folder, Action<SafeFileHandle, string?, bool> visit, int depth)
     {

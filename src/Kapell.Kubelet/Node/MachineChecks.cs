@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Node;
@@ -51,7 +52,7 @@ internal sealed class MachineChecks(ILogger log, string root = "")
         {
             if (score is { } value)
             {
-                File.WriteAllText(root + "/proc/self/oom_score_adj", value.ToString(CultureInfo.InvariantCulture));
+                UnsyncedFile.WriteText(root + "/proc/self/oom_score_adj", value.ToString(CultureInfo.InvariantCulture));
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Runtime.Versioning;
 using Kapell.Core.Pods;
 using Kapell.Kubelet.Model;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Runtime;
 
@@ -104,7 +105,7 @@ internal sealed class CgroupsV1(string mount) : ICgroups
             string own = Path.Combine(folder, file);
             if (File.Exists(own) && File.ReadAllText(own).Trim().Length == 0)
             {
-                File.WriteAllText(own, File.ReadAllText(Path.Combine(parent, file)));
+                UnsyncedFile.WriteText(own, File.ReadAllText(Path.Combine(parent, file)));
             }
         }
     }
@@ -158,7 +159,7 @@ internal sealed class CgroupsV2(string mount) : ICgroups
         string[] add = [.. Controllers.Where(c => have.Contains(c) && !on.Contains(c)).Select(c => "+" + c)];
         if (add.Length > 0)
         {
-            File.WriteAllText(control, string.Join(' ', add));
+            UnsyncedFile.WriteText(control, string.Join(' ', add));
         }
     }
 }
@@ -176,7 +177,7 @@ internal static class CgroupFolder
         string path = Path.Combine(folder, file);
         if (File.Exists(path))
         {
-            File.WriteAllText(path, value);
+            UnsyncedFile.WriteText(path, value);
         }
     }
 

@@ -5,6 +5,7 @@ using Grpc.Core;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Files;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Runtime;
@@ -63,14 +64,14 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
 
         await KeepAFewAsync(path, cancellation);
         string old = path + "." + time.GetUtcNow().UtcDateTime.ToString("yyyyMMdd-HHmmss", CultureInfo.InvariantCulture);
-        File.Move(path, old, overwrite: true);
+        UnsyncedFile.Rename(path, old);
         try
         {
             await cri.Runtime.ReopenContainerLogAsync(reopen, cancellationToken: cancellation);
         }
         catch (RpcException)
         {
-            File.Move(old, path, overwrite: true); // Undo the rename: the runtime is still writing to the old file.
+            UnsyncedFile.Rename(old, path); // Undo the rename: the runtime is still writing to the old file.
             throw;
         }
     }
@@ -114,7 +115,7 @@ internal sealed class LogRotation(CriClient cri, KubeletOptions options, TimePro
             await from.CopyToAsync(zip, cancellation);
         }
 
-        File.Move(path + Unfinished, path + Compressed);
+        UnsyncedFile.Rename(path + Unfinished, path + Compressed);
         File.Delete(path);
     }
 }

@@ -3,6 +3,7 @@ using Grpc.Core;
 using Kapell.Client;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Runtime;
 
 namespace Kapell.Kubelet;
@@ -62,6 +63,10 @@ public static class NodeCleanup
             }
         }
     }
+
+    /// <summary>Unmounts everything at and below a path.</summary>
+    /// <exception cref="IOException">A mount cannot be removed.</exception>
+    public static void Unmount(string path) => new HostFiles().UnmountAll(path);
 
     /// <summary>Removes the cgroups of the pods recorded in a kubelet's root folder.</summary>
     /// <param name="last">True if no other kubelet runs on this machine, so the empty parent cgroups are removed too.</param>

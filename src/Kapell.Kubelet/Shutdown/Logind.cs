@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Kapell.Kubelet.Files;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Shutdown;
 
@@ -70,8 +71,8 @@ internal sealed class Logind(HostPrograms programs, string settingsFolder = "/et
         }
 
         Directory.CreateDirectory(settingsFolder);
-        await File.WriteAllTextAsync(Path.Combine(settingsFolder, "99-kubelet.conf"),
-            $"[Login]\nInhibitDelayMaxSec={Math.Ceiling(most.TotalSeconds)}\n", cancellation);
+        UnsyncedFile.WriteText(Path.Combine(settingsFolder, "99-kubelet.conf"),
+            $"[Login]\nInhibitDelayMaxSec={Math.Ceiling(most.TotalSeconds)}\n");
         await programs.RunAsync("systemctl", ["kill", "--signal=HUP", "systemd-logind.service"], cancellation);
     }
 

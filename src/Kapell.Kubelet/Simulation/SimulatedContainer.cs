@@ -1,5 +1,6 @@
 using System.Globalization;
 using Kapell.Kubelet.Cri.V1;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Simulation;
 
@@ -42,7 +43,8 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
     {
         if (Behavior.Log.Length > 0)
         {
-            File.AppendAllText(_logPath,
+            using StreamWriter log = new(UnsyncedFile.Append(_logPath));
+            log.Write(
                 $"{now.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fffffff'00Z'", CultureInfo.InvariantCulture)} stdout F "
                     + $"{Behavior.Log}\n");
         }

@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using System.Text.Json;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Volumes;
 
@@ -35,7 +36,7 @@ internal static class HostPaths
             case "FileOrCreate":
                 if (!Path.Exists(path))
                 {
-                    File.WriteAllBytes(path, []);
+                    UnsyncedFile.Append(path).Dispose(); // Appending never truncates a file that appeared meanwhile.
                     File.SetUnixFileMode(path, FileMode);
                 }
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.Versioning;
 using Kapell.Kubelet.Files;
+using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Volumes;
@@ -50,7 +51,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
         }
         else
         {
-            File.WriteAllBytes(target, []);
+            UnsyncedFile.Write(target, []);
         }
 
         files.Bind(source, target);

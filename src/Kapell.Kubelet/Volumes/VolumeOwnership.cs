@@ -4,6 +4,7 @@ using Kapell.Core.Volumes;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Volumes;
 
@@ -31,6 +32,6 @@ internal sealed class VolumeOwnership(KubeletOptions options, IHostFiles files)
         }
 
         Directory.CreateDirectory(Path.GetDirectoryName(mark)!);
-        File.WriteAllBytes(mark, []);
+        UnsyncedFile.Write(mark, []);
     }
 }

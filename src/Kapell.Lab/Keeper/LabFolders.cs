@@ -1,3 +1,5 @@
+using Kapell.Storage;
+
 namespace Kapell.Lab.Keeper;
 
 /// <summary>The folders where labs keep their data: one root per user, with a subfolder for each lab.</summary>
@@ -41,10 +43,7 @@ public static class LabFolders
     /// <summary>Deletes a lab's folder, and the root folder too if this was the last lab.</summary>
     public static void Delete(string folder)
     {
-        if (Directory.Exists(folder))
-        {
-            Directory.Delete(folder, recursive: true);
-        }
+        FolderTree.Delete(folder);
 
         try
         {

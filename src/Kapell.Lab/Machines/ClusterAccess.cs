@@ -8,6 +8,7 @@ using Kapell.Etcd.Client;
 using Kapell.Lab.Links;
 using Kapell.Lab.Processes;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Machines;
 
@@ -62,7 +63,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     /// Forwards ports to a server and copies its credentials. Called after each server start; the host ports stay the same.
     /// </summary>
     /// <param name="servers">All planned servers. With more than one, clients go through an API server balancer.</param>
-    public async Task OpenAsync(NetworkSpace clients, Machine server, IReadOnlyList<Machine> servers, CancellationToken cancellation)
+    public void Open(NetworkSpace clients, Machine server, IReadOnlyList<Machine> servers)
     {
         if (!_stores.ContainsKey(server.Name))
         {
@@ -76,8 +77,8 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
             : new IPEndPoint(IPAddress.Loopback, ApiPort);
         if (servers.Count > 1)
         {
-            File.Copy(Path.Combine(server.Disk.Path, "data", "pki", "ca.crt"), PathOf("ca.crt"), overwrite: true);
-            await File.WriteAllLinesAsync(PathOf("servers"), servers.Select(static s => $"{s.Address}:{ApiPort}"), cancellation);
+            UnsyncedFile.Copy(Path.Combine(server.Disk.Path, "data", "pki", "ca.crt"), PathOf("ca.crt"));
+            UnsyncedFile.WriteText(PathOf("servers"), string.Concat(servers.Select(static s => $"{s.Address}:{ApiPort}\n")));
             _balancer ??= new LabProcess(folder, "apiserver-balancer", new ProcessStartInfo("nsenter",
                 [$"--net={clients.File}", executable, "apiserver-balancer", $"--listen={api}", $"--servers-file={PathOf("servers")}",
                     $"--certificate-authority={PathOf("ca.crt")}"]));
@@ -99,11 +100,12 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         string data = Path.Combine(server.Disk.Path, "data");
         foreach (string file in StoreFiles)
         {
-            File.Copy(Path.Combine(data, "pki", file), PathOf(file), overwrite: true);
+            UnsyncedFile.Copy(Path.Combine(data, "pki", file), PathOf(file));
         }
 
         string inside = File.ReadAllText(Path.Combine(data, "kubeconfig"));
-        File.WriteAllText(PathOf("kubeconfig"), ServerLine().Replace(inside, $"server: https://127.0.0.1:{_api!.Port}")); // see OpenAsync
+        UnsyncedFile.WriteText(PathOf("kubeconfig"), ServerLine().Replace(inside, $"server: https://127.0.0.1:{_api!.Port}"),
+            DurableFile.Private); // see Open
     }
 
     /// <summary>Reads the status of a machine's store member; null if it does not answer.</summary>

@@ -277,7 +277,7 @@ public sealed class ClusterLab : ILab
         await _opening.WaitAsync(cancellation);
         try
         {
-            await _access.OpenAsync(_space, server, _servers, cancellation);
+            _access.Open(_space, server, _servers);
         }
         finally
         {

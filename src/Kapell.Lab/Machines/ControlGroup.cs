@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Machines;
 
@@ -37,7 +38,7 @@ internal sealed class ControlGroup(string path)
                 {
                     // Enable the controllers in each parent cgroup, so that the machine can limit its containers.
                     string controllers = File.ReadAllText(Path.Combine(folder, "cgroup.controllers")).Trim();
-                    File.WriteAllText(Path.Combine(folder, "cgroup.subtree_control"),
+                    UnsyncedFile.WriteText(Path.Combine(folder, "cgroup.subtree_control"),
                         string.Join(' ', controllers.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(static c => "+" + c)));
                 }
 
@@ -48,14 +49,14 @@ internal sealed class ControlGroup(string path)
                     s => !IsVersion2 && File.Exists(Path.Combine(folder, s))))
                 {
                     // A new cgroup v1 cpuset is empty, and no process can run in it: copy the parent's.
-                    File.WriteAllText(Path.Combine(folder, set), File.ReadAllText(Path.Combine(parent, set)));
+                    UnsyncedFile.WriteText(Path.Combine(folder, set), File.ReadAllText(Path.Combine(parent, set)));
                 }
             }
         }
 
         if (memoryBytes > 0)
         {
-            File.WriteAllText(FileOf("memory", IsVersion2 ? "memory.max" : "memory.limit_in_bytes"), $"{memoryBytes}");
+            UnsyncedFile.WriteText(FileOf("memory", IsVersion2 ? "memory.max" : "memory.limit_in_bytes"), $"{memoryBytes}");
         }
     }
 
@@ -63,13 +64,13 @@ internal sealed class ControlGroup(string path)
     {
         if (IsVersion2)
         {
-            await File.WriteAllTextAsync(FileOf("", "cgroup.freeze"), freeze ? "1" : "0", cancellation);
+            UnsyncedFile.WriteText(FileOf("", "cgroup.freeze"), freeze ? "1" : "0");
             return;
         }
 
         string state = FileOf("freezer", "freezer.state");
         string wanted = freeze ? "FROZEN" : "THAWED";
-        await File.WriteAllTextAsync(state, wanted, cancellation);
+        UnsyncedFile.WriteText(state, wanted);
         for (long began = time.GetTimestamp(); (await File.ReadAllTextAsync(state, cancellation)).Trim() != wanted
             && time.GetElapsedTime(began) < Patience;)
         {

@@ -1,10 +1,12 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.Versioning;
+using System.Text;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Faults;
 using Kapell.Lab.Links;
 using Kapell.Lab.Processes;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Machines;
 
@@ -60,8 +62,8 @@ internal sealed class Machine : IDisposable
     {
         _group.Make(_plan.MemoryBytes);
         _cables.Attach(Name, Address);
-        await WriteScriptAsync("boot", BootScript.Boot, cancellation);
-        await WriteScriptAsync("enter", BootScript.Enter, cancellation);
+        WriteScript("boot", BootScript.Boot);
+        WriteScript("enter", BootScript.Enter);
         ProcessStartInfo start = new("nsenter",
         [
             "--net=" + Network.File, "unshare", "--mount", "--pid", "--uts", "--ipc", "--fork", "--kill-child", "--mount-proc",
@@ -99,12 +101,7 @@ internal sealed class Machine : IDisposable
     /// <summary>
     /// Writes a script by atomic rename: machines share the scripts and boot in parallel, and a shell reads its script incrementally.
     /// </summary>
-    private async Task WriteScriptAsync(string name, string text, CancellationToken cancellation)
-    {
-        string mine = $"{Script(name)}.{Name}";
-        await File.WriteAllTextAsync(mine, text, cancellation);
-        File.Move(mine, Script(name), overwrite: true);
-    }
+    private void WriteScript(string name, string text) => UnsyncedFile.Replace(Script(name), Encoding.UTF8.GetBytes(text));
 
     /// <summary>Kills all of the machine's processes at once, like a power failure.</summary>
     public async Task KillAsync(CancellationToken cancellation)

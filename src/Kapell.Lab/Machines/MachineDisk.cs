@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Kapell.Lab.Processes;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Machines;
 
@@ -21,7 +22,7 @@ internal sealed class MachineDisk(string image, string mountPoint, long bytes)
     public void Make()
     {
         File.Delete(image);
-        using (FileStream file = File.Create(image))
+        using (FileStream file = UnsyncedFile.Create(image))
         {
             file.SetLength(bytes);
         }

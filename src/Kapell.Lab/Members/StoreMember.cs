@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Kapell.Lab.Processes;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Members;
 
@@ -87,11 +88,7 @@ internal sealed class StoreMember(string name, string folder, string program, st
 
     public void Wipe()
     {
-        if (Directory.Exists(Data))
-        {
-            Directory.Delete(Data, recursive: true);
-        }
-
+        FolderTree.Delete(Data);
         _wiped = true;
     }
 

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Processes;
 
@@ -25,7 +26,7 @@ public sealed class LabProcess : IDisposable
     public LabProcess(string folder, string name, ProcessStartInfo start)
     {
         (_folder, _name) = (folder, name);
-        _log = new StreamWriter(Path.Combine(folder, name + ".log"), append: true) { AutoFlush = true };
+        _log = new StreamWriter(UnsyncedFile.Append(Path.Combine(folder, name + ".log"))) { AutoFlush = true };
         start.RedirectStandardInput = start.RedirectStandardOutput = start.RedirectStandardError = true;
         _process = new Process { StartInfo = start };
         _process.OutputDataReceived += (_, line) => Keep(line.Data);

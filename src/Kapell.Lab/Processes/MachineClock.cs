@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Text;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Processes;
 
@@ -27,12 +29,8 @@ public sealed class MachineClock : TimeProvider
         Environment.GetEnvironmentVariable(Variable) is { Length: > 0 } file ? new MachineClock(file) : System;
 
     /// <summary>Writes an offset file atomically, so that readers see either the old or the new offset.</summary>
-    public static void Write(string file, TimeSpan offset)
-    {
-        string next = file + ".next";
-        File.WriteAllText(next, offset.Ticks.ToString(CultureInfo.InvariantCulture));
-        File.Move(next, file, overwrite: true);
-    }
+    public static void Write(string file, TimeSpan offset) =>
+        UnsyncedFile.Replace(file, Encoding.ASCII.GetBytes(offset.Ticks.ToString(CultureInfo.InvariantCulture)), DurableFile.Public);
 
     /// <inheritdoc/>
     public override DateTimeOffset GetUtcNow()

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Processes;
 
@@ -15,7 +16,7 @@ public static class ProcessRecord
     private static readonly TimeSpan ClockStep = TimeSpan.FromSeconds(2);
 
     /// <summary>Writes a process's id and start time to <c>NAME.pid</c> in a folder.</summary>
-    public static void Write(string folder, string name, Process process) => File.WriteAllText(
+    public static void Write(string folder, string name, Process process) => UnsyncedFile.WriteText(
         Path.Combine(folder, name + Extension),
         string.Create(CultureInfo.InvariantCulture, $"{process.Id} {process.StartTime.ToUniversalTime().Ticks}"));
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
-using Kapell.Base;
 using Kapell.Client;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Dns;
@@ -78,15 +78,13 @@ internal sealed class ZoneFile(string path, TimeProvider time, ILogger log)
     private void Write(ZoneSnapshot snapshot)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!); // a file's full path has a directory
-        string partial = path + ".partial";
-        File.Delete(partial);
-        using (FileStream file = new(partial,
-            OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write })))
+        using FileDraft draft = new(path);
+        using (BufferedStream file = new(draft.Stream))
         {
             snapshot.Write(file);
         }
 
-        File.Move(partial, path, overwrite: true);
+        draft.CommitUnsynced();
     }
 
     private void Mark()

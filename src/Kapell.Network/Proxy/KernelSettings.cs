@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Storage;
 
 namespace Kapell.Network.Proxy;
 
@@ -48,5 +49,5 @@ internal sealed class KernelSettings(string root)
     private long Read(string file) => long.Parse(File.ReadAllText(Path.Combine(root, file)), CultureInfo.InvariantCulture);
 
     private void Write(string file, long value) =>
-        File.WriteAllText(Path.Combine(root, file), value.ToString(CultureInfo.InvariantCulture));
+        UnsyncedFile.WriteText(Path.Combine(root, file), value.ToString(CultureInfo.InvariantCulture));
 }

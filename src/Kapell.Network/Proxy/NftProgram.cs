@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Runtime.Versioning;
+using Kapell.Storage;
 
 namespace Kapell.Network.Proxy;
 
@@ -30,11 +31,12 @@ internal sealed class NftProgram : IRuleset
             : throw new RulesetException(errors.Trim());
     }
 
-    public async Task OpenLoopbackAsync(string podInterface, CancellationToken cancellation)
+    public Task OpenLoopbackAsync(string podInterface, CancellationToken cancellation)
     {
         try
         {
-            await File.WriteAllTextAsync($"/proc/sys/net/ipv4/conf/{podInterface}/route_localnet", "1", cancellation);
+            UnsyncedFile.WriteText($"/proc/sys/net/ipv4/conf/{podInterface}/route_localnet", "1");
+            return Task.CompletedTask;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Storage;
 
 namespace Kapell.Story.History;
 
@@ -40,7 +41,7 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
     public DateTimeOffset? Complete => File.Exists(CompleteMark) ? TimeOf(File.ReadAllText(CompleteMark)) : null;
 
     public void MarkComplete(DateTimeOffset now) =>
-        File.WriteAllText(CompleteMark, now.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture));
+        UnsyncedFile.WriteText(CompleteMark, now.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture));
 
     public void Delete()
     {

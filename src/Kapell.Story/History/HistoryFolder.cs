@@ -1,3 +1,5 @@
+using Kapell.Storage;
+
 namespace Kapell.Story.History;
 
 /// <summary>The retention and rotation limits of the history.</summary>
@@ -35,7 +37,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
             Write();
             PrivateFolder.Create(folder);
             _file = HistoryFile.New(folder, time.GetUtcNow());
-            using FileStream made = File.Create(_file.Path);
+            using FileStream made = UnsyncedFile.Create(_file.Path);
             _isBroken = false;
         }
 
@@ -164,7 +166,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         try
         {
             byte[] block = BlockHead.Write(_waiting[..count]);
-            using FileStream file = new(_file.Path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
+            using FileStream file = UnsyncedFile.Append(_file.Path);
             file.Write(block);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

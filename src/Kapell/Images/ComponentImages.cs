@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Base;
 using Kapell.Component.Settings;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
@@ -71,7 +72,7 @@ internal sealed partial class ComponentImages
         try
         {
             string copy = Path.Combine(programs.FullName, "kapell");
-            File.Copy(program, copy);
+            UnsyncedFile.Copy(program, copy);
             File.SetUnixFileMode(copy, (UnixFileMode)0b111_101_101);
             foreach (string name in (string[])[.. Kubernetes, "etcd", "etcdutl", "coredns"])
             {
@@ -86,7 +87,7 @@ internal sealed partial class ComponentImages
         }
         finally
         {
-            programs.Delete(recursive: true);
+            FolderTree.Delete(programs.FullName);
         }
 
         output.WriteLine(string.Join('\n', images.Select(static i => "built " + i.Reference)));

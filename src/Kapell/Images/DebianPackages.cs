@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Kapell.Cli.Node;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
@@ -112,5 +113,5 @@ internal sealed class DebianPackages : IDisposable
         return all;
     }
 
-    public void Dispose() => Directory.Delete(_work, recursive: true);
+    public void Dispose() => FolderTree.Delete(_work);
 }

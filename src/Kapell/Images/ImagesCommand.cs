@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
@@ -120,7 +121,7 @@ internal static class ImagesCommand
         }
         finally
         {
-            work.Delete(recursive: true);
+            FolderTree.Delete(work.FullName);
         }
     }
 

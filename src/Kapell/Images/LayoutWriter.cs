@@ -2,6 +2,7 @@ using System.Formats.Tar;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
@@ -13,19 +14,17 @@ internal sealed class LayoutWriter : IDisposable
     public const string ManifestType = "application/vnd.oci.image.manifest.v1+json";
     public const string ConfigType = "application/vnd.oci.image.config.v1+json";
     public const string LayerType = "application/vnd.oci.image.layer.v1.tar";
-    private readonly string _path;
+    private readonly FileDraft _draft;
     private readonly TarWriter _tar;
     private readonly HashSet<string> _written = new(StringComparer.Ordinal);
     private bool _complete;
 
     public LayoutWriter(string path)
     {
-        _path = path;
-        _tar = new TarWriter(File.Create(Partial), TarEntryFormat.Ustar);
+        _draft = new FileDraft(path, DurableFile.Public);
+        _tar = new TarWriter(_draft.Stream, TarEntryFormat.Ustar);
         Add("oci-layout", new MemoryStream("{\"imageLayoutVersion\":\"1.0.0\"}"u8.ToArray()));
     }
-
-    private string Partial => _path + ".partial";
 
     /// <returns>The blob's descriptor.</returns>
     public JsonObject Blob(byte[] content, string mediaType)
@@ -89,14 +88,11 @@ internal sealed class LayoutWriter : IDisposable
 
     public void Dispose()
     {
+        using FileDraft draft = _draft;
         _tar.Dispose();
         if (_complete)
         {
-            File.Move(Partial, _path, overwrite: true);
-        }
-        else
-        {
-            File.Delete(Partial);
+            draft.Commit();
         }
     }
 

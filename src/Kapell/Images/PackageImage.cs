@@ -5,6 +5,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
@@ -65,13 +66,13 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
         await PackAsync(path, stopping);
     }
 
-    public void Dispose() => Directory.Delete(_work, recursive: true);
+    public void Dispose() => FolderTree.Delete(_work);
 
     private async Task FetchAsync(CancellationToken stopping)
     {
         Directory.CreateDirectory(Path.Combine(Debs, "partial"));
         string status = Path.Combine(_work, "status");
-        await File.WriteAllTextAsync(status, "", stopping);
+        UnsyncedFile.WriteText(status, "");
         string[] apt =
         [
             "-q", "-y", "-o", "Dir::State::status=" + status, "-o", "Dir::Cache::archives=" + Debs, "-o", "APT::Install-Recommends=false",
@@ -102,17 +103,32 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
         await HostProcess.MustRunAsync("sh", ["-c", unpack], "is the disk full?", stopping, Root);
         // A policy-rc.d that exits with 101 keeps maintainer scripts from starting services.
         string policy = Path.Combine(Root, "usr/sbin/policy-rc.d");
-        await File.WriteAllTextAsync(policy, "#!/bin/sh\nexit 101\n", stopping);
+        UnsyncedFile.WriteText(policy, "#!/bin/sh\nexit 101\n");
         File.SetUnixFileMode(policy, UnixFileMode.UserRead | UnixFileMode.UserExecute);
         string excludes = string.Join(' ', Unwanted.Select(static u => $"'--path-exclude={u}'"));
         await InsideAsync($"dpkg --force-depends --force-unsafe-io {excludes} '--path-include=/usr/share/doc/*/copyright' --install "
             + $"/kapell-debs/*.deb", stopping);
         File.Delete(policy);
-        Directory.Delete(Debs, recursive: true);
-        const string clean = "find usr/share/man usr/share/info usr/share/locale -mindepth 1 -delete; find usr/share/doc -type f ! -name "
-            + "copyright -delete; " +
-            "rm -rf dev/* var/cache/apt/* var/cache/debconf/*-old var/lib/apt/lists/* var/log/*.log var/log/apt/*; true";
-        await HostProcess.MustRunAsync("sh", ["-c", clean], "is the disk full?", stopping, Root);
+        FolderTree.Delete(Debs);
+        foreach (string pattern in (string[])["usr/share/man/*", "usr/share/info/*", "usr/share/locale/*", "dev/*", "var/cache/apt/*",
+            "var/cache/debconf/*-old", "var/lib/apt/lists/*", "var/log/*.log", "var/log/apt/*"])
+        {
+            Array.ForEach(Find(pattern, new EnumerationOptions { AttributesToSkip = 0 }), FolderTree.Delete);
+        }
+
+        EnumerationOptions noLinks = new() { AttributesToSkip = FileAttributes.ReparsePoint, RecurseSubdirectories = true };
+        foreach (string file in Find("usr/share/doc/*", noLinks).Where(static f => File.Exists(f) && Path.GetFileName(f) != "copyright"))
+        {
+            File.Delete(file);
+        }
+    }
+
+    /// <summary>The image's entries that match a pattern; none behind a symlink, which could lead to the host's files.</summary>
+    private string[] Find(string pattern, EnumerationOptions how)
+    {
+        string folder = Path.Combine(MountTable.RealPath(Root), Path.GetDirectoryName(pattern)!);
+        return Directory.Exists(folder) && MountTable.RealPath(folder) == folder
+            ? Directory.GetFileSystemEntries(folder, Path.GetFileName(pattern), how) : [];
     }
 
     private Task InsideAsync(string script, CancellationToken stopping) => HostProcess.MustRunAsync(
@@ -160,7 +176,7 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
         {
             diff = "sha256:" + Convert.ToHexStringLower(await SHA256.HashDataAsync(layer, stopping));
             layer.Position = 0;
-            await using GZipStream gzip = new(File.Create(packed), CompressionLevel.Fastest);
+            await using GZipStream gzip = new(UnsyncedFile.Create(packed), CompressionLevel.Fastest);
             await layer.CopyToAsync(gzip, stopping);
         }
 

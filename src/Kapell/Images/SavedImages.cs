@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Text.Json.Nodes;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
@@ -68,7 +69,7 @@ internal sealed class SavedImages : IDisposable
                 layout.Complete(_files.ContainsKey("manifest.json") ? Docker(layout, name, names) : Layout(layout, name, names));
             }
 
-            File.Move(partial, Path.Combine(folder, FileName(names[0])), overwrite: true);
+            DurableFile.Rename(partial, Path.Combine(folder, FileName(names[0])));
             return names;
         }
         finally

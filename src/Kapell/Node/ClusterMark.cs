@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 
@@ -12,7 +13,7 @@ internal static class ClusterMark
     {
         if (!File.Exists(FileOf(layout)))
         {
-            File.WriteAllText(FileOf(layout), Guid.NewGuid().ToString("n"));
+            DurableFile.WriteText(FileOf(layout), Guid.NewGuid().ToString("n"), DurableFile.Public);
         }
     }
 

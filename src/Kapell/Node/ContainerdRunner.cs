@@ -4,6 +4,7 @@ using Kapell.Cli.Images;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 
@@ -46,7 +47,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
                 $"end it: kill -9 {pid}");
         }
 
-        await File.WriteAllTextAsync(ConfigFile, config, stopping);
+        UnsyncedFile.WriteText(ConfigFile, config);
         await LaunchAsync(programs.Containerd, stopping);
         return false;
     }
@@ -77,7 +78,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             "-c", "exec setsid \"$0\" --config \"$1\" >>\"$2\" 2>&1 </dev/null", program, ConfigFile, LogFile,
         ]);
         using Process process = Process.Start(start)!;
-        await File.WriteAllTextAsync(PidFile, process.Id.ToString(), stopping);
+        UnsyncedFile.WriteText(PidFile, process.Id.ToString());
         long began = time.GetTimestamp();
         while (!await AnswersAsync(stopping))
         {
@@ -188,7 +189,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         // containerd falls back to the real registry when the mirror lacks an image, unless a server line overrides it.
         string folder = Path.Combine(layout.Containerd, "certs.d/_default");
         Directory.CreateDirectory(folder);
-        File.WriteAllText(Path.Combine(folder, "hosts.toml"), $"""
+        UnsyncedFile.WriteText(Path.Combine(folder, "hosts.toml"), $"""
             {(offline ? $"server = \"http://127.0.0.1:{port}\"" : "")}
             [host."http://127.0.0.1:{port}"]
               capabilities = ["pull", "resolve"]
@@ -200,7 +201,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     {
         string folder = Path.Combine(layout.Cni, "net.d");
         Directory.CreateDirectory(folder);
-        File.WriteAllText(Path.Combine(folder, "10-kapell.conflist"), $$"""
+        UnsyncedFile.WriteText(Path.Combine(folder, "10-kapell.conflist"), $$"""
             {
               "cniVersion": "0.4.0",
               "name": "kapell-{{layout.Id}}",

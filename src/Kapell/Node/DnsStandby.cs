@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 
@@ -30,7 +31,7 @@ internal sealed class DnsStandby(ClusterLayout layout)
             RedirectStandardInput = true, // never written to: EOF starts the standby
         };
         _shell = Process.Start(start)!;
-        File.WriteAllText(PidFile, _shell.Id + "\n");
+        UnsyncedFile.WriteText(PidFile, _shell.Id + "\n");
         End(before);
     }
 

@@ -1,6 +1,5 @@
 using System.Runtime.Versioning;
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Grpc.Core;
 using Kapell.Client;
 using Kapell.Cluster;
@@ -8,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 
@@ -16,7 +16,7 @@ namespace Kapell.Cli.Node;
 /// rules and cgroups. Also works after a crash.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal static partial class NodeCleaner
+internal static class NodeCleaner
 {
     /// <returns>How many pods were stopped.</returns>
     public static async Task<int> StopContainersAsync(ClusterLayout layout, TimeProvider time, TextWriter output,
@@ -26,22 +26,12 @@ internal static partial class NodeCleaner
         string[] namespaces = NetworkNamespaces(layout);
         await new ContainerdRunner(layout, time).StopAsync(stopping);
         int shims = await KillShimsAsync(layout, time, stopping);
-        await UnmountAsync([layout.RunDir, layout.Kubelet, layout.Containerd, .. namespaces], stopping);
-        foreach (string left in namespaces.Where(File.Exists))
-        {
-            File.Delete(left);
-        }
-
-        if (Directory.Exists(layout.RunDir))
-        {
-            Directory.Delete(layout.RunDir, recursive: true);
-        }
-
         await RemoveNetworkAsync(layout, output, stopping);
         MachinePaths.Unlink(layout);
         bool last = !Directory.Exists(PodCidrFiles.DefaultFolder)
             || new PodCidrFiles(PodCidrFiles.DefaultFolder).Others(layout).All(o => InstanceLock.Holder(o.Cluster) is null);
         NodeCleanup.RemoveCgroups(layout.Kubelet, last);
+        RemoveMounts(layout, namespaces);
         return Math.Max(pods, shims);
     }
 
@@ -160,31 +150,37 @@ internal static partial class NodeCleaner
             }
         }
 
-        // Resolve the symbolic link /var/run, because /proc/self/mounts lists real paths.
-        string run = Directory.ResolveLinkTarget("/var/run", returnFinalTarget: true)?.FullName ?? "/var/run";
-        return [.. found.Select(p => p.StartsWith("/var/run/", StringComparison.Ordinal) ? run + p["/var/run".Length..] : p)];
+        return [.. found];
     }
 
     // Leftover mounts would stay until the next reboot, and prevent deleting the data folder.
-    private static async Task UnmountAsync(string[] places, CancellationToken stopping)
+    private static void RemoveMounts(ClusterLayout layout, string[] namespaces)
     {
-        string[] mounts =
-        [
-            .. File.ReadLines("/proc/self/mounts").Select(static line => Unescape(line.Split(' ')[1]))
-                .Where(m => places.Any(p => m == p || m.StartsWith(p + "/", StringComparison.Ordinal))),
-        ];
-        if (mounts.Length > 0 && HostProcess.Find("umount") is { } umount)
+        try
         {
-            await HostProcess.RunAsync(umount, ["--lazy", .. mounts.Reverse()], stopping);
+            // A folder may itself be a mount point, or a link to another disk. That mount is the administrator's, and stays.
+            foreach (string folder in ((string[])[layout.RunDir, layout.Kubelet, layout.Containerd]).Select(MountTable.RealPath))
+            {
+                foreach (string mount in MountTable.AtOrBelow(folder).Where(m => m != folder))
+                {
+                    NodeCleanup.Unmount(mount);
+                }
+            }
+
+            foreach (string left in namespaces.Where(File.Exists))
+            {
+                NodeCleanup.Unmount(left);
+                File.Delete(left);
+            }
+
+            FolderTree.Delete(layout.RunDir);
+        }
+        catch (IOException e)
+        {
+            throw new UpException($"the pods are stopped, but not all mounts are gone: {e.Message}",
+                "run it again as root, and do not delete the data folder before it succeeds");
         }
     }
-
-    /// <summary>Decodes a path from /proc/self/mounts, where blanks, tabs, line breaks and backslashes are octal escapes.</summary>
-    internal static string Unescape(string path) =>
-        Octal().Replace(path, static m => ((char)Convert.ToInt32(m.Groups[1].Value, 8)).ToString());
-
-    [GeneratedRegex(@"\\([0-7]{3})")]
-    private static partial Regex Octal();
 
     private static IEnumerable<int> Shims(ClusterLayout layout)
     {

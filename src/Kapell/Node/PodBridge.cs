@@ -2,6 +2,7 @@ using System.Globalization;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 
@@ -37,7 +38,7 @@ internal static class PodBridge
             await IpAsync(["route", "replace", range, "dev", name, "src", gateway, "metric", metric], stopping);
         }
 
-        await File.WriteAllTextAsync("/proc/sys/net/ipv4/ip_forward", "1", stopping);
+        UnsyncedFile.WriteText("/proc/sys/net/ipv4/ip_forward", "1");
         if (!File.Exists(BridgeFilter) && HostProcess.Find("modprobe") is { } modprobe)
         {
             await HostProcess.RunAsync(modprobe, ["br_netfilter"], stopping);
@@ -50,7 +51,7 @@ internal static class PodBridge
                 + "pods", "modprobe br_netfilter");
         }
 
-        await File.WriteAllTextAsync(BridgeFilter, "1", stopping);
+        UnsyncedFile.WriteText(BridgeFilter, "1");
     }
 
     /// <summary>Deletes the bridge. Stop its pods first, or they lose their network.</summary>

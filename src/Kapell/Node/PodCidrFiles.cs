@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 
@@ -30,8 +31,8 @@ internal sealed class PodCidrFiles(string folder)
     public void Write(ClusterLayout layout, string range)
     {
         Directory.CreateDirectory(layout.Conf);
-        File.WriteAllText(layout.ConfFile("cluster-cidr"), range + "\n");
-        File.WriteAllText(Path.Combine(folder, layout.Id), $"{range} {layout.DataDir}\n");
+        DurableFile.WriteText(layout.ConfFile("cluster-cidr"), range + "\n", DurableFile.Public);
+        UnsyncedFile.WriteText(Path.Combine(folder, layout.Id), $"{range} {layout.DataDir}\n");
     }
 
     public IReadOnlyList<(string Range, ClusterLayout Cluster)> Others(ClusterLayout layout)

@@ -3,6 +3,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -50,7 +51,7 @@ internal sealed class AsideCluster : IAsyncDisposable
     {
         Client.Dispose();
         await _host.DisposeAsync();
-        Directory.Delete(_layout.DataDir, recursive: true);
+        FolderTree.Delete(_layout.DataDir);
     }
 
     internal sealed class NoNodes : IClusterNodes

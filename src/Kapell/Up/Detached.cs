@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json.Nodes;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -68,10 +69,10 @@ internal static class Detached
     {
         if (File.Exists(log) && new FileInfo(log).Length > LogBytesMax)
         {
-            File.Move(log, log + ".1", overwrite: true);
+            UnsyncedFile.Rename(log, log + ".1");
         }
 
-        using FileStream file = new(log, FileMode.Append, FileAccess.Write, FileShare.ReadWrite);
+        using FileStream file = UnsyncedFile.Append(log);
         return file.Position;
     }
 

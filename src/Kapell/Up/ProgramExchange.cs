@@ -4,6 +4,7 @@ using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -23,10 +24,8 @@ internal static partial class ProgramExchange
         string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         try
         {
-            File.Copy(own, FormerOf(own), overwrite: true);
-            string beside = own + ".next"; // on the same file system, so that the rename is atomic
-            File.Copy(next.File, beside, overwrite: true);
-            File.Move(beside, own, overwrite: true);
+            DurableFile.Copy(own, FormerOf(own));
+            DurableFile.Copy(next.File, own);
             File.Delete(ProgramFollower.FaultFile(layout));
             StartGuard(layout, own, next.OrderId, command);
         }

@@ -8,6 +8,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Up;
@@ -129,10 +130,7 @@ internal static class RestoreCommand
 
         JsonNode facts = await InviteCommand.RunningAsync(layout, CancellationToken.None);
         string folder = Path.Combine(layout.DataDir, "restore-aside");
-        if (Directory.Exists(folder))
-        {
-            Directory.Delete(folder, recursive: true); // left by an interrupted restore
-        }
+        FolderTree.Delete(folder); // left by an interrupted restore
 
         try
         {

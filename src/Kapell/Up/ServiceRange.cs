@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -39,7 +40,7 @@ internal static class ServiceRange
         if (range != kept)
         {
             Directory.CreateDirectory(layout.Conf);
-            File.WriteAllText(file, range + "\n");
+            DurableFile.WriteText(file, range + "\n", DurableFile.Public);
         }
 
         (IPNetwork other, string? device) = Overlapping(range, networks);

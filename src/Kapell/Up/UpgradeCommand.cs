@@ -6,6 +6,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Upgrades;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -58,7 +59,7 @@ internal static class UpgradeCommand
         try
         {
             string alone = Path.Combine(folder, "kapell");
-            File.Copy(file, alone);
+            UnsyncedFile.Copy(file, alone);
             PrivateFile.SetMode(alone, UnixFileMode.UserRead | UnixFileMode.UserExecute);
             ProcessResult said = await HostProcess.RunAsync(alone, ["version"], stopping);
             return said.ExitCode == 0 && said.Output.StartsWith("kapell ", StringComparison.Ordinal) ? said.Output.Trim()
@@ -68,7 +69,7 @@ internal static class UpgradeCommand
         }
         finally
         {
-            Directory.Delete(folder, recursive: true);
+            FolderTree.Delete(folder);
         }
     }
 }

@@ -5,6 +5,7 @@ using System.Text;
 using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -38,8 +39,7 @@ internal static class UpgradeGuard
         output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z the new program {fault}: the former one comes back");
         await output.FlushAsync();
         PrivateFile.WritePublic(ProgramFollower.FaultFile(layout), Encoding.UTF8.GetBytes($"{order} failed: it {fault}\n"));
-        File.Copy(ProgramExchange.FormerOf(program), program + ".next", overwrite: true);
-        File.Move(program + ".next", program, overwrite: true);
+        DurableFile.Copy(ProgramExchange.FormerOf(program), program);
         Signals.Send(pid, Signals.Kill); // a service manager sees a failure, and restarts the unit
         while (IsAlive(pid))
         {

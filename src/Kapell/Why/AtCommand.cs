@@ -4,6 +4,7 @@ using System.Globalization;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
@@ -54,7 +55,7 @@ internal static class AtCommand
         }
         finally
         {
-            cache.Delete(recursive: true);
+            FolderTree.Delete(cache.FullName);
         }
     }
 }

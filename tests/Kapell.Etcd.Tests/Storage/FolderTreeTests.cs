@@ -6,7 +6,7 @@ namespace Kapell.Etcd.Tests.Storage;
 
 public sealed class FolderTreeTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("kapell-tree").FullName;
+    private readonly string _folder = Directory.CreateTempSubdirectory("kapell tree\\").FullName;
 
     public FolderTreeTests() => Assert.True(Run("mkdir -p tree/a/b user && echo mine >user/photo && touch tree/.hidden tree/a/b/file"));
 

@@ -61,10 +61,6 @@ public sealed class DistributionTests : IDisposable
         new ContainerdRunner(new ClusterLayout(_folder), TimeProvider.System).Config(
             new NodePrograms("containerd", "runc", "/usr/lib/cni")), StringComparison.Ordinal);
 
-    [Fact]
-    public void Mounts_below_a_path_with_a_blank_are_found() =>
-    Assert.Equal("/srv/my cluster/a\\b", NodeCleaner.Unescape("/srv/my\\040cluster/a\\134b"));
-
     private string Write(string name, string text)
     {
         string file = Path.Combine(_folder, name);
