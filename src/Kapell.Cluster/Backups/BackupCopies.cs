@@ -8,7 +8,7 @@ using Kapell.Storage;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>Copies this server's backups to an S3 bucket, where they survive the loss of all machines.</summary>
-internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
+internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Func<HttpMessageHandler>? connect = null)
 {
     private const string KeyIdVariable = "AWS_ACCESS_KEY_ID", SecretVariable = "AWS_SECRET_ACCESS_KEY", RegionVariable = "AWS_REGION";
 
@@ -23,13 +23,13 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
     {
         S3Credentials credentials = FromEnvironment();
         using S3Bucket bucket = Open(place, credentials);
-        const string Probe = "kapell-probe";
+        string probe = $"kapell-probe-{Guid.NewGuid():n}";
         try
         {
-            await bucket.PutAsync(Probe, new MemoryStream("kapell"u8.ToArray()), stopping);
+            await bucket.PutAsync(probe, new MemoryStream("kapell"u8.ToArray()), stopping);
             using MemoryStream back = new();
-            await bucket.GetAsync(Probe, back, stopping);
-            await bucket.DeleteAsync(Probe, stopping);
+            await bucket.GetAsync(probe, back, stopping);
+            await bucket.DeleteAsync(probe, stopping);
         }
         catch (Exception e) when (e is IOException or HttpRequestException)
         {
@@ -45,28 +45,65 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
 
     public void End() => System.IO.File.Delete(File);
 
-    /// <summary>Uploads backups and logs that the bucket lacks or has with another size, and deletes the copies of expired ones.</summary>
-    /// <param name="kept">Names of the backups and logs that this server has.</param>
-    /// <exception cref="IOException">The S3 server returns an error.</exception>
+    /// <summary>
+    /// Uploads the backups that the bucket lacks, and their logs if those have grown. After a new backup it deletes this server's expired
+    /// copies (<see cref="BackupExpiry"/>), whatever the local folder holds.
+    /// </summary>
+    /// <exception cref="IOException">The S3 server returns an error, or another cluster's copy has the name of a backup.</exception>
     /// <exception cref="HttpRequestException">The S3 server is unreachable.</exception>
-    public async Task CopyAsync(IReadOnlyList<FileInfo> files, string server, IReadOnlyList<string> kept, CancellationToken stopping)
+    public async Task CopyAsync(IReadOnlyList<FileInfo> backups, string server, CancellationToken stopping)
     {
         (Uri place, S3Credentials credentials) = Read();
         using S3Bucket bucket = Open(place, credentials);
+        BackupExpiry expiry = new(layout, time);
         string prefix = server + "-";
-        IReadOnlyList<(string Name, long Bytes)> there = await bucket.ListAsync(stopping);
-        foreach (FileInfo file in files.Where(f => !there.Contains((prefix + f.Name, f.Length))))
+
+        // Another server's name can begin with the same prefix. Its copies do not expire here, since no timestamp follows the prefix.
+        Dictionary<string, long> there = (await bucket.ListAsync(stopping)).Where(c => c.Name.StartsWith(prefix, StringComparison.Ordinal))
+            .ToDictionary(c => c.Name[prefix.Length..], static c => c.Bytes);
+        async Task<byte[]> HeadAsync(string name, int bytes) =>
+            there[name] == 0 ? [] : await bucket.HeadAsync(prefix + name, bytes, stopping);
+        async Task PutAsync(FileInfo file)
         {
             await using FileStream source = new(file.FullName, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
             await using FixedLengthStream content = new(source.SafeFileHandle, source.Length); // a log can grow during the upload
             await bucket.PutAsync(prefix + file.Name, content, stopping);
+            there[file.Name] = content.Length;
         }
 
-        // Only a timestamp may follow the prefix: another server's name can begin with the same prefix.
-        foreach (string old in there.Where(c => c.Name.StartsWith(prefix, StringComparison.Ordinal)).Select(c => c.Name[prefix.Length..])
-            .Where(name => ClusterBackup.TimeOf(name.Replace(BackupLog.Ending, "", StringComparison.Ordinal)) is not null).Except(kept))
+        bool hasNew = false;
+        foreach (FileInfo backup in backups)
         {
-            await bucket.DeleteAsync(prefix + old, stopping);
+            bool isThere = there.TryGetValue(backup.Name, out long bytes) && bytes == backup.Length
+                && SealedFile.IdOf(await HeadAsync(backup.Name, SealedFile.HeaderBytes))
+                    == SealedFile.IdOf(SealedFile.HeadOf(backup.FullName));
+            if (!isThere)
+            {
+                if (bytes > 0 && !expiry.IsOurs(await HeadAsync(backup.Name, SealedFile.HeadBytes)))
+                {
+                    throw new IOException($"{prefix}{backup.Name} in {place} is not of this cluster and is not overwritten; "
+                        + "give each cluster a folder of its own with kapell backup copy-to");
+                }
+
+                await PutAsync(backup);
+                hasNew = true;
+            }
+
+            // A log only grows. A longer copy has changes that this server has lost.
+            if (new FileInfo(backup.FullName + BackupLog.Ending) is { Exists: true } log
+                && (!isThere || log.Length > there.GetValueOrDefault(log.Name)))
+            {
+                await PutAsync(log);
+            }
+        }
+
+        foreach (string old in hasNew ? await expiry.ExpiredAsync(there.Keys, name => HeadAsync(name, SealedFile.HeadBytes)) : [])
+        {
+            // The log goes first: without its backup it could never be proven ours.
+            foreach (string name in ((string[])[old + BackupLog.Ending, old]).Where(there.ContainsKey))
+            {
+                await bucket.DeleteAsync(prefix + name, stopping);
+            }
         }
     }
 
@@ -97,7 +134,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private S3Bucket Open(Uri place, S3Credentials credentials) => new(place, credentials, new SocketsHttpHandler(), time);
+    private S3Bucket Open(Uri place, S3Credentials credentials) =>
+        new(place, credentials, connect?.Invoke() ?? new SocketsHttpHandler(), time);
 
     private static S3Credentials FromEnvironment() => Variable(KeyIdVariable) is { } id && Variable(SecretVariable) is { } secret
         ? new S3Credentials(id, secret, Variable(RegionVariable) ?? "us-east-1")

@@ -9,9 +9,7 @@ namespace Kapell.Cluster.Backups;
 /// </summary>
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Func<string, Task> say, TimeProvider time)
 {
-    private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
     private static readonly TimeSpan Every = TimeSpan.FromHours(6);
-    private static readonly TimeSpan Kept = TimeSpan.FromDays(7) + Every; // a point-in-time restore needs an earlier backup
     private static readonly TimeSpan LogEvery = TimeSpan.FromSeconds(10);
 
     /// <summary>The delay before a new cluster's first backup, after a failed backup, and between two uploads of the log.</summary>
@@ -43,8 +41,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         if (copies.Place is not null && List(layout) is [_, ..] all)
         {
             // The second newest backup is included because its log has grown since the last upload.
-            await copies.CopyAsync([.. all.Take(2).SelectMany(WithLog)], server, [.. all.SelectMany(WithLog).Select(static f => f.Name)],
-                stopping);
+            await copies.CopyAsync([.. all.Where(static f => ClusterBackup.TimeOf(f.Name) is not null).Take(2)], server, stopping);
         }
     }
 
@@ -80,8 +77,6 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     }
 
     private static FileInfo LogOf(FileInfo backup) => new(backup.FullName + BackupLog.Ending);
-
-    private static IEnumerable<FileInfo> WithLog(FileInfo backup) => ((FileInfo[])[backup, LogOf(backup)]).Where(static f => f.Exists);
 
     /// <returns>False when a new backup is needed to log further changes.</returns>
     private async Task<bool> ExtendLogAsync(FileInfo backup, CancellationToken stopping)
@@ -119,17 +114,21 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             await say(saved.LeftOut);
         }
 
-        foreach (FileInfo old in List(layout).Skip(KeptMin).Where(f => time.GetUtcNow() - ClusterBackup.TimeOf(f.Name) > Kept)
-            .SelectMany(WithLog).ToList())
+        BackupExpiry expiry = new(layout, time);
+        string PathOf(string name) => Path.Combine(layout.Backups, name);
+        string[] names = [.. List(layout).Where(static f => ClusterBackup.TimeOf(f.Name) is not null).Select(static f => f.Name)];
+        foreach (string old in await expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name)))))
         {
-            old.Delete();
+            File.Delete(PathOf(old) + BackupLog.Ending);
+            File.Delete(PathOf(old));
         }
 
         long bytes = 0;
-        foreach (FileInfo log in List(layout).Select(LogOf).Where(static f => f.Exists))
+        foreach (string backup in names.Select(PathOf).Where(File.Exists))
         {
-            bytes += log.Length;
-            if (bytes > LogBytesMax)
+            byte[] head = SealedFile.HeadOf(backup);
+            expiry.Remember(head);
+            if (LogOf(new FileInfo(backup)) is { Exists: true } log && expiry.IsOurs(head) && (bytes += log.Length) > LogBytesMax)
             {
                 log.Delete();
             }

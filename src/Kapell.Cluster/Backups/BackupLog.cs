@@ -26,6 +26,17 @@ internal sealed class BackupLog(string backup, string phrase)
 
     public string File { get; } = backup + Ending;
 
+    /// <summary>Deletes a backup's log. A file of that name that is no such log, such as a command's redirected output, stays.</summary>
+    public static void DeleteOf(string backup)
+    {
+        FileInfo log = new(backup + Ending);
+        if (log.Exists && SealedFile.HeadOf(log.FullName) is { Length: > sizeof(int) } head
+            && SealedFile.IdOf(head.AsSpan(sizeof(int))) is not null)
+        {
+            log.Delete();
+        }
+    }
+
     public void Append(BackupLogRecord record)
     {
         using MemoryStream bytes = new();

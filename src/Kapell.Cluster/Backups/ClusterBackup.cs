@@ -8,7 +8,6 @@ using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
-using Kapell.Etcd.Client.Members;
 using Kapell.Machinery;
 using Kapell.Storage;
 
@@ -81,31 +80,21 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <param name="withVolumes">True to include the local-path volumes. Pods may write to them during the backup.</param>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
-        string snapshot = file + ".store";
-        using FileDraft draft = new(file);
         EtcdClientOptions store = new StoreMembers(layout, etcdPort, time).Options([$"https://127.0.0.1:{etcdPort}"]);
-        try
+        EtcdStatus status = await EtcdStatus.ReadAsync(store, time, stopping)
+            ?? throw new UpException("this server's store does not answer", "kapell status shows why");
+        using FileDraft draft = new(file);
+        BackupFacts facts = new(time.GetUtcNow(), status.Revision,
+            File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "", withVolumes);
+        await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
+        IReadOnlyList<string> leftOut = await Task.Run(() => Write(draft.Stream, snapshot, facts), stopping);
+        draft.Commit();
+        BackupLog.DeleteOf(file); // the log of an earlier backup with this name
+        return leftOut.Count == 0 ? facts : facts with
         {
-            EtcdStatus status = await EtcdStatus.ReadAsync(store, time, stopping)
-                ?? throw new UpException("this server's store does not answer", "kapell status shows why");
-            DateTimeOffset began = time.GetUtcNow();
-            await StoreSnapshot.SaveAsync(store, snapshot, stopping);
-            BackupFacts facts = new(began, status.Revision,
-                File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "",
-                withVolumes);
-            IReadOnlyList<string> leftOut = await Task.Run(() => Write(draft.Stream, snapshot, facts), stopping);
-            File.Delete(file + BackupLog.Ending); // the log of an earlier backup with this name
-            draft.Commit();
-            return leftOut.Count == 0 ? facts : facts with
-            {
-                LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes, too deep or not named in UTF-8, such as "
-                    + $"\"{JsonEncodedText.Encode(leftOut[0])}\"",
-            };
-        }
-        finally
-        {
-            File.Delete(snapshot);
-        }
+            LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes, too deep or not named in UTF-8, such as "
+                + $"\"{JsonEncodedText.Encode(leftOut[0])}\"",
+        };
     }
 
     /// <summary>Restores a backup into an empty data folder.</summary>
@@ -172,7 +161,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <returns>See <see cref="VolumeArchive.Write"/>.</returns>
-    private IReadOnlyList<string> Write(Stream target, string snapshot, BackupFacts facts)
+    private IReadOnlyList<string> Write(Stream target, Stream snapshot, BackupFacts facts)
     {
         IReadOnlyList<string> leftOut = [];
         using (Stream closed = SealedFile.Write(target, BackupPhrase.Ensure(layout)))
@@ -185,7 +174,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
                 ["volumes"] = facts.HasVolumes,
             }.ToJsonString()));
             Add(tar, State, ClusterState.Read(layout).ToJson());
-            tar.WriteEntry(snapshot, Store);
+            tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Store) { DataStream = snapshot, Mode = DurableFile.Private });
             if (facts.HasVolumes && Platform.IsLinux)
             {
                 leftOut = new VolumeArchive(layout.Volumes).Write(tar);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using System.Text;
 using System.Xml;
@@ -59,34 +60,57 @@ internal sealed class S3Bucket : IDisposable
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Delete, _folder + name, [], null, stopping);
     }
 
-    /// <summary>Lists the names and sizes of the first thousand objects, ordered by name.</summary>
+    /// <summary>Reads the first bytes of an object that is not empty, or all of a shorter one.</summary>
+    /// <inheritdoc cref="PutAsync"/>
+    public async Task<byte[]> HeadAsync(string name, int bytes, CancellationToken stopping)
+    {
+        using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, _folder + name, [], null, stopping, new(0, bytes - 1));
+        await using Stream content = await answer.Content.ReadAsStreamAsync(stopping);
+        byte[] head = new byte[bytes];
+        return head[..await content.ReadAtLeastAsync(head, bytes, throwOnEndOfStream: false, stopping)];
+    }
+
+    /// <summary>Lists the names and sizes of the objects, ordered by name.</summary>
     /// <inheritdoc cref="PutAsync"/>
     public async Task<IReadOnlyList<(string Name, long Bytes)>> ListAsync(CancellationToken stopping)
     {
-        using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, "", [("list-type", "2"), ("prefix", _folder)], null, stopping);
-        try
+        List<(string, long)> all = [];
+        (string, string)[] page = [];
+        while (true)
         {
-            XElement list = XElement.Parse(await answer.Content.ReadAsStringAsync(stopping));
-            XNamespace space = list.Name.Namespace;
-            return [.. list.Elements(space + "Contents").Select(c => (c.Element(space + "Key")!.Value[_folder.Length..],
-                long.Parse(c.Element(space + "Size")!.Value, CultureInfo.InvariantCulture)))];
-        }
-        catch (Exception e) when (e is XmlException or FormatException or NullReferenceException)
-        {
-            throw new IOException($"{_place.Host} sent no valid S3 response: {e.Message}", e);
+            using HttpResponseMessage answer =
+                await SendAsync(HttpMethod.Get, "", [("list-type", "2"), ("prefix", _folder), .. page], null, stopping);
+            try
+            {
+                XElement list = XElement.Parse(await answer.Content.ReadAsStringAsync(stopping));
+                XNamespace space = list.Name.Namespace;
+                all.AddRange(list.Elements(space + "Contents").Select(c => (c.Element(space + "Key")!.Value[_folder.Length..],
+                    long.Parse(c.Element(space + "Size")!.Value, CultureInfo.InvariantCulture))));
+                if (list.Element(space + "NextContinuationToken")?.Value is not { Length: > 0 } token)
+                {
+                    return all;
+                }
+
+                page = [("continuation-token", token)];
+            }
+            catch (Exception e) when (e is XmlException or FormatException or NullReferenceException)
+            {
+                throw new IOException($"{_place.Host} sent no valid S3 response: {e.Message}", e);
+            }
         }
     }
 
     public void Dispose() => _http.Dispose();
 
     private async Task<HttpResponseMessage> SendAsync(HttpMethod method, string key, (string Name, string Value)[] query, HttpContent? body,
-        CancellationToken stopping)
+        CancellationToken stopping, RangeHeaderValue? range = null)
     {
         string path = "/" + string.Join('/', $"{_bucket}/{key}".Split('/').Select(Uri.EscapeDataString));
         string parameters = string.Join('&', query.OrderBy(static q => q.Name, StringComparer.Ordinal)
             .Select(static q => $"{Uri.EscapeDataString(q.Name)}={Uri.EscapeDataString(q.Value)}"));
         Uri url = new($"{_place.GetLeftPart(UriPartial.Authority)}{path}{(parameters.Length > 0 ? "?" + parameters : "")}");
         using HttpRequestMessage request = new(method, url) { Content = body };
+        request.Headers.Range = range;
         DateTime now = _time.GetUtcNow().UtcDateTime;
         string stamp = now.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
         request.Headers.Add("x-amz-date", stamp);

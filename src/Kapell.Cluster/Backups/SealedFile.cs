@@ -13,6 +13,12 @@ namespace Kapell.Cluster.Backups;
 /// </summary>
 internal static class SealedFile
 {
+    /// <summary>The length of the header, which <see cref="IdOf"/> needs.</summary>
+    public const int HeaderBytes = 8 + SaltBytes;
+
+    /// <summary>The length of the header with the first chunk, which <see cref="Opens"/> needs.</summary>
+    public const int HeadBytes = HeaderBytes + 4 + TagBytes + PieceBytes;
+
     private const int SaltBytes = 16;
     private const int TagBytes = 16;
     private const int PieceBytes = 1 << 20;
@@ -42,6 +48,33 @@ internal static class SealedFile
         }
 
         return new Reader(from, KeyOf(phrase, head[Magic.Length..]));
+    }
+
+    /// <summary>Reads the first <see cref="HeadBytes"/> of a file, or all of a shorter one.</summary>
+    public static byte[] HeadOf(string file)
+    {
+        using FileStream source = new(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        byte[] head = new byte[Math.Min(source.Length, HeadBytes)];
+        source.ReadExactly(head);
+        return head;
+    }
+
+    /// <summary>The random salt in hexadecimal, which identifies a sealed file and its copies; null for other files.</summary>
+    public static string? IdOf(ReadOnlySpan<byte> head) =>
+        head.Length >= HeaderBytes && head.StartsWith(Magic) ? Convert.ToHexStringLower(head[Magic.Length..HeaderBytes]) : null;
+
+    /// <summary>True if the phrase decrypts and authenticates the file's first chunk.</summary>
+    public static bool Opens(byte[] head, string phrase)
+    {
+        try
+        {
+            using Stream plain = Read(new MemoryStream(head), phrase);
+            return plain.Read(new byte[1]) == 1;
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
     }
 
     private static AesGcm KeyOf(string phrase, byte[] salt) =>

@@ -126,6 +126,37 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         Assert.Empty(_said);
     }
 
+    [Fact]
+    public async Task Only_this_clusters_backups_expire_also_after_a_new_phrase()
+    {
+        BackupKeeper keeper = Keeper();
+        await LookAsync(keeper, TimeSpan.FromDays(1));
+        string own = BackupKeeper.List(_layout)[0].FullName;
+        string foreign = Path.Combine(_layout.Backups, ClusterBackup.NameAt(_clock.GetUtcNow().AddDays(-1)));
+        await File.WriteAllBytesAsync(foreign, BackupCopiesTests.Sealed(BackupPhrase.New()), None);
+        await File.WriteAllTextAsync(_layout.PkiFile(ClusterLayout.PhraseName), BackupPhrase.New(), None);
+        for (int i = 0; i < 4; i++)
+        {
+            Assert.True(File.Exists(own));
+            await LookAsync(keeper, TimeSpan.FromDays(10));
+        }
+
+        Assert.Equal((false, true), (File.Exists(own), File.Exists(foreign)));
+    }
+
+    [Fact]
+    public async Task Saving_writes_nothing_unencrypted_and_touches_no_other_file()
+    {
+        string folder = _folder.CreateSubdirectory("target").FullName, file = Path.Combine(folder, "x");
+        string[] others = [file + ".log", file + ".partial", file + ".store"];
+        Array.ForEach(others, static f => File.WriteAllText(f, "a file of the user, which has a similar name"));
+        await new ClusterBackup(_layout, _clock).SaveAsync(file, _options.EtcdPort, withVolumes: false, None);
+
+        Assert.Equal([file, .. others], Directory.GetFiles(folder).Order(StringComparer.Ordinal));
+        Assert.All(others, static f => Assert.StartsWith("a file of the user", File.ReadAllText(f)));
+        Assert.Equal("", await RestoredAsync(file, null));
+    }
+
     private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, SayAsync, _clock);
 
     private Task SayAsync(string line)

@@ -1,0 +1,55 @@
+using System.Text;
+using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>
+/// Decides which backups may be deleted, in the server's folder and in a bucket alike: only by age, never the newest few, and only those
+/// that are provably this cluster's.
+/// </summary>
+internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
+{
+    private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
+    private static readonly TimeSpan Kept = TimeSpan.FromDays(7) + TimeSpan.FromHours(6); // a point-in-time restore needs an earlier backup
+
+    private string IdsFile => layout.ConfFile("backup-ids");
+
+    /// <summary>
+    /// True if the cluster's recovery phrase opens the backup, or if <see cref="Remember"/> saw it under an earlier phrase.
+    /// </summary>
+    /// <param name="head">See <see cref="SealedFile.HeadOf"/>.</param>
+    public bool IsOurs(byte[] head) => IsRemembered(head) || SealedFile.Opens(head, BackupPhrase.Ensure(layout));
+
+    /// <summary>Records that a backup is this cluster's, so that it still expires after a key rotation has changed the phrase.</summary>
+    public void Remember(byte[] head)
+    {
+        if (!IsRemembered(head) && IsOurs(head))
+        {
+            using FileStream ids = UnsyncedFile.Append(IdsFile, DurableFile.Private); // A lost line only keeps a backup.
+            ids.Write(Encoding.ASCII.GetBytes(SealedFile.IdOf(head) + "\n"));
+        }
+    }
+
+    /// <summary>Picks the expired backups. Names that <see cref="ClusterBackup.NameAt"/> did not make, or from the future, stay.</summary>
+    /// <param name="headOf">Reads the head of a backup.</param>
+    public async Task<IReadOnlyList<string>> ExpiredAsync(IEnumerable<string> names, Func<string, Task<byte[]>> headOf)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        bool IsOld(string name) => now - ClusterBackup.TimeOf(name) > Kept;
+        List<string> expired = [];
+        int newer = 0;
+        foreach (string name in names.Where(n => ClusterBackup.TimeOf(n) is { } at && at <= now && ClusterBackup.NameAt(at) == n)
+            .OrderDescending(StringComparer.Ordinal))
+        {
+            if ((newer < KeptMin || IsOld(name)) && IsOurs(await headOf(name)) && ++newer > KeptMin)
+            {
+                expired.Add(name);
+            }
+        }
+
+        return expired;
+    }
+
+    private bool IsRemembered(byte[] head) => File.Exists(IdsFile) && File.ReadLines(IdsFile).Contains(SealedFile.IdOf(head));
+}
