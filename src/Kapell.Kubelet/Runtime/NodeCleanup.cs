@@ -16,8 +16,8 @@ public static class NodeCleanup
     private static readonly TimeSpan StartsWithin = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Stops every pod sandbox of a runtime, with its containers, network and mounts. The runtime keeps their records, so a later kubelet
-    /// restarts the pods.
+    /// Stops every pod sandbox of a runtime, with its network and mounts, and kills the containers that still run. The runtime keeps their
+    /// records, so a later kubelet restarts the pods.
     /// </summary>
     /// <returns>The number of running pods that were stopped, and a message for each failure.</returns>
     public static async Task<(int Stopped, IReadOnlyList<string> Failures)> StopPodsAsync(string runtimeEndpoint, TimeProvider time,
@@ -48,7 +48,7 @@ public static class NodeCleanup
     }
 
     /// <summary>Lists the sandboxes with retries, because a runtime that is starting opens its socket before it can answer.</summary>
-    private static async Task<ListPodSandboxResponse> ListAsync(CriClient cri, TimeProvider time, CancellationToken stopping)
+    internal static async Task<ListPodSandboxResponse> ListAsync(CriClient cri, TimeProvider time, CancellationToken stopping)
     {
         long began = time.GetTimestamp();
         while (true)

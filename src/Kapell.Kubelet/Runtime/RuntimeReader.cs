@@ -25,6 +25,10 @@ internal static class RuntimeLabels
     public const string TerminationMessagePath = "io.kubernetes.container.terminationMessagePath";
     public const string TerminationMessagePolicy = "io.kubernetes.container.terminationMessagePolicy";
     public const string GracePeriod = "io.kubernetes.pod.terminationGracePeriod";
+    public const string PreStop = "io.kubernetes.container.preStopHandler";
+    public const string Ports = "io.kubernetes.container.ports";
+    public const string PodIp = "kapell.io/pod-ip";
+    public const string SidecarIndex = "kapell.io/sidecar-index";
     public const string ConfigSource = "kubernetes.io/config.source";
 }
 

@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet;
+using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
 using Kapell.Storage;
@@ -18,6 +19,32 @@ namespace Kapell.Cli.Node;
 [SupportedOSPlatform("linux")]
 internal static class NodeCleaner
 {
+    /// <summary>Lets the pods end with their hooks and grace periods. <see cref="StopContainersAsync"/> kills what is left.</summary>
+    public static async Task TerminatePodsAsync(ClusterLayout layout, TimeProvider time, TextWriter output, CancellationToken stopping)
+    {
+        try
+        {
+            if (HasPods(layout) && await new ContainerdRunner(layout, time).StartAgainAsync(stopping))
+            {
+                await GracefulStop.RunAsync(layout.ContainerdSocket, time, output, stopping);
+            }
+        }
+        catch (Exception e) when (e is UpException or RpcException or IOException)
+        {
+            output.WriteLine($"the pods get no grace period, because the container runtime fails: {e.Message}");
+        }
+    }
+
+    /// <summary>
+    /// The cluster of a data folder as it was started. The names of its sockets, devices and tables follow from the path as typed then,
+    /// which may have had a symbolic link or a trailing slash.
+    /// </summary>
+    public static ClusterLayout AsStarted(ClusterLayout layout) =>
+        Directory.Exists(layout.RunDir) || !Environment.IsPrivilegedProcess || !Directory.Exists(PodCidrFiles.DefaultFolder) ? layout
+        : new PodCidrFiles(PodCidrFiles.DefaultFolder).Others(layout).Select(static o => o.Cluster)
+            .Where(static c => Directory.Exists(c.RunDir))
+            .FirstOrDefault(c => MountTable.RealPath(c.DataDir) == MountTable.RealPath(layout.DataDir), layout);
+
     /// <returns>How many pods were stopped.</returns>
     public static async Task<int> StopContainersAsync(ClusterLayout layout, TimeProvider time, TextWriter output,
         CancellationToken stopping)

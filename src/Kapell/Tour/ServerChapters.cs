@@ -22,7 +22,7 @@ internal static class ServerChapters
         await stage.RunAsync($"{On} kubectl exec kept -- sh -c 'echo the same container >/mark'");
         await stage.RunAsync($"{On} kapell backup save /tmp/tour.backup");
         await stage.RunAsync($"{On} kubectl create configmap later");
-        await stage.RunAsync($"{On} sh -c 'kapell down --force; rm -r {Data}/etcd'");
+        await stage.RunAsync($"{On} sh -c 'kapell down --force --now; rm -r {Data}/etcd'");
         Ran restored = await stage.RunAsync(
             $"{On} sh -c 'KAPELL_RECOVERY_PHRASE=$(cat {Data}/pki/recovery-phrase) kapell restore /tmp/tour.backup --node-name server'");
         Ran up = await stage.RunAsync($"{On} kapell up --detach --offline --install=false --images /run/lab/images --node-name server");

@@ -14,6 +14,7 @@ internal static class DownCommand
             "Stops the cluster of a data folder and its containers. The data stays: kapell up brings everything back.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
         FlagValue<bool> keep = flags.Bool("keep-containers", false, "Leave the containers running; the next kapell up takes them over.");
+        FlagValue<bool> now = flags.Bool("now", false, "Kill the containers at once, without preStop hooks and grace periods.");
         FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if the store loses its quorum.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromSeconds(60),
             "How long the components may take to stop before they are killed.");
@@ -23,6 +24,11 @@ internal static class DownCommand
         {
             output.Write(flags.Help());
             return 0;
+        }
+
+        if (now.Value && keep.Value)
+        {
+            throw new FlagException("--now kills the containers and --keep-containers leaves them running: choose one");
         }
 
         ClusterLayout layout = new(dataDir.Value);
@@ -48,6 +54,12 @@ internal static class DownCommand
 
         if (Platform.IsLinux && !keep.Value)
         {
+            layout = NodeCleaner.AsStarted(layout);
+            if (!now.Value)
+            {
+                await NodeCleaner.TerminatePodsAsync(layout, time, output, CancellationToken.None); // while DNS still answers
+            }
+
             new DnsStandby(layout).Stop();
             int stopped = await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
             output.WriteLine($"{CountedNoun.Of(stopped, "pod")} stopped");

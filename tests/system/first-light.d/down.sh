@@ -20,7 +20,7 @@ for how in "is stopped" "has crashed" "has lost its runtime"; do
   want "a cluster that $how: something is there to be cleaned" "namespace cni-" remains
   [ "$how" = "is stopped" ] || kill -9 "$(cat "$left/kapell.pid")" "$(cat "$left/containerd/containerd.pid")"
   [ "$how" != "has lost its runtime" ] || rm "$left/containerd/config.toml"
-  check "a cluster that $how: down" "$kapell" down --data-dir "$left"
+  check "a cluster that $how: down" "$kapell" down --now --data-dir "$left"
   want "a cluster that $how leaves nothing" "^0$" bash -c "$(declare -f remains); left=$left id=$id; remains | tee /dev/stderr | wc -l"
 done
 want "a start that fails" "not ready after" "$kapell" up --offline --data-dir "$left" --images "$images" --node-name=node1 --etcd-port=12479 --etcd-peer-port=12480 --secure-port=16543 --kubelet-port=20350 --ready-timeout 1ms
@@ -32,11 +32,29 @@ before=$left left="$left with blanks"
 check "a cluster in a folder with blanks: up" quit_up
 KUBECONFIG="$left/kubeconfig" kubectl run web --image=nginx >/dev/null
 check "a cluster in a folder with blanks: a pod with a secret runs" env KUBECONFIG="$left/kubeconfig" kubectl wait --for=condition=Ready pod/web --timeout=60s
-"$kapell" down --data-dir "$left" >/dev/null
+"$kapell" down --now --data-dir "$left" >/dev/null
 want "a cluster in a folder with blanks leaves no mount" "^0$" grep -c 'kapell-left.*040with' /proc/mounts
 rm -rf "$left"; left=$before-next
 check "its range is free for the next cluster" quit_up --cluster-cidr=10.71.0.0/16
-"$kapell" down --data-dir "$left" >/dev/null; rm -rf "$left"; left=$before
+"$kapell" down --now --data-dir "$left" >/dev/null; rm -rf "$left"; left=$before
+
+# Pods end with their hooks and grace periods. Neither a link in the data folder's path nor another spelling of it changes that, and
+# the files behind a subPath stay.
+mkdir -p "$left-disk/host/photos"; ln -s "$left-disk" "$left-link"; left=$left-link/data
+check "a cluster behind a link: up" quit_up
+for name in deleted stopped; do
+  KUBECONFIG=$left/kubeconfig kubectl apply -f - >/dev/null <<EOF
+{apiVersion: v1, kind: Pod, metadata: {name: $name}, spec: {volumes: [{name: v, hostPath: {path: $before-disk/host}}], containers: [{name: a,
+  image: busybox, command: [sh, -c, 'trap "sleep 2; echo signal >>/data/$name; exit" TERM; echo start >/data/$name; sleep 999 & wait'],
+  lifecycle: {preStop: {exec: {command: [sh, -c, 'echo hook >>/data/$name']}}}, volumeMounts: [{name: v, mountPath: /data, subPath: photos}]}]}}
+EOF
+  eventually "a cluster behind a link: pod $name runs" 90 test -e "$before-disk/host/photos/$name"
+done
+check "a pod with a subPath is deleted" env KUBECONFIG="$left/kubeconfig" kubectl delete pod deleted --timeout=60s
+want "down says what it waits for" "waiting for pod default/stopped" "$kapell" down --data-dir "$before-disk/data/"
+want "both pods had their hook and their signal" "^start hook signal start hook signal$" bash -c "cat '$before-disk'/host/photos/* | xargs"
+want "a cluster behind a link leaves no mount" "^0$" grep -c "$before-disk" /proc/mounts
+left=$before; rm -rf "$left-link" "$left-disk"
 
 # The same data path in another mount namespace is a different cluster, although its processes have the same command lines.
 mkdir "$left" "$left-other"
@@ -46,10 +64,10 @@ kapell=$kapell left=$left images=$images unshare --mount --net --propagation pri
   KUBECONFIG=$left/kubeconfig kubectl run other --image=nginx && KUBECONFIG=$left/kubeconfig kubectl wait --for=condition=Ready pod/other --timeout=60s
   touch "$left/runs"; while [ ! -e "$left/end" ]; do sleep 0.2; done
   pgrep -fc "containerd-shim.*/$(printf %s "$left" | sha256sum | cut -c1-8)/" >"$left/shims"
-  "$kapell" down --data-dir "$left"' >"$left-other.log" 2>&1 & elsewhere=$!
+  "$kapell" down --now --data-dir "$left"' >"$left-other.log" 2>&1 & elsewhere=$!
 eventually "another cluster at the same path, elsewhere" 90 test -e "$left-other/runs"
 check "a cluster at the same path: up" quit_up
-check "a cluster at the same path: down" "$kapell" down --data-dir "$left"
+check "a cluster at the same path: down" "$kapell" down --now --data-dir "$left"
 touch "$left-other/end"; wait $elsewhere
 want "it leaves the other one's pod alone" "^1$" cat "$left-other/shims"
 rm -rf "$left" "$left-other" "$left-other.log"
