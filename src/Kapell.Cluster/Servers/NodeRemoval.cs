@@ -113,7 +113,8 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
         {
             if (isSilent)
             {
-                await client.DeleteAsync(Resources.Pods, pod.Key, new DeleteOptions { GracePeriodSeconds = 0 }, stopping);
+                await client.DeleteAsync(Resources.Pods, pod.Key, new DeleteOptions { GracePeriodSeconds = 0, PreconditionUid = pod.Uid },
+                    stopping);
             }
             else
             {

@@ -78,7 +78,7 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
             return ReconcileResult.After(TimeSpan.FromSeconds(Math.Min(15, (content.GraceSeconds / 2) + 1)));
         }
 
-        await FinalizeAsync(key, cancellation);
+        await FinalizeAsync(key, ns.Uid, cancellation);
         return ReconcileResult.Done;
     }
 
@@ -188,11 +188,16 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
         }
     }
 
-    private async Task FinalizeAsync(ObjectKey key, CancellationToken cancellation)
+    private async Task FinalizeAsync(ObjectKey key, string uid, CancellationToken cancellation)
     {
         try
         {
             KubeObject fresh = await _client.GetAsync(Resources.Namespaces, key, cancellation);
+            if (fresh.Uid != uid)
+            {
+                return; // A new namespace has taken the name, and keeps its finalizer.
+            }
+
             JsonObject json = fresh.ToNode();
             json.Child("spec")["finalizers"] = new JsonArray(
                 [.. fresh.Spec.Items("finalizers").Select(f => f.GetString()).Where(f => f != Finalizer).Select(f => (JsonNode?)f)]);

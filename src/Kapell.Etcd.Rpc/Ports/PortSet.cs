@@ -74,7 +74,12 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
             if (port.Point is UnixEndPoint unix)
             {
                 // Remove a socket file left by a killed process, as etcd does. The lock on the data directory shows that it is not in use.
-                File.Delete(unix.Path);
+                // A file with content is no socket: it stays, and listening fails.
+                if (new FileInfo(unix.Path) is { Exists: true, Length: 0 } stale)
+                {
+                    stale.Delete();
+                }
+
                 kestrel.Listen(new UnixDomainSocketEndPoint(unix.Name), Configure);
             }
             else

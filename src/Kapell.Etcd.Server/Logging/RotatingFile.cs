@@ -111,11 +111,12 @@ internal sealed class RotatingFile : TextWriter
     private void RemoveOld(LogRotation rotation, DateTimeOffset now)
     {
         List<(string Path, DateTime Time)> old = [];
+        string ending = Path.GetExtension(_path);
         foreach (string path in Directory.EnumerateFiles(Path.GetDirectoryName(_path)!, Prefix + "*"))
         {
             string rest = Path.GetFileName(path)[Prefix.Length..];
             if (rest.Length >= 23 && DateTime.TryParseExact(rest[..23], Stamp, CultureInfo.InvariantCulture, DateTimeStyles.None,
-                out DateTime time))
+                out DateTime time) && (rest[23..] == ending || rest[23..] == ending + ".gz"))
             {
                 old.Add((path, time));
             }

@@ -5,8 +5,8 @@ using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Core.Volumes;
-using Kapell.Kubelet.Files;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.LocalPath;
@@ -157,26 +157,44 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 
     private async Task DeleteAsync(KubeObject? volume, CancellationToken cancellation)
     {
-        if (volume is null || !IsHere(volume) || volume.Status.Text("phase") != "Released"
-            || volume.Spec.Text("persistentVolumeReclaimPolicy") != "Delete")
+        if (volume is null || !IsToDelete(volume))
         {
             return;
         }
 
-        using (OpenFolder folder = OpenFolder.Open(_folder))
+        // The cache may miss that an administrator has just rescued the volume, with the policy Retain or a new claim.
+        try
         {
-            if (Directory.Exists(Path.Combine(_folder, volume.Name)))
-            {
-                folder.Delete(volume.Name);
-            }
+            volume = await _client.GetAsync(Resources.PersistentVolumes, volume.Key, cancellation);
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return;
         }
 
+        if (!IsToDelete(volume))
+        {
+            return;
+        }
+
+        FolderTree.Delete(Path.Combine(_folder, volume.Name));
         if (!volume.IsDeleting)
         {
             await _client.DeleteAsync(Resources.PersistentVolumes, volume.Key, new DeleteOptions { PreconditionUid = volume.Uid },
                 cancellation);
         }
     }
+
+    // All nodes use the same path. Only the node with the data may delete the volume, or its directory would stay for ever. A renamed node
+    // has the data under another name.
+    private bool IsToDelete(KubeObject volume) => IsHere(volume) && volume.Status.Text("phase") == "Released"
+        && volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
+        && (NodesOf(volume).DefaultIfEmpty(_node).Contains(_node) || HasFiles(Path.Combine(_folder, volume.Name)));
+
+    private static bool HasFiles(string folder) => Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any();
+
+    private static IEnumerable<string?> NodesOf(KubeObject volume) => volume.Spec.Get("nodeAffinity", "required").Items("nodeSelectorTerms")
+        .SelectMany(static t => t.Items("matchExpressions")).SelectMany(static e => e.Items("values")).Select(static v => v.GetString());
 
     /// <summary>
     /// True if this provisioner created the volume and its path is directly inside the volumes folder. No other path is ever deleted,

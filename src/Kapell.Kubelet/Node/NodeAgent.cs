@@ -212,11 +212,17 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         }
     }
 
+    // A pod's UID is a UUID, or 32 hexadecimal digits for a static pod. Folders of other names, such as lost+found, are not the kubelet's
+    // unless they hold its volume layout.
+    private static bool IsPodFolder(string folder) => Guid.TryParse(Path.GetFileName(folder), out _)
+        || (Directory.Exists(Path.Combine(folder, "volumes"))
+            && Directory.EnumerateDirectories(Path.Combine(folder, "volumes"), "kubernetes.io~*").Any());
+
     // Removes the folders of pods that were deleted while the kubelet was down.
     private async Task RemoveLeftoversAsync(IReadOnlyDictionary<string, RuntimeEntry> all, CancellationToken stopping)
     {
         IEnumerable<string> there = ((string[])[services.Options.PodsDir, services.Options.MemoryDir]).Where(Directory.Exists)
-            .SelectMany(Directory.EnumerateDirectories).Select(d => Path.GetFileName(d)).Distinct();
+            .SelectMany(Directory.EnumerateDirectories).Where(IsPodFolder).Select(d => Path.GetFileName(d)).Distinct();
         foreach (string uid in there.Where(u => !_workers.ContainsKey(u) && !all.ContainsKey(u)).ToArray())
         {
             try

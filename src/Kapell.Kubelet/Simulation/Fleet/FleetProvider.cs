@@ -60,7 +60,11 @@ internal sealed class FleetProvider : IAsyncDisposable
     {
         if (address.StartsWith(UnixScheme + "/", StringComparison.Ordinal))
         {
-            File.Delete(address[UnixScheme.Length..]); // a stale socket from an earlier run
+            // Delete a stale socket of an earlier run. A file with content is no socket: it stays, and listening fails.
+            if (new FileInfo(address[UnixScheme.Length..]) is { Exists: true, Length: 0 } stale)
+            {
+                stale.Delete();
+            }
         }
         else if (!IPEndPoint.TryParse(address, out IPEndPoint? port) || !IPAddress.IsLoopback(port.Address) || port.Port == 0)
         {
