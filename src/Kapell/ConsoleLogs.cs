@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Base;
 using Kapell.Component.Logging;
 using Microsoft.Extensions.Logging;
 
@@ -39,7 +40,7 @@ internal sealed class ConsoleLogs(LogLevel level, TimeProvider time) : ILoggerFa
                     (owner.Time.GetUtcNow(), owner._settings, formatter(state, exception));
                 string line = settings.IsJson ? JsonLogLine.Of(now, logLevel, category, message, state, exception)
                     : $"{now.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture)} {logLevel.ToString()[0]} {category} "
-                        + $"{message}{(exception is null ? "" : "\n" + exception)}";
+                        + VisibleText.Entry($"{message}{(exception is null ? "" : "\n" + exception)}");
                 try
                 {
                     (settings.SplitsStream && logLevel < LogLevel.Warning ? Console.Out : Console.Error).WriteLine(line);

@@ -30,6 +30,7 @@ internal static class Program
     private static async Task<int> Main(string[] args)
     {
         NativeHeap.ShareArenas();
+        TerminalWriter.Install();
         EndWithParent.Watch();
         string calledAs = CalledAs.Name();
         bool byLink = calledAs == "etcdutl" || Components.Find(calledAs) is not null;
@@ -60,7 +61,8 @@ internal static class Program
             (message, cause) = (CommandFault.Explain(e, isVerbose), e);
         }
 
-        await errors.WriteLineAsync($"kapell {command}: {message}{(isVerbose ? "\n" + cause : "")}");
+        await errors.WriteLineAsync(
+            $"kapell {command}: {UpException.Show(message)}{(isVerbose ? "\n" + VisibleText.Entry($"{cause}") : "")}");
         return code;
     }
 
@@ -115,7 +117,7 @@ internal static class Program
             case "changes":
                 return await ChangesCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "at":
-                return await AtCommand.RunAsync(args, MachineClock.Current, output);
+                return await AtCommand.RunAsync(args, MachineClock.Current, output, errors);
             case "etcdutl":
                 return await new EtcdutlCommand(output, errors).RunAsync(args);
             case "envtest-assets":

@@ -86,7 +86,7 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, I
             if (IsEnabled(logLevel))
             {
                 string text = exception is null ? "" : "\n" + exception;
-                owner.Write($"{owner.Stamp()} {Letter(logLevel)} {category} {formatter(state, exception)}{text}");
+                owner.Write($"{owner.Stamp()} {Letter(logLevel)} {category} {VisibleText.Entry(formatter(state, exception) + text)}");
                 copy?.Log(logLevel, eventId, state, exception, formatter);
             }
         }

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using Kapell.Base;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Logging;
@@ -150,7 +151,8 @@ internal sealed class EtcdLogs : ILoggerFactory
                     json.WriteString("msg", message);
                     WriteFields(json, fields, exception);
                 })
-                : $"{now}\t{NameOf(logLevel)}\t{caller}\t{message}\t{AsJson(json => WriteFields(json, fields, exception))}");
+                : $"{now}\t{NameOf(logLevel)}\t{caller}\t{VisibleText.Line(message)}\t"
+                    + AsJson(json => WriteFields(json, fields, exception)));
         }
 
         private static void WriteFields(Utf8JsonWriter json, IEnumerable<KeyValuePair<string, object?>> fields, Exception? exception)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Cluster.DataFolder;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
@@ -39,7 +40,7 @@ internal static class LabCommand
         }
         catch (LabException e)
         {
-            errors.WriteLine("kapell lab: " + e.Message);
+            errors.WriteLine("kapell lab: " + UpException.Show(e.Message));
             return 1;
         }
         catch (FlagException e)

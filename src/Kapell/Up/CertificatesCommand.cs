@@ -88,7 +88,7 @@ internal static class CertificatesCommand
         foreach (CertificateFacts certificate in all)
         {
             bool isOver = certificate.Fault.Length == 0 && certificate.Until <= now;
-            output.WriteLine($"{certificate.Machine.PadRight(machineWidth)}  {certificate.Name.PadRight(nameWidth)}  "
+            output.WriteLine(VisibleText.Line($"{certificate.Machine.PadRight(machineWidth)}  {certificate.Name.PadRight(nameWidth)}  ")
                 + $"{CertificateList.DateOf(certificate)}{(isOver ? ", expired" : "")}");
         }
 

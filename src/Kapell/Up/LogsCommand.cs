@@ -95,7 +95,9 @@ internal static class LogsCommand
             file.Position = _position <= file.Length ? _position : 0; // a shorter file means that the log was rotated
             using StreamReader reader = new(file);
             List<(string, string)> lines = [];
-            while (reader.ReadLine() is { } line)
+
+            // ReadLine would also end a line at a carriage return, which a logged text may contain.
+            foreach (string line in reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries))
             {
                 bool hasStamp = line.Length > StampLength && char.IsAsciiDigit(line[0]) && line[StampLength - 1] == 'Z';
                 _stamp = hasStamp ? line[..StampLength] : _stamp;

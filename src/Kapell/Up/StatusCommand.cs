@@ -156,7 +156,7 @@ internal static class StatusCommand
         JsonNode? pods = await api.TryReadAsync("/api/v1/pods", CancellationToken.None);
         IEnumerable<string> phases = (pods?["items"]?.AsArray() ?? []).GroupBy(p => (string?)p?["status"]?["phase"] ?? "Unknown")
             .Select(g => $"{g.Count()} {g.Key}");
-        output.WriteLine($"{"pods",-8} {string.Join(", ", phases.DefaultIfEmpty("none"))}");
+        output.WriteLine($"{"pods",-8} {VisibleText.Line(string.Join(", ", phases.DefaultIfEmpty("none")))}");
         return well && nodes is not null;
     }
 
@@ -195,7 +195,8 @@ internal static class StatusCommand
             .Where(static c => (string?)c?["status"] == "True" && c["type"]!.ToString().EndsWith("Pressure", StringComparison.Ordinal))
             .Select(static c => c!["type"]!.ToString())];
         string room = pressures.Length > 0 ? $", and takes no more pods: {string.Join(", ", pressures)}" : "";
-        output.WriteLine($"{"node",-8} {node?["metadata"]?["name"]} {(good ? "Ready" + room : "not Ready: " + ready?["message"])}");
+        output.WriteLine(VisibleText.Line(
+            $"{"node",-8} {node?["metadata"]?["name"]} {(good ? "Ready" + room : "not Ready: " + ready?["message"])}"));
         return good && pressures.Length == 0;
     }
 
@@ -209,7 +210,7 @@ internal static class StatusCommand
             + $"{facts["images"]}{((bool)facts["offline"]! ? ", offline" : "")}");
         foreach ((string image, string why) in await FallbackImages.ReadAsync((int)facts["mirrorPort"]!, CancellationToken.None))
         {
-            output.WriteLine($"{"",-8} {image} was built on this machine, because its registry did not answer ({why})");
+            output.WriteLine($"{"",-8} {image} was built on this machine, because its registry did not answer ({VisibleText.Line(why)})");
         }
 
         string podRange = PodCidrFiles.Kept(layout) is { Length: > 0 } kept ? kept : "0.0.0.0/32";
@@ -225,7 +226,7 @@ internal static class StatusCommand
 
     private static bool Show(TextWriter output, string part, string address, (bool Good, string Text) answer)
     {
-        output.WriteLine($"{part,-8} {address} {(answer.Good ? "well" : "ill: " + answer.Text.Trim())}");
+        output.WriteLine($"{part,-8} {address} {(answer.Good ? "well" : "ill: " + VisibleText.Entry(answer.Text.Trim()))}");
         return answer.Good;
     }
 

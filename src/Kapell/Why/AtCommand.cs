@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
+using System.Text.RegularExpressions;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -10,9 +11,9 @@ using Kapell.Story.Asking;
 namespace Kapell.Cli.Why;
 
 /// <summary><c>kapell at TIME get ...</c>: runs kubectl against the cluster's state at an earlier time.</summary>
-internal static class AtCommand
+internal static partial class AtCommand
 {
-    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextWriter errors)
     {
         // Flags after the time belong to kubectl.
         int own = 0;
@@ -43,8 +44,15 @@ internal static class AtCommand
         try
         {
             ProcessStartInfo start = new("kubectl",
-                ["--kubeconfig", file, "--server", server, "--cache-dir", cache.FullName, .. args.Skip(own + 1)]);
+                ["--kubeconfig", file, "--server", server, "--cache-dir", cache.FullName, .. args.Skip(own + 1)])
+            {
+                // Data that is saved or piped must stay exact: an escaped value would be another value.
+                RedirectStandardOutput = !(Console.IsOutputRedirected && DataFormat().IsMatch(string.Join(' ', args.Skip(own + 1)))),
+                RedirectStandardError = true,
+            };
             using Process kubectl = Process.Start(start)!; // never null without UseShellExecute
+            await Task.WhenAll(CopyAsync(kubectl.StandardError, errors),
+                start.RedirectStandardOutput ? CopyAsync(kubectl.StandardOutput, output) : Task.CompletedTask);
             await kubectl.WaitForExitAsync();
             return kubectl.ExitCode;
         }
@@ -58,4 +66,9 @@ internal static class AtCommand
             FolderTree.Delete(cache.FullName);
         }
     }
+
+    private static async Task CopyAsync(StreamReader from, TextWriter to) => await to.WriteAsync(await from.ReadToEndAsync());
+
+    [GeneratedRegex("(^| )((-o|--output)[ =]?(json|yaml|kyaml|go-template|template)|--template)")]
+    private static partial Regex DataFormat();
 }
