@@ -50,6 +50,9 @@ internal sealed record ClusterOptions
     /// <summary>A logger factory that receives a copy of each entry of the components' log files.</summary>
     public ILoggerFactory? LogCopies { get; init; }
 
+    /// <summary>The history's socket. Null: the layout's, which on Linux only root can create.</summary>
+    public string? HistorySocket { get; init; }
+
     /// <summary>True to run neither controllers nor scheduler, so that nothing acts on stored objects.</summary>
     public bool ApiServerOnly { get; init; }
 

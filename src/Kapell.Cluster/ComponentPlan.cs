@@ -71,7 +71,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--etcd-keyfile={Pki("apiserver-etcd-client.key")}",
         $"--encryption-provider-config={Pki(ClusterPki.EncryptionFile)}",
         $"--audit-policy-file={ClusterAudit.PolicyFile(layout)}", $"--audit-log-path={ClusterAudit.LogFile(layout)}",
-        .. options.Runs("history") ? (string[])[$"--history-socket={layout.HistorySocket}"] : [],
+        .. options.Runs("history") ? (string[])[$"--history-socket={options.HistorySocket ?? layout.HistorySocket}"] : [],
         "--audit-log-maxsize=100", "--audit-log-maxbackup=10", "--audit-log-maxage=30",
         $"--bind-address={(options.VirtualIp.Contains(':') && options.BindAddress == "0.0.0.0" ? "::" : options.BindAddress)}",
         $"--secure-port={options.SecurePort}", $"--advertise-address={nodeAddress}",
@@ -119,7 +119,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             $"--tls-cert-file={Pki("apiserver.crt")}", $"--tls-private-key-file={Pki("apiserver.key")}"];
 
     public IReadOnlyList<string> Story() =>
-        [$"--kubeconfig={Kubeconfig("story")}", $"--history-dir={layout.History}", $"--socket={layout.HistorySocket}",
+        [$"--kubeconfig={Kubeconfig("story")}", $"--history-dir={layout.History}",
+            $"--socket={options.HistorySocket ?? layout.HistorySocket}",
             $"--servers-file={layout.ApiServersFile}"];
 
     public IReadOnlyList<string> Kubelet(LocalNode node) =>

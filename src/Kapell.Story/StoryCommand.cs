@@ -58,6 +58,7 @@ internal static class StoryCommand
         ILogger log,
         CancellationToken stopping)
     {
+        history.Load();
         await using StoryServer server = await StoryServer.StartAsync(socket, history, time, stopping);
         try
         {

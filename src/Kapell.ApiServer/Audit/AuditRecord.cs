@@ -47,7 +47,9 @@ internal sealed class AuditRecord
         {
             ["kind"] = "Event", ["apiVersion"] = "audit.k8s.io/v1", ["level"] = _decision.Level.ToString(),
             ["auditID"] = _context.Response.Headers["Audit-Id"].ToString(),
-            ["stage"] = stage, ["requestURI"] = _context.Request.Path.ToUriComponent() + _context.Request.QueryString.ToUriComponent(),
+            ["stage"] = stage,
+            ["requestURI"] = (_context.Request.PathBase + _context.Request.Path).ToUriComponent()
+                + _context.Request.QueryString.ToUriComponent(),
             ["verb"] = _info.Verb,
             ["user"] = UserJson.Of(caller ?? _user), ["sourceIPs"] = new JsonArray(ClientAddress.Of(_context)),
             ["userAgent"] = _context.Request.Headers.UserAgent.ToString(),

@@ -1,56 +1,35 @@
-using System.Text.Json;
 using Kapell.ApiServer.Http;
-using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.History;
 
 /// <summary>
-/// Serves <c>/kapell/history/writes</c>: the recorded writes and their authors, filtered to the resources that the caller may list now.
+/// Serves <c>/kapell/history/writes</c>: the recorded writes and their authors, among the records that <see cref="HistoryAccess"/> allows.
 /// </summary>
-internal sealed class HistoryEndpoint(HistoryServer history, IAuthorizer authorizer) : IPathEndpoint
+internal sealed class HistoryEndpoint(HistoryServer history, HistoryAccess access, HistoryAudit audit) : IPathEndpoint
 {
-    private const int BufferChars = 32 * 1024;
-
     public string Path => "/kapell/history/writes";
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancel)
     {
-        using HttpResponseMessage answer = await history.AskAsync("writes" + context.Request.QueryString.ToUriComponent(), cancel);
+        audit.Note(context, info, user);
+        string query = context.Request.QueryString.ToUriComponent();
+        using HttpResponseMessage answer = await history.SearchAsync(user, "writes" + query,
+            async () => await access.DecideAsync(user, await history.CollectionsAsync(query, cancel), cancel), cancel);
         context.Response.ContentType = "application/x-ndjson";
-        if (answer.Headers.TryGetValues(HistoryServer.BeginHeader, out IEnumerable<string>? begin))
+        foreach (string header in (string[])[HistoryServer.BeginHeader, HistoryServer.GapsHeader])
         {
-            context.Response.Headers[HistoryServer.BeginHeader] = begin.First();
-        }
-
-        Dictionary<(string, string, string), bool> known = [];
-        using StreamReader lines = new(await answer.Content.ReadAsStreamAsync(cancel));
-        await using StreamWriter output = new(context.Response.Body, bufferSize: BufferChars, leaveOpen: true);
-        while (await lines.ReadLineAsync(cancel) is { } line)
-        {
-            (string Group, string Resource, string Namespace) place = PlaceOf(line);
-            if (!known.TryGetValue(place, out bool mayList))
+            if (answer.Headers.TryGetValues(header, out IEnumerable<string>? values))
             {
-                known[place] = mayList = await MayListAsync(user, place, cancel);
-            }
-
-            if (mayList)
-            {
-                await output.WriteAsync((line + "\n").AsMemory(), cancel);
+                context.Response.Headers[header] = values.First();
             }
         }
-    }
 
-    private async ValueTask<bool> MayListAsync(UserInfo user, (string Group, string Resource, string Namespace) place,
-        CancellationToken cancel) =>
-        (await authorizer.AuthorizeAsync(new AuthorizationAttributes
-        {
-            User = user, Verb = "list", Group = place.Group, Version = "*", Resource = place.Resource, Namespace = place.Namespace,
-        }, cancel)).Allowed;
-
-    private static (string Group, string Resource, string Namespace) PlaceOf(string line)
-    {
-        using JsonDocument write = JsonDocument.Parse(line);
-        return (write.RootElement.Text("group"), write.RootElement.Text("resource"), write.RootElement.Text("namespace"));
+        DateTimeOffset? begin = HistoryServer.BeginOf(answer);
+        bool isEarly = begin is null
+            || (long.TryParse(context.Request.Query.First("since"), out long since) && since < begin.Value.ToUnixTimeMilliseconds());
+        context.AddWarnings([.. isEarly ? (string[])[HistoryServer.TextOf(begin)] : [],
+            .. HistoryServer.GapsOf(answer).Select(static g => g.Text)]);
+        await answer.Content.CopyToAsync(context.Response.Body, cancel);
     }
 }

@@ -11,16 +11,19 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.History;
 
 /// <summary>Serves get and list requests for a past point in time, from the history.</summary>
-internal sealed class PastHandler(HistoryServer history)
+internal sealed class PastHandler(HistoryServer history, HistoryAccess access, HistoryAudit audit)
 {
-    /// <exception cref="StatusException">405 for subresources and for verbs other than get and list.</exception>
+    /// <exception cref="StatusException">
+    /// 403 without the permission to list, 405 for subresources and other verbs, 410 for a time that the history does not know.
+    /// </exception>
     public async Task HandleAsync(HttpContext context, RequestInfo info, ResourceDefinition definition, PastMoment moment,
         CancellationToken cancellation)
     {
         Refuse(info);
+        audit.Note(context, info, context.Caller());
         OutputFormat format = ItemWriter.Negotiate(context.Request, definition, isList: info.Verb == "list");
         ItemWriter writer = new(definition, format, context.Request.Query.First("includeObject"), moment.Time);
-        IReadOnlyList<StoredObject> items = await ReadAsync(info, definition, moment, cancellation);
+        IReadOnlyList<StoredObject> items = await ReadAsync(context, info, definition, moment, cancellation);
         if (info.Verb == "get")
         {
             StoredObject found = items.Count > 0 ? items[0]
@@ -37,30 +40,49 @@ internal sealed class PastHandler(HistoryServer history)
             cancellation);
     }
 
-    /// <summary>Throws 405 for resource requests other than a get or list without a subresource.</summary>
+    /// <summary>Throws 405 for resource requests other than a get or list of stored objects.</summary>
     public static void Refuse(RequestInfo info)
     {
-        if (info.IsResourceRequest && (info.Verb is not ("get" or "list") || info.Subresource.Length > 0))
+        bool isComputed = info is { Group: "metrics.k8s.io" } or { Group: "", Resource: "componentstatuses" };
+        if (info.IsResourceRequest && (info.Verb is not ("get" or "list") || info.Subresource.Length > 0 || isComputed))
         {
             throw new StatusException(Status.MethodNotSupported(new GroupResource(info.Group, info.Resource),
                 $"{info.Verb}{(info.Subresource.Length > 0 ? " " + info.Subresource : "")} in the past"));
         }
     }
 
-    private async Task<IReadOnlyList<StoredObject>> ReadAsync(RequestInfo info, ResourceDefinition definition, PastMoment moment,
-        CancellationToken cancellation)
+    private async Task<IReadOnlyList<StoredObject>> ReadAsync(HttpContext context, RequestInfo info, ResourceDefinition definition,
+        PastMoment moment, CancellationToken cancellation)
     {
-        string query = string.Create(CultureInfo.InvariantCulture, $"objects?at={moment.Time.ToUnixTimeMilliseconds()}")
-            + $"&group={Uri.EscapeDataString(definition.Group)}&resource={Uri.EscapeDataString(definition.Plural)}"
-            + $"&namespace={Uri.EscapeDataString(definition.Namespaced ? info.Namespace : "")}&name={Uri.EscapeDataString(info.Name)}";
-        using HttpResponseMessage answer = await history.AskAsync(query, cancellation);
-        if (answer.Headers.TryGetValues(HistoryServer.BeginHeader, out IEnumerable<string>? text)
-            && DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(text.First(), CultureInfo.InvariantCulture)) is { } begin
-            && begin > moment.Time)
+        UserInfo user = context.Caller();
+        HistoryCollection collection = new(definition.Group, definition.Plural, definition.Namespaced ? info.Namespace : "");
+        if (!await access.MayListAsync(user, collection, cancellation))
         {
-            throw new StatusException(Status.Expired($"the history begins at {begin:yyyy-MM-dd HH:mm:ss}Z"));
+            context.AuditAnnotations()["authorization.k8s.io/decision"] = "forbid";
+            throw new StatusException(Status.Forbidden(definition.GroupResource, info.Name,
+                $"User \"{user.Name}\" cannot read the past of resource \"{definition.Plural}\" without the permission to list it"));
         }
 
+        string query = string.Create(CultureInfo.InvariantCulture, $"objects?at={moment.Time.ToUnixTimeMilliseconds()}")
+            + $"&group={Uri.EscapeDataString(definition.Group)}&resource={Uri.EscapeDataString(definition.Plural)}"
+            + $"&namespace={Uri.EscapeDataString(collection.Namespace)}&name={Uri.EscapeDataString(info.Name)}";
+        using HttpResponseMessage answer = await history.SearchAsync(user, query,
+            () => access.DecideAsync(user, [collection], cancellation), cancellation);
+        if (HistoryServer.BeginOf(answer) is var begin && !(begin <= moment.Time))
+        {
+            throw new StatusException(Status.Expired(HistoryServer.TextOf(begin)));
+        }
+
+        IReadOnlyList<(string Cause, string Text)> gaps = HistoryServer.GapsOf(answer);
+
+        // An undated gap begins at the last record of a release that left no sign of life, so most of it may be a quiet time.
+        if (gaps.FirstOrDefault(static g => g.Cause is not ("partial" or "undated")).Text is { } gap)
+        {
+            throw new StatusException(Status.Expired(gap));
+        }
+
+        context.AddWarnings([.. gaps.Select(static g => g.Text), .. access.Hides(definition.Group, definition.Plural)
+            ? (string[])[$"the history does not record the values of {definition.Plural}, nor most labels and annotations"] : []]);
         List<StoredObject> items = [];
         using StreamReader lines = new(await answer.Content.ReadAsStreamAsync(cancellation));
         while (await lines.ReadLineAsync(cancellation) is { } line)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.ApiServer.Http;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.History;
@@ -23,8 +24,10 @@ internal sealed record PastMoment(DateTimeOffset Time)
         if (end > 0 && long.TryParse(path.AsSpan(Prefix.Length..end), NumberStyles.None, CultureInfo.InvariantCulture, out long time)
             && time <= DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())
         {
-            context.Features.Set(new PastMoment(DateTimeOffset.FromUnixTimeMilliseconds(time)));
-            context.Request.Path = path[end..];
+            PastMoment moment = new(DateTimeOffset.FromUnixTimeMilliseconds(time));
+            context.Features.Set(moment);
+            (context.Request.PathBase, context.Request.Path) = (new PathString(path[..end]), new PathString(path[end..]));
+            context.AuditAnnotations()["history.kapell.io/at"] = moment.Time.UtcDateTime.ToString("O", CultureInfo.InvariantCulture);
         }
     }
 }

@@ -84,8 +84,7 @@ internal static class ApiServerBuilder
         storage.Converter = new VersionConverter(new WebhookClient(
             (key, _) => ValueTask.FromResult(mirror.For(services).Get(key.ToString())?.ToKubeObject()), network, time));
         catalogue = new CatalogueSource(builtin, parts.Subresources);
-        HistoryServer history = new(options.HistorySocket);
-        parts.Paths.AddRange([new WritersEndpoint(writers), new HistoryEndpoint(history, authorizer), new StoreEndpoint(options, time)]);
+        PastHandler past = AddHistory(parts, context, authorizer, storage, seals, writers);
         parts.Paths.AddRange(OpenApiEndpoint.All(() => catalogue.Current.OpenApi, time));
         parts.Paths.AddRange(options.Pages is { } pages ? pages.Paths.Select(path => new PageEndpoint(path, pages)) : []);
         CrdController definitions = AddDefinitions(parts, context, catalogue, storage, mirror, log);
@@ -148,7 +147,7 @@ internal static class ApiServerBuilder
             [ping, .. Stores(options.EtcdCheckTimeouts.Ready), .. keys, sync, hooks, shutdown], meter, new BuildInfo(options.Version));
         ApiPipeline pipeline = new(
             parts, authorizer, catalogue, aggregation, proxy, handler, health, new InflightLimits(options),
-            new RequestMetrics(meter), writers, new PastHandler(history), options, time, Share, log);
+            new RequestMetrics(meter), writers, past, options, time, Share, log);
         return new ServerInstance(options, mirror, compactor, parts, bootstrap, pipeline, readiness, meter, time, log);
     }
 
@@ -206,6 +205,20 @@ internal static class ApiServerBuilder
         {
             parts.Audit = (AuditPolicy.Parse(options.AuditPolicyFile, File.ReadAllBytes(options.AuditPolicyFile)), sinks);
         }
+    }
+
+    private static PastHandler AddHistory(ServerParts parts, ServerContext context, IAuthorizer authorizer, EtcdStorage storage,
+        StorageEncryption? seals, WriterLog writers)
+    {
+        ResourceDefinition namespaces = context.Resources.All.First(static r => r is { Group: "", Plural: "namespaces" });
+        HistoryServer history = new(context.Options.HistorySocket);
+        HistoryAccess access = new(authorizer,
+            (name, cancellation) => HistoryAccess.ReadCreationAsync(storage, namespaces, name, cancellation),
+            (group, plural) => seals?.Encrypts(group, plural) == true);
+        HistoryAudit audit = new(parts.Audit?.Policy, context.Time);
+        parts.Paths.AddRange([new WritersEndpoint(writers), new HistoryEndpoint(history, access, audit), new EncryptedEndpoint(access),
+            new StoreEndpoint(context.Options, context.Time)]);
+        return new PastHandler(history, access, audit);
     }
 
     private static CrdController AddDefinitions(

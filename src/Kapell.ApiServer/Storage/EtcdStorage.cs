@@ -56,6 +56,15 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         return result.Entries.Count == 0 ? null : await ConvertedAsync(definition, Read(definition, key, result.Entries[0]), cancellation);
     }
 
+    /// <summary>Reads a cluster-wide object of a built-in resource, and the revision that created it; null if it does not exist.</summary>
+    public async Task<(StoredObject Object, long Created)?> GetWithCreationAsync(ResourceDefinition definition, string name,
+        CancellationToken cancellation)
+    {
+        EtcdRangeResult result = await ReadAsync(definition, new EtcdRange(Bytes(PrefixOf(definition) + name)), "get", cancellation);
+        await PrepareAsync(result.Entries, isPatient: false, cancellation);
+        return result.Entries is [var entry] ? (Read(definition, name, entry), entry.CreateRevision) : null;
+    }
+
     /// <summary>
     /// Converts objects in batches with the CRD's conversion webhook, which must precede <see cref="StoredObject.ViewFor"/>. Does nothing
     /// for resources without such a webhook.

@@ -1,16 +1,18 @@
 using System.Text.Json.Serialization;
 using Kapell.Story.Diagnosis;
+using Kapell.Story.History;
 
 namespace Kapell.WebConsole.Cluster;
 
 /// <summary>The data of the console's Why view.</summary>
+/// <param name="IsOlder">True if the object may be older than the history.</param>
 internal sealed record WhyView(string Kind, string Namespace, string Name, Finding Finding, IReadOnlyList<WriteView> Writes,
-    DateTimeOffset? Begin);
+    DateTimeOffset? Begin, bool IsOlder, IReadOnlyList<Gap> Gaps);
 
 /// <summary>The data of the console's Changes view, newest write first.</summary>
 /// <param name="Quiet">The number of omitted objects, such as those with only status changes.</param>
 /// <param name="IsCut">True if more objects changed than the limit, and only the newest are included.</param>
-internal sealed record ChangesView(IReadOnlyList<WriteView> Writes, int Quiet, DateTimeOffset? Begin, bool IsCut);
+internal sealed record ChangesView(IReadOnlyList<WriteView> Writes, int Quiet, DateTimeOffset? Begin, bool IsCut, IReadOnlyList<Gap> Gaps);
 
 /// <summary>A group of nodes with the same scheduling verdict for a pod.</summary>
 /// <param name="Reason">The reason why the scheduler rejects the nodes; empty if the pod fits.</param>
@@ -21,7 +23,7 @@ internal sealed record VerdictView(string Reason, int Count, IReadOnlyList<strin
 /// <param name="Requests">Recent writes by human users, newest first. Each can start a path.</param>
 /// <param name="Steps">The path, in the order of revisions.</param>
 /// <param name="More">How many later steps are left out.</param>
-internal sealed record PathView(IReadOnlyList<WriteView> Requests, IReadOnlyList<WriteView> Steps, int More);
+internal sealed record PathView(IReadOnlyList<WriteView> Requests, IReadOnlyList<WriteView> Steps, int More, IReadOnlyList<Gap> Gaps);
 
 /// <summary>An unhealthy node, deployment or pod in the overview.</summary>
 internal sealed record IllView(string Kind, string Namespace, string Name, string Reason, DateTimeOffset? Since);

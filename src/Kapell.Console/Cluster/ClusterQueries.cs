@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.Asking;
+using Kapell.Story.History;
 using Kapell.Story.Texts;
 using Kapell.WebConsole.Live;
 using Microsoft.AspNetCore.Http;
@@ -82,7 +83,8 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
         WhyAnswer answer = await new WhyAnswerer(client, language == "ko" ? new KoreanDiagnosis() : new EnglishDiagnosis())
             .AskAsync(kind, ns, name, cancellation);
         return JsonSerializer.SerializeToUtf8Bytes(new WhyView(answer.Kind, answer.Namespace, answer.Name, answer.Finding,
-            [.. answer.Writes.Select(static w => WriteView.Of(w))], answer.Begin), ClusterJson.Default.WhyView);
+            [.. answer.Writes.Select(static w => WriteView.Of(w))], answer.Begin, answer.IsOlder, answer.Gaps),
+            ClusterJson.Default.WhyView);
     }
 
     /// <summary>Resolves a kind and caches it, because discovery may take one request per API group.</summary>
@@ -120,7 +122,7 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
         bool isOne = question.Name.Length > 0;
         WriteView[] wanted = [.. answer.Writes.Where(w => isOne || w.IsWanted).Reverse().Select(w => WriteView.Of(w, withStatus: isOne))];
         return JsonSerializer.SerializeToUtf8Bytes(
-            new ChangesView(wanted, answer.Writes.Count - wanted.Length, answer.Begin, answer.Writes.Count == ObjectsMax),
+            new ChangesView(wanted, answer.Writes.Count - wanted.Length, answer.Begin, answer.Writes.Count == ObjectsMax, answer.Gaps),
             ClusterJson.Default.ChangesView);
     }
 
@@ -135,8 +137,9 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
         ObjectWrite? first = revision == 0 ? requests.ElementAtOrDefault(0)
             : await paths.FindAsync(revision, at - precision ?? now - RequestsAge, at + precision ?? now, cancellation);
         IReadOnlyList<PathStep> steps = first is null ? [] : await paths.FollowAsync(first, cancellation);
+        IReadOnlyList<Gap> gaps = await paths.GapsAsync(first?.At ?? at, now - RequestsAge, cancellation);
         return JsonSerializer.SerializeToUtf8Bytes(new PathView([.. requests.Select(static w => WriteView.Of(w))],
-            [.. steps.Take(StepsMax).Select(static s => WriteView.Of(s.Write, s.Cause))], Math.Max(0, steps.Count - StepsMax)),
+            [.. steps.Take(StepsMax).Select(static s => WriteView.Of(s.Write, s.Cause))], Math.Max(0, steps.Count - StepsMax), gaps),
             ClusterJson.Default.PathView);
     }
 }

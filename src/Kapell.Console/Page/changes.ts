@@ -2,7 +2,7 @@ import { View, h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
 import { follow, listen, stateOf, troubleOf } from "./live.js";
 import type { Changes } from "./model.js";
-import { ago, deed, revision } from "./parts.js";
+import { ago, deed, gapNotes, revision } from "./parts.js";
 
 const [second, week, steps] = [1000, 7 * 86400 * 1000, 1000];
 /** Converts a slider step to milliseconds ago, on a logarithmic scale from one second to one week. */
@@ -43,7 +43,9 @@ export class ChangesView extends View {
     const [answer, trouble] = [stateOf("changes"), troubleOf("changes")];
     return [
       h("h1", { id: "count", class: answer === null && trouble === null ? "asking" : null },
-        answer === null || trouble !== null ? texts.title : answer.isCut ? texts.many(answer.writes.length + answer.quiet) : texts.count(answer.writes.length)),
+        answer === null || trouble !== null ? texts.title : answer.isCut ? texts.many(answer.writes.length + answer.quiet)
+          : answer.writes.length === 0 && (answer.gaps.length > 0 || answer.begin === null || Date.parse(answer.begin) > now - toAgo(this.from)) ? texts.noneRecorded
+          : texts.count(answer.writes.length)),
       h("form", { id: "time", class: "time" },
         h("div", { class: "slider" },
           h("p", { "aria-hidden": "true" }, h("b", {}, moment(this.from)), " → ", h("b", {}, moment(this.to))),
@@ -79,11 +81,12 @@ export class ChangesView extends View {
   }
 }
 
-function list({ begin, isCut, writes, quiet }: Changes, since: number): Child {
+function list({ begin, isCut, writes, quiet, gaps }: Changes, since: number): Child {
   const texts = t().changes;
-  const notes = [isCut && texts.cut, begin !== null && Date.parse(begin) > since && texts.begins(ago(begin)), quiet > 0 && texts.quiet(quiet)];
+  const notes = [isCut && texts.cut, begin === null ? t().why.noHistory : Date.parse(begin) > since && texts.begins(ago(begin)), quiet > 0 && texts.quiet(quiet)];
   return [
     h("p", { id: "notes", class: "soft" }, notes.filter(Boolean).join(" ")),
+    gapNotes(gaps),
     h("ol", { class: "writes", id: "changes" }, writes.map(w => h("li", { id: `c${w.revision}${w.kind}` },
       h("time", { datetime: w.at }, clock(w.at)), h("span", { class: "author" }, w.author), h("span", { class: "deed" }, deed(w, true, true)), revision(w)))),
   ];

@@ -64,6 +64,17 @@ export interface Field {
   readonly path: string;
   readonly from: string | null;
   readonly to: string | null;
+  /** Set if the history does not record the value. */
+  readonly hidden?: "added" | "changed" | "removed" | "unknown";
+}
+
+/** A time range in which the history may have missed writes. */
+export interface Gap {
+  readonly from: string;
+  /** Null while the gap lasts. */
+  readonly until: string | null;
+  readonly cause: "stopped" | "undated" | "disk" | "damaged" | "expired" | "unwatched" | "unlisted" | "skipped" | "partial" | "several";
+  readonly resource: string;
 }
 
 export interface Write {
@@ -90,6 +101,8 @@ export interface Why {
   readonly finding: { readonly health: "Well" | "Waiting" | "Ill"; readonly text: string; readonly detail: string; readonly next: string };
   readonly writes: readonly Write[];
   readonly begin: string | null;
+  readonly isOlder: boolean;
+  readonly gaps: readonly Gap[];
 }
 
 export interface Verdict {
@@ -103,12 +116,14 @@ export interface Changes {
   readonly writes: readonly Write[];
   readonly quiet: number;
   readonly isCut: boolean;
+  readonly gaps: readonly Gap[];
   readonly begin: string | null;
 }
 
 export interface Path {
   readonly requests: readonly Write[];
   readonly steps: readonly Write[];
+  readonly gaps: readonly Gap[];
   readonly more: number;
 }
 

@@ -1,6 +1,6 @@
 import { h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
-import type { Field, Refusal, Write } from "./model.js";
+import type { Field, Gap, Refusal, Write } from "./model.js";
 
 /** Field values longer than this many characters are not shown in bold. */
 const longValue = 48;
@@ -18,9 +18,18 @@ export const refused = ({ refusal, nextStep }: Refusal): Child =>
   h("div", { id: "refusal", role: "alert" }, h("h1", {}, refusal), h("p", { class: "lead" }, t().next(""), h("code", {}, nextStep)));
 
 /** Renders a field with its old and new value: `spec.replicas 2 → 3`. */
-export const field = ({ path, from, to }: Field): Child =>
+export const field = ({ path, from, to, hidden }: Field): Child =>
   h("span", { class: "field" }, h("span", { class: "path" }, path), " ",
-    from !== null && [h("del", {}, from), to !== null && " → "], to !== null && h("ins", { class: to.length > longValue ? "long" : null }, to));
+    from !== null && [h("del", {}, from), to !== null && " → "], to !== null && h("ins", { class: to.length > longValue ? "long" : null }, hidden === undefined ? to : t().hidden[hidden]));
+
+/** Renders what the history does not know. */
+export function gapNotes(gaps: readonly Gap[]): Child {
+  const texts = t().gaps;
+  const time = (at: string) => new Date(at).toLocaleString(t().tag, { dateStyle: "medium", timeStyle: "medium" });
+  const text = ({ from, until, cause, resource }: Gap) => cause === "skipped" || cause === "partial" ? texts[cause](resource)
+    : `${until === null ? texts.open(time(from)) : texts.closed(time(from), time(until))} ${texts[cause](resource)}`;
+  return gaps.length > 0 && h("p", { id: "gaps", class: "trouble" }, gaps.map(text).join(" "));
+}
 
 /** Renders a one-line summary of a write. */
 export function deed(write: Write, withObject: boolean, withNamespace = false): Child {

@@ -2,7 +2,7 @@ import { View, h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
 import { follow, listen, stateOf, troubleOf } from "./live.js";
 import type { Write } from "./model.js";
-import { asking, deed, pathLink, refused } from "./parts.js";
+import { asking, deed, gapNotes, pathLink, refused } from "./parts.js";
 
 const [row, lane] = [40, 16];
 /** Matches the field paths that show a workload's progress. Other status changes are hidden by default. */
@@ -22,9 +22,10 @@ export class PathView extends View {
     const [answer, trouble] = [stateOf("path"), troubleOf("path")];
     if (trouble !== null) return refused(trouble);
     if (answer === null) return asking();
-    const { requests, steps, more } = answer;
+    const { requests, steps, more, gaps } = answer;
     const [first, last] = [steps[0], steps.at(-1)];
-    if (first === undefined || last === undefined) return [h("h1", {}, this.place.length > 0 ? texts.unknown : texts.none), h("p", { class: "lead" }, h("code", {}, "kubectl create deployment web --image=nginx"))];
+    if (first === undefined || last === undefined) return [h("h1", {}, this.place.length > 0 ? texts.unknown : gaps.length > 0 ? t().changes.noneRecorded : texts.none), gapNotes(gaps),
+      h("p", { class: "lead" }, h("code", {}, "kubectl create deployment web --image=nginx"))];
     const main = mainSteps(steps), shown = this.showsAll ? steps : main;
     const role = /Role "([^"]+)" to /.exec(first.reason)?.[1];
     // Watches of different resources deliver writes slightly late and out of order, so force the displayed times to be monotonic.
@@ -34,6 +35,7 @@ export class PathView extends View {
     return [
       h("h1", { id: "first" }, texts.first(first.author, t().deeds[first.deed], `${first.kind.toLowerCase()}/${first.name}`)),
       h("p", { class: "lead", id: "result" }, texts.result(steps.length - 1, new Set(steps.slice(1).map(s => s.author)).size, (Date.parse(last.at) - Date.parse(first.at)) / 1000)),
+      gapNotes(gaps),
       h("dl", { id: "gates" }, ([
         [texts.who, first.author], [texts.may, role === undefined ? first.reason || texts.allowed : h("span", { title: first.reason }, texts.role(role))], [texts.valid, texts.passed],
         [texts.stored, texts.storedAs(first.revision, first.milliseconds)],

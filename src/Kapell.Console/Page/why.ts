@@ -2,7 +2,7 @@ import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
 import { follow, listen, stateOf, troubleOf } from "./live.js";
 import type { Overview, Verdict, Why } from "./model.js";
-import { ago, asking, refused, whyLink, writesTable } from "./parts.js";
+import { ago, asking, gapNotes, refused, whyLink, writesTable } from "./parts.js";
 
 /** The Why view: lists all unhealthy objects, or shows one object's diagnosis and write history. */
 export class WhyView extends View {
@@ -70,6 +70,8 @@ function story(why: Why, verdicts: readonly Verdict[]): Child {
         h("span", { class: "soft names" }, names.join(", "), count > names.length && " …"))))),
     h("div", { id: "written", class: "heading" }, h("h2", {}, t().why.written),
       why.writes.length > 0 && h("a", { href: whyLink(why.kind, why.namespace, why.name).replace("#why", "#changes") }, t().why.compare)),
-    why.writes.length === 0 ? h("p", { class: "soft" }, t().why.noHistory) : writesTable([...why.writes].reverse(), `${why.kind}/${why.name}`),
+    why.isOlder && why.begin !== null && h("p", { id: "begins", class: "soft" }, t().changes.begins(ago(why.begin))),
+    gapNotes(why.gaps),
+    why.writes.length === 0 ? h("p", { class: "soft" }, why.begin === null ? t().why.noHistory : t().changes.noneRecorded) : writesTable([...why.writes].reverse(), `${why.kind}/${why.name}`),
   ];
 }

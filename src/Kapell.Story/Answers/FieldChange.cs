@@ -1,5 +1,7 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Kapell.Machinery;
+using Kapell.Story.History;
 
 namespace Kapell.Story.Answers;
 
@@ -16,6 +18,31 @@ internal sealed record FieldChange(string Path, string? From, string? To)
     /// <summary>Fields left out of diffs, because they are derived or change with every write.</summary>
     private static readonly string[] Skipped =
         ["metadata.generation", "metadata.uid", "metadata.creationTimestamp", "status.observedGeneration", "apiVersion", "kind"];
+
+    /// <summary>
+    /// For a value that is not recorded: <c>added</c>, <c>changed</c>, <c>removed</c>, or <c>unknown</c> if the object changed during a
+    /// gap. <see cref="To"/> then says the same in English.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Hidden { get; init; }
+
+    public static IReadOnlyList<FieldChange> Between(HiddenObject before, HiddenObject after)
+    {
+        List<FieldChange> changes = [];
+        foreach (string path in before.Values.Keys.Union(after.Values.Keys))
+        {
+            bool had = before.Values.TryGetValue(path, out long old), has = after.Values.TryGetValue(path, out long now);
+            string? hidden = before.HasMarks != after.HasMarks ? "unknown" : had && has && old == now ? null
+                : !has ? "removed" : now < 0 ? "unknown" : had ? "changed" : "added";
+            if (hidden is not null && changes.Count < ChangesMax)
+            {
+                changes.Add(new FieldChange(path, null, hidden == "unknown" ? "(may have changed)" : $"({hidden})") { Hidden = hidden });
+            }
+        }
+
+        Compare(changes, "", KubeObject.From(before.Kept).Root, KubeObject.From(after.Kept).Root);
+        return changes;
+    }
 
     /// <param name="before">The old state; undefined for a new object.</param>
     public static IReadOnlyList<FieldChange> Between(JsonElement before, JsonElement after)

@@ -24,7 +24,7 @@ internal sealed class Historian(HistoryFolder history)
             // reached or the range is exhausted.
             WriteSearch search = new(blocks, scope, since, until, candidates, isNet);
             IEnumerable<Transition> all = search.Transitions();
-            ObjectWrite[] writes = [.. (isNet ? Transition.Net(all) : all).TakeLast(candidates).Reverse().Select(Describe)
+            ObjectWrite[] writes = [.. (isNet ? Transition.Net(all) : all).TakeLast(candidates).Reverse().Select(t => Describe(t, scope))
                 .Where(static w => w.Deed != "changed" || w.Changes.Count > 0 || w.Message.Length > 0).Take(limit).Reverse()];
             if (writes.Length == limit || search.IsWhole || candidates >= ObjectsMax)
             {
@@ -40,36 +40,41 @@ internal sealed class Historian(HistoryFolder history)
         foreach (StoryRecord record in history.Blocks(moment, moment, scope.Wants)
             .SelectMany(b => b.Read(null, r => r.At <= moment && scope.Wants(r))))
         {
-            if (!there.TryGetValue(record.Place, out StoryRecord? last) || record.Revision > last.Revision)
+            if (!there.TryGetValue(record.Place, out StoryRecord? last) || !record.IsOlderThan(last))
             {
                 there[record.Place] = record;
             }
         }
 
-        return [.. there.Values.Where(static r => r.Kind != RecordKind.Deleted)];
+        return [.. there.Values.Where(static r => r.Kind != RecordKind.Deleted)
+            .Select(r => scope.Hides(r) ? r with { Document = HiddenObject.Of(r.Document.Span).Serve() } : r)];
     }
 
-    private static ObjectWrite Describe(Transition transition)
+    private static ObjectWrite Describe(Transition transition, Scope scope)
     {
         (StoryRecord? before, StoryRecord now, StoryRecord author) = transition;
+        before = before?.Kind == RecordKind.Deleted ? null : before;
+        bool hides = scope.Hides(now) || (before is not null && scope.Hides(before));
         using JsonDocument after = JsonDocument.Parse(now.Document, Deep);
-        using JsonDocument? old = before is null || before.Kind == RecordKind.Deleted ? null : JsonDocument.Parse(before.Document, Deep);
+        using JsonDocument? old = before is null ? null : JsonDocument.Parse(before.Document, Deep);
         JsonElement root = after.RootElement;
         bool isEvent = now.Place is { Group: "", Resource: "events" };
-        RecordKind kind = now.Kind == RecordKind.Present && before is not null ? RecordKind.Modified
+        RecordKind kind = now.Kind == RecordKind.Present && transition.Before is not null ? RecordKind.Modified
             : now.Kind == RecordKind.Modified && old is null ? RecordKind.Added : now.Kind;
         return new ObjectWrite
         {
             Group = now.Place.Group, Resource = now.Place.Resource, Namespace = now.Place.Namespace, Name = now.Place.Name,
             Kind = root.Text("kind"), Uid = now.Uid, Related = now.Related, Revision = author.Revision, At = author.At,
             Deed = ObjectWrite.DeedOf(kind),
-            User = author.Writer.User, Agent = author.Writer.Agent, Reason = author.Writer.Reason,
-            Milliseconds = author.Writer.Milliseconds,
+            User = author.Writer.User, Agent = author.Writer.Agent, Milliseconds = author.Writer.Milliseconds,
+            // The authorizer's reason names a role binding and its subjects.
+            Reason = scope.Access is { SeesBindings: false } access && access.User != author.Writer.User ? "" : author.Writer.Reason,
             // Omit the fields of new objects, which would make responses ten times as long. EndpointSlices keep theirs, which name the
             // pods.
-            Changes = kind == RecordKind.Modified || now.Place.Resource == "endpointslices"
-                ? isEvent ? [] : FieldChange.Between(old?.RootElement ?? default, root) : [],
-            Message = isEvent ? $"{root.Text("reason")}: {root.Text("message")}" : "",
+            Changes = isEvent || (kind != RecordKind.Modified && now.Place.Resource != "endpointslices") ? []
+                : !hides ? FieldChange.Between(old?.RootElement ?? default, root)
+                : before is null ? [] : FieldChange.Between(HiddenObject.Of(before.Document.Span), HiddenObject.Of(now.Document.Span)),
+            Message = !isEvent ? "" : hides ? "(not recorded)" : $"{root.Text("reason")}: {root.Text("message")}",
         };
     }
 }

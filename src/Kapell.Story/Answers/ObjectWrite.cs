@@ -6,7 +6,6 @@ namespace Kapell.Story.Answers;
 /// <summary>One write to an object, or the net effect of all its writes in a time range.</summary>
 internal sealed record ObjectWrite
 {
-    // Group, resource and namespace come first in the JSON: the API server reads them to authorize each line.
     public required string Group { get; init; }
 
     public required string Resource { get; init; }
@@ -41,7 +40,7 @@ internal sealed record ObjectWrite
     public bool IsWanted => Message.Length == 0 && Resource is not ("endpointslices" or "leases")
         && (Deed != "changed" || Changes.Any(static c => !c.Path.StartsWith("status", StringComparison.Ordinal)));
 
-    /// <summary>The authorizer's reason for allowing the request.</summary>
+    /// <summary>The authorizer's reason for allowing the request; empty if the caller may not read it.</summary>
     public string Reason { get; init; } = "";
 
     public int Milliseconds { get; init; }

@@ -20,9 +20,25 @@ internal sealed record Scope(string Group, string Resource, string Namespace, st
 
     public bool WithoutEvents { get; init; }
 
-    public bool Wants(BlockHead head) => _hashes.Length == 0 || _hashes.Any(head.MayHold);
+    /// <summary>The caller's permissions; null allows everything.</summary>
+    public Access? Access { get; init; }
 
-    public bool Wants(StoryRecord record) =>
+    /// <summary>Ends the search.</summary>
+    public CancellationToken Cancellation { get; init; }
+
+    public bool Wants(BlockHead head) => (_hashes.Length == 0 || _hashes.Any(head.MayHold)) && Access?.Allows(head) != false;
+
+    /// <summary>True if the record's values are missing, or must not be served although an older file holds them.</summary>
+    public bool Hides(StoryRecord record) =>
+        record.Place.IsSecret || Access?.Find(record)?.IsEncrypted == true || HiddenObject.IsHidden(record.Document.Span);
+
+    public bool Wants(StoryRecord record)
+    {
+        Cancellation.ThrowIfCancellationRequested();
+        return Matches(record) && (Access is null || Access.Find(record) is not null);
+    }
+
+    private bool Matches(StoryRecord record) =>
         (Resource.Length == 0 || (record.Place.Resource == Resource && record.Place.Group == Group))
         && !(WithoutEvents && record.Place is { Group: "", Resource: "events" })
         && (Namespace.Length == 0 || record.Place.Namespace == Namespace)

@@ -50,13 +50,18 @@ internal sealed class WriteSearch
         foreach (StoryRecord record in _blocks.Skip(_first).SelectMany(b => b.Read(hashes, r => _places.Contains(r.Place) && IsInScope(r))))
         {
             before.TryGetValue(record.Place, out StoryRecord? last);
-            if (last is not null && ((record.OwnsRevision && record.Revision <= last.Revision)
-                || (record.Kind == RecordKind.Present && Same(last, record))))
+            if (last is not null && record.IsOlderThan(last))
             {
-                continue; // a duplicate from the snapshot that starts each file
+                continue;
             }
 
             before[record.Place] = record;
+            if (last is not null && ((record.OwnsRevision && record.Revision == last.Revision && record.Uid == last.Uid)
+                || (record.Kind == RecordKind.Present && Same(last, record))))
+            {
+                continue; // the same state again, from a snapshot
+            }
+
             if (IsAnswer(record) && (record.Kind != RecordKind.Present || last is not null || _scope.IsOne))
             {
                 yield return new Transition(last, record, record);
@@ -72,7 +77,7 @@ internal sealed class WriteSearch
         for (int i = _first - 1; i >= 0 && missing.Count > 0; i--)
         {
             IReadOnlyList<StoryRecord> found = _blocks[i].Read(hashes, r => missing.Contains(r.Place) && IsInScope(r));
-            foreach (StoryRecord record in found.OrderBy(static r => r.Revision))
+            foreach (StoryRecord record in found.Where(r => !states.TryGetValue(r.Place, out StoryRecord? last) || !r.IsOlderThan(last)))
             {
                 states[record.Place] = record;
                 missing.Remove(record.Place);

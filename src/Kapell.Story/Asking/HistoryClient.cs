@@ -3,6 +3,7 @@ using System.Text.Json;
 using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Story.Answers;
+using Kapell.Story.History;
 using Kapell.Story.Serving;
 
 namespace Kapell.Story.Asking;
@@ -43,7 +44,8 @@ internal sealed record HistoryQuery
 
 /// <summary>The result of a history query, oldest write first.</summary>
 /// <param name="Begin">The start of the recorded history; null if nothing is recorded.</param>
-internal sealed record HistoryAnswer(IReadOnlyList<ObjectWrite> Writes, DateTimeOffset? Begin);
+/// <param name="Gaps">The parts of the queried time range in which writes may be missing.</param>
+internal sealed record HistoryAnswer(IReadOnlyList<ObjectWrite> Writes, DateTimeOffset? Begin, IReadOnlyList<Gap> Gaps);
 
 /// <summary>Queries the history through the API server, with the kubeconfig user's permissions.</summary>
 internal sealed class HistoryClient(KubeClient client)
@@ -63,9 +65,10 @@ internal sealed class HistoryClient(KubeClient client)
             writes.Add(JsonSerializer.Deserialize(line, StoryJson.Default.ObjectWrite)!); // a line is an object
         }
 
-        DateTimeOffset? begin = answer.Headers.TryGetValues("Kapell-History-Begin", out IEnumerable<string>? text)
+        DateTimeOffset? begin = answer.Headers.TryGetValues(StoryServer.BeginHeader, out IEnumerable<string>? text)
             ? DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(text.First(), CultureInfo.InvariantCulture)) : null;
-        return new HistoryAnswer(writes, begin);
+        return new HistoryAnswer(writes, begin, answer.Headers.TryGetValues(StoryServer.GapsHeader, out IEnumerable<string>? gaps)
+            ? JsonSerializer.Deserialize(gaps.First(), StoryJson.Default.IReadOnlyListGap) ?? [] : []);
     }
 
     private async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken untilLate,

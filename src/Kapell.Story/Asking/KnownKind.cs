@@ -30,7 +30,7 @@ internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespace
     /// <param name="word">Kind, plural or short name in any case, optionally with its group: <c>widgets.example.com</c>.</param>
     public static async Task<KnownKind?> FindAsync(KubeClient client, string word, CancellationToken cancellation) =>
         All.FirstOrDefault(k => k.IsCalled(word))
-            ?? (await WatchedResource.FindAsync(client, cancellation))
+            ?? (await WatchedResource.FindAsync(client, cancellation)).Resources
                 .Select(static r => new KnownKind(r.Resource, r.IsNamespaced,
                     [r.Kind.ToLowerInvariant(), r.Resource.Resource, .. r.ShortNames]))
                 .Append(Store).FirstOrDefault(k => k.IsCalled(word));

@@ -31,6 +31,10 @@ internal sealed class PathFinder(HistoryClient history)
         (await history.AskAsync(new HistoryQuery { Since = since, Until = until, Limit = WritesMax }, cancellation))
             .Writes.FirstOrDefault(w => w.Revision == revision && w.Group != ObjectPlace.HistoryGroup);
 
+    /// <summary>Returns the gaps in the time of a write's consequences or, without a write, those since a time.</summary>
+    public async Task<IReadOnlyList<Gap>> GapsAsync(DateTimeOffset? write, DateTimeOffset since, CancellationToken cancellation) =>
+        (await history.AskAsync(new HistoryQuery { Since = write ?? since, Until = write + PathTime, Limit = 1 }, cancellation)).Gaps;
+
     /// <summary>Returns a write and its consequences within the next two minutes.</summary>
     public async Task<IReadOnlyList<PathStep>> FollowAsync(ObjectWrite first, CancellationToken cancellation)
     {

@@ -1,5 +1,6 @@
 using Kapell.Story.Answers;
 using Kapell.Story.Diagnosis;
+using Kapell.Story.History;
 
 namespace Kapell.Story.Asking;
 
@@ -8,4 +9,11 @@ namespace Kapell.Story.Asking;
 /// <param name="Writes">The writes to the object, its dependents and its events, oldest first. Empty if no history is kept.</param>
 /// <param name="Begin">The start of the recorded history; null if nothing is recorded.</param>
 internal sealed record WhyAnswer(string Kind, string Namespace, string Name, Finding Finding, IReadOnlyList<ObjectWrite> Writes,
-    DateTimeOffset? Begin);
+    DateTimeOffset? Begin)
+{
+    /// <summary>The gaps of the history since the object's creation.</summary>
+    public IReadOnlyList<Gap> Gaps { get; init; } = [];
+
+    /// <summary>True if the object may be older than the history.</summary>
+    public bool IsOlder { get; init; }
+}

@@ -1,8 +1,11 @@
 using System.Text.Json;
 using Kapell.Client;
 using Kapell.Machinery;
+using Kapell.Story.Answers;
 using Kapell.Story.Diagnosis;
+using Kapell.Story.History;
 using Kapell.Story.Texts;
+using Kapell.Story.Watching;
 
 namespace Kapell.Story.Asking;
 
@@ -30,13 +33,19 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
                 cancellation);
             if (newest.Writes is not [{ } last])
             {
-                throw;
+                if (newest.Gaps is not [.., { } gap])
+                {
+                    throw;
+                }
+
+                throw new StatusException(e.Status with { Message = $"{e.Message}, but {gap.Text}" });
             }
 
             HistoryAnswer life = await HistoryAsync(new HistoryQuery { Related = [last.Uid], Limit = WritesMax }, cancellation);
-            return new WhyAnswer(kind.Words[0], key.Namespace, name,
+            ObjectWrite? creation = life.Writes.FirstOrDefault(w => w.Uid == last.Uid && w.Deed == "created");
+            return Answer(kind, key,
                 kind == KnownKind.Store ? new Finding(Health.Well, texts.Exists) : new Finding(Health.Waiting, texts.WasDeleted),
-                life.Writes, life.Begin);
+                life, creation?.At);
         }
 
         List<string> related = [value.Uid];
@@ -52,8 +61,17 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
         }
 
         HistoryAnswer history = await HistoryAsync(new HistoryQuery { Related = related, Limit = WritesMax }, cancellation);
-        return new WhyAnswer(kind.Words[0], key.Namespace, name, finding, history.Writes, history.Begin);
+        Gap[] omission = WatchedResource.OmissionOf(kind.Resource.Group, kind.Resource.Resource, key.Namespace) is { } one ? [one] : [];
+        return Answer(kind, key, finding, history with { Gaps = [.. omission, .. history.Gaps] },
+            value.Metadata.Get("creationTimestamp") is { ValueKind: JsonValueKind.String } created ? created.GetDateTimeOffset() : null);
     }
+
+    /// <param name="created">The object's creation time; null if it is unknown.</param>
+    private static WhyAnswer Answer(KnownKind kind, ObjectKey key, Finding finding, HistoryAnswer history, DateTimeOffset? created) =>
+        new(kind.Words[0], key.Namespace, key.Name, finding, history.Writes, history.Begin)
+        {
+            Gaps = [.. history.Gaps.Where(g => !(g.Until < created))], IsOlder = !(created >= history.Begin),
+        };
 
     private async Task<HistoryAnswer> HistoryAsync(HistoryQuery question, CancellationToken cancellation)
     {
@@ -63,7 +81,7 @@ internal sealed class WhyAnswerer(KubeClient client, IDiagnosisTexts texts)
         }
         catch (StatusException)
         {
-            return new HistoryAnswer([], null); // the API server keeps no history: diagnose the current state only
+            return new HistoryAnswer([], null, []); // the API server keeps no history: diagnose the current state only
         }
     }
 

@@ -25,6 +25,9 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
     /// <summary>The marker among a block's hashes that says it contains a write by a human user.</summary>
     public static readonly uint PersonHash = ObjectPlace.HashOf("written by a person");
 
+    /// <summary>The marker among a block's hashes that says they include those of its collections, as older blocks' do not.</summary>
+    public static readonly uint CollectionsHash = ObjectPlace.HashOf("lists its collections");
+
     /// <summary>True if the block may contain a record about an object with this hash.</summary>
     public bool MayHold(uint hash) => Array.BinarySearch(Hashes, hash) >= 0;
 
@@ -59,7 +62,9 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
     /// <summary>Returns the sorted hashes for the header of a block with these records.</summary>
     public static IEnumerable<uint> HashesOf(IReadOnlyList<StoryRecord> records) => records
         .SelectMany(static r => r.Related.Select(static u => ObjectPlace.HashOf(u)).Append(ObjectPlace.HashOf(r.Uid)).Append(r.Place.Hash))
-        .Concat(records.Any(static r => r.Writer.IsPerson) ? [PersonHash] : []).Distinct().Order();
+        .Concat(records.Select(static r => r.Place.Collection).Distinct()
+            .SelectMany(static c => (uint[])[c.Hash, (c with { Namespace = "" }).Hash]))
+        .Append(CollectionsHash).Concat(records.Any(static r => r.Writer.IsPerson) ? [PersonHash] : []).Distinct().Order();
 
     /// <summary>Reads the next block header. Returns null at the end of the file, or at a block that a crash has torn.</summary>
     public static BlockHead? Read(FileStream file)
@@ -71,15 +76,17 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         }
 
         int bytes = BitConverter.ToInt32(head[4..]), count = BitConverter.ToInt32(head[8..]);
-        if (BitConverter.ToInt32(head) != Mark || bytes < 0 || count < 0 || file.Position + (4L * count) + bytes > file.Length)
+        long first = BitConverter.ToInt64(head[12..]), last = BitConverter.ToInt64(head[20..]);
+        if (BitConverter.ToInt32(head) != Mark || bytes < 0 || count < 0 || file.Position + (4L * count) + bytes > file.Length
+            || first < 0 || first > last || last > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())
         {
             return null;
         }
 
         uint[] hashes = new uint[count];
         file.ReadExactly(MemoryMarshal.AsBytes(hashes.AsSpan()));
-        return new BlockHead(bytes, DateTimeOffset.FromUnixTimeMilliseconds(BitConverter.ToInt64(head[12..])),
-            DateTimeOffset.FromUnixTimeMilliseconds(BitConverter.ToInt64(head[20..])), BitConverter.ToUInt32(head[28..]), hashes);
+        return new BlockHead(bytes, DateTimeOffset.FromUnixTimeMilliseconds(first), DateTimeOffset.FromUnixTimeMilliseconds(last),
+            BitConverter.ToUInt32(head[28..]), hashes);
     }
 
     private static uint ChecksumOf(uint[] hashes, ReadOnlySpan<byte> body)
@@ -104,16 +111,17 @@ internal sealed record BlockHead(int Bytes, DateTimeOffset First, DateTimeOffset
         return checksum;
     }
 
-    /// <summary>Reads the matching records; the file must be positioned just after the header. A corrupt block yields no records.</summary>
+    /// <summary>Reads the matching records; the file must be positioned just after the header.</summary>
     /// <param name="wants">The filter. It must not keep the record, whose document is in a pooled buffer.</param>
-    public List<StoryRecord> Records(FileStream file, Func<StoryRecord, bool> wants)
+    /// <returns>Null for a corrupt block.</returns>
+    public List<StoryRecord>? Records(FileStream file, Func<StoryRecord, bool> wants)
     {
         byte[] packed = new byte[Bytes];
         file.ReadExactly(packed);
         List<StoryRecord> records = [];
         if (ChecksumOf(Hashes, packed) != Checksum)
         {
-            return records;
+            return null;
         }
 
         ArraySegment<byte> plain = Unpack(packed);

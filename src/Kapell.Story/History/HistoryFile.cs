@@ -4,8 +4,8 @@ using Kapell.Storage;
 namespace Kapell.Story.History;
 
 /// <summary>
-/// One history file: a snapshot of all objects at its start, then all changes until the next file, so that readers need no older file. The
-/// file name is its start time in Unix milliseconds.
+/// One history file, named after its start time in Unix milliseconds. A file that is marked as complete begins with a snapshot of all
+/// objects, so that readers need no older file. Any other file continues the one before it.
 /// </summary>
 internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
 {
@@ -22,12 +22,9 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
     public static HistoryFile New(string folder, DateTimeOffset now)
     {
         string name = now.ToUnixTimeMilliseconds().ToString("D15", CultureInfo.InvariantCulture);
-        return new HistoryFile(System.IO.Path.Combine(folder, name + Ending), now);
+        return new HistoryFile(System.IO.Path.Combine(folder, name + Ending),
+            DateTimeOffset.FromUnixTimeMilliseconds(now.ToUnixTimeMilliseconds()));
     }
-
-    /// <summary>Lists history files of other format versions, which this program cannot read.</summary>
-    public static IEnumerable<string> Foreign(string folder) => Directory.EnumerateFiles(folder, "*.history*")
-        .Where(static f => !f.EndsWith(Ending, StringComparison.Ordinal) && !f.EndsWith(Ending + CompleteEnding, StringComparison.Ordinal));
 
     /// <summary>Lists a folder's history files, oldest first.</summary>
     public static IReadOnlyList<HistoryFile> All(string folder) => !Directory.Exists(folder) ? [] :
@@ -40,8 +37,28 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
     /// <summary>The time at which the initial snapshot was complete; null while it is incomplete.</summary>
     public DateTimeOffset? Complete => File.Exists(CompleteMark) ? TimeOf(File.ReadAllText(CompleteMark)) : null;
 
-    public void MarkComplete(DateTimeOffset now) =>
-        UnsyncedFile.WriteText(CompleteMark, now.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture));
+    /// <summary>Syncs the snapshot first, because older files may be deleted once the mark exists.</summary>
+    public void MarkComplete(DateTimeOffset now)
+    {
+        using (FileStream file = UnsyncedFile.Append(Path, DurableFile.Private))
+        {
+            DurableFile.Sync(file);
+        }
+
+        DurableFile.WriteText(CompleteMark, now.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture));
+    }
+
+    /// <param name="length">The length that the file must have before.</param>
+    public void Append(long length, ReadOnlySpan<byte> block)
+    {
+        using FileStream file = UnsyncedFile.Append(Path, DurableFile.Private);
+        if (file.Length != length)
+        {
+            throw new IOException($"another program has changed {Path}");
+        }
+
+        file.Write(block);
+    }
 
     public void Delete()
     {
@@ -51,17 +68,39 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
 
     public FileStream Open() => new(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
 
+    /// <param name="bytes">The length after which blocks are ignored.</param>
     /// <param name="wants">A filter on block headers that skips irrelevant blocks.</param>
-    public IEnumerable<IBlock> Blocks(Func<BlockHead, bool> wants)
+    /// <param name="noteDamage">Called with the time from which records are lost.</param>
+    public IEnumerable<IBlock> Blocks(long bytes, Func<BlockHead, bool> wants, Action<DateTimeOffset> noteDamage)
     {
         using FileStream file = Open();
-        for (long position = 0; BlockHead.Read(file) is { } head; position = file.Position += head.Bytes)
+        (long position, DateTimeOffset last) = (0, Begin);
+        for (; position < bytes && BlockHead.Read(file) is { } head; position = file.Position += head.Bytes)
         {
+            last = head.Last;
             if (wants(head))
             {
-                yield return new StoredBlock(this, position, head.Last);
+                yield return new StoredBlock(this, position, head.Last, noteDamage);
             }
         }
+
+        if (position < (bytes == long.MaxValue ? file.Length : bytes))
+        {
+            noteDamage(last);
+        }
+    }
+
+    /// <summary>Returns the end position and the last time of the leading blocks that meet a condition.</summary>
+    public (long Bytes, DateTimeOffset Last) EndOf(Func<BlockHead, bool> condition)
+    {
+        using FileStream file = Open();
+        (long Bytes, DateTimeOffset Last) end = (0, Complete ?? Begin);
+        while (BlockHead.Read(file) is { } head && condition(head))
+        {
+            end = (file.Position += head.Bytes, head.Last > end.Last ? head.Last : end.Last);
+        }
+
+        return end;
     }
 
     private static DateTimeOffset? TimeOf(string text) =>

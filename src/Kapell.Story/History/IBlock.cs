@@ -12,13 +12,22 @@ internal interface IBlock
 }
 
 /// <summary>A block of a file. Only its position is held in memory: a week has tens of thousands of blocks.</summary>
-internal sealed record StoredBlock(HistoryFile File, long Position, DateTimeOffset Last) : IBlock
+/// <param name="NoteDamage">Called with the time of the first record if the block is corrupt.</param>
+internal sealed record StoredBlock(HistoryFile File, long Position, DateTimeOffset Last, Action<DateTimeOffset> NoteDamage) : IBlock
 {
     public IReadOnlyList<StoryRecord> Read(IReadOnlySet<uint>? anyOf, Func<StoryRecord, bool> wants)
     {
         using FileStream file = File.Open();
         file.Position = Position;
-        return BlockHead.Read(file) is { } head && (anyOf is null || head.Hashes.Any(anyOf.Contains)) ? head.Records(file, wants) : [];
+        BlockHead? head = BlockHead.Read(file);
+        List<StoryRecord>? records = head is not null && anyOf is not null && !head.Hashes.Any(anyOf.Contains) ? []
+            : head?.Records(file, wants);
+        if (records is null)
+        {
+            NoteDamage((head?.First ?? File.Begin).AddMilliseconds(-1));
+        }
+
+        return records ?? [];
     }
 }
 

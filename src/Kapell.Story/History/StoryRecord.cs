@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Kapell.Story.History;
 
 /// <summary>The type of change that a history record describes.</summary>
@@ -50,8 +52,23 @@ internal sealed record StoryRecord
 
     public Writer Writer { get; init; } = Writer.Unknown;
 
+    /// <summary>
+    /// True if an earlier record of the same object holds a newer state. Earlier releases listed a snapshot while the watches went on, so
+    /// either could be ahead. Otherwise the order of the records counts, because a restore sets an object's revision back.
+    /// </summary>
+    public bool IsOlderThan(StoryRecord earlier) => OwnsRevision && Revision < earlier.Revision
+        && (Kind == RecordKind.Present || (earlier.Kind == RecordKind.Present && At - earlier.At < TimeSpan.FromSeconds(10)));
+
     /// <summary>The object as JSON, without its resourceVersion and what <see cref="Watching.CleanObject"/> leaves out.</summary>
+    /// <seealso cref="HiddenObject"/>
     public required ReadOnlyMemory<byte> Document { get; init; }
+}
+
+/// <summary>The objects of one resource in one namespace, which is the unit of authorization.</summary>
+internal readonly record struct ObjectCollection(string Group, string Resource, string Namespace)
+{
+    [JsonIgnore]
+    public uint Hash => ObjectPlace.HashOf(Group, Resource, Namespace);
 }
 
 /// <summary>Identifies an object by API group, resource, namespace and name.</summary>
@@ -62,6 +79,10 @@ internal readonly record struct ObjectPlace(string Group, string Resource, strin
 {
     /// <summary>The API group of pseudo-objects that exist only in the history.</summary>
     public const string HistoryGroup = "history.kapell.io";
+
+    public ObjectCollection Collection => new(Group, Resource, Namespace);
+
+    public bool IsSecret => Group.Length == 0 && Resource == "secrets";
 
     /// <summary>An FNV-1a hash that is stable across processes, unlike <see cref="GetHashCode"/>.</summary>
     public uint Hash => HashOf(Group, Resource, Namespace, Name);

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using Kapell.Story.Answers;
 using Kapell.Story.History;
+using Kapell.Story.Watching;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -12,13 +13,20 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Story.Serving;
 
 /// <summary>
-/// Serves history queries to the API server on a Unix socket that only its own user can open. The API server proxies its clients' queries,
-/// and filters out what they are not authorized to see.
+/// Serves history queries to the API server on a Unix socket that only its own user can open. The API server first gets
+/// <c>/collections</c> and authorizes them, then posts a query with the resulting <see cref="Access"/>.
 /// </summary>
 internal sealed class StoryServer : IAsyncDisposable
 {
+    /// <summary>The response header with the start of the history, in Unix milliseconds. Missing before the first snapshot.</summary>
+    public const string BeginHeader = "Kapell-History-Begin";
+
+    /// <summary>The response header with the gaps in the queried time range, as a JSON array.</summary>
+    public const string GapsHeader = "Kapell-History-Gaps";
+
     private const int QuestionsMax = 2;
     private const int BufferBytes = 64 * 1024;
+    private static readonly byte[] LineEnd = [(byte)'\n'];
     private readonly WebApplication _application;
     private readonly SemaphoreSlim _turns = new(QuestionsMax); // a query over a long range is CPU-intensive
     private readonly Historian _historian;
@@ -36,7 +44,7 @@ internal sealed class StoryServer : IAsyncDisposable
             k.ListenUnixSocket(socket, static l => l.Protocols = HttpProtocols.Http1);
         });
         _application = builder.Build();
-        _application.Run(InTurnAsync);
+        _application.Run(AnswerAsync);
     }
 
     public static async Task<StoryServer> StartAsync(string socket, HistoryFolder history, TimeProvider time,
@@ -51,19 +59,6 @@ internal sealed class StoryServer : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _application.DisposeAsync();
 
-    private async Task InTurnAsync(HttpContext context)
-    {
-        await _turns.WaitAsync(context.RequestAborted);
-        try
-        {
-            await AnswerAsync(context);
-        }
-        finally
-        {
-            _turns.Release();
-        }
-    }
-
     private async Task AnswerAsync(HttpContext context)
     {
         IQueryCollection query = context.Request.Query;
@@ -76,44 +71,85 @@ internal sealed class StoryServer : IAsyncDisposable
         Scope scope = new(Text("group"), Text("resource"), Text("namespace"), Text("name"),
             Text("related").Split(',', StringSplitOptions.RemoveEmptyEntries))
         {
-            OnlyPeople = Text("people") == "true", WithoutEvents = Text("events") == "false",
+            OnlyPeople = Text("people") == "true", WithoutEvents = Text("events") == "false", Cancellation = context.RequestAborted,
+            Access = !HttpMethods.IsPost(context.Request.Method) ? null
+                : await JsonSerializer.DeserializeAsync(context.Request.Body, StoryJson.Default.Access, context.RequestAborted),
         };
-        DateTimeOffset now = _time.GetUtcNow();
-        context.Response.ContentType = "application/x-ndjson";
-        if (_history.Begin is { } begin)
-        {
-            context.Response.Headers["Kapell-History-Begin"] = begin.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture);
-        }
-
-        BufferedStream body = new(context.Response.Body, BufferBytes); // not disposed: Kestrel owns the response stream
+        DateTimeOffset now = _time.GetUtcNow(), since = Moment("since", DateTimeOffset.UnixEpoch), until = Moment("until", now);
+        IEnumerable<byte[]> lines;
         switch (context.Request.Path.Value)
         {
+            case "/collections":
+                lines = _history.Collections
+                    .Where(c => (scope.Resource.Length == 0 || (c.Group == scope.Group && c.Resource == scope.Resource))
+                        && (scope.Namespace.Length == 0 || c.Namespace == scope.Namespace))
+                    .Select(static c => JsonSerializer.SerializeToUtf8Bytes(c, StoryJson.Default.ObjectCollection));
+                break;
             case "/writes":
                 int limit = (int)Math.Clamp(Number("limit", 500), 1, Historian.ObjectsMax);
-                foreach (ObjectWrite write in _historian.Writes(scope, Moment("since", now - TimeSpan.FromDays(7)), Moment("until", now),
-                    limit,
-                    Text("net") == "true"))
-                {
-                    await body.WriteAsync(
-                        (byte[])[.. JsonSerializer.SerializeToUtf8Bytes(write, StoryJson.Default.ObjectWrite), (byte)'\n'],
-                        context.RequestAborted);
-                }
-
+                lines = (await SearchAsync(scope, () => _historian.Writes(scope, since, until, limit, Text("net") == "true")))
+                    .Select(static w => JsonSerializer.SerializeToUtf8Bytes(w, StoryJson.Default.ObjectWrite));
+                TellCoverage(context.Response, scope, since, until);
                 break;
             case "/objects":
-                foreach (StoryRecord record in _historian.At(scope, Moment("at", now)))
-                {
-                    await body.WriteAsync(Encoding.ASCII.GetBytes($"{record.Revision} "), context.RequestAborted);
-                    await body.WriteAsync(record.Document, context.RequestAborted);
-                    await body.WriteAsync("\n"u8.ToArray(), context.RequestAborted);
-                }
-
+                DateTimeOffset moment = Moment("at", now);
+                lines = (await SearchAsync(scope, () => _historian.At(scope, moment)))
+                    .Select(static r => (byte[])[.. Encoding.ASCII.GetBytes($"{r.Revision} "), .. r.Document.Span]);
+                TellCoverage(context.Response, scope, moment, moment);
                 break;
             default:
                 context.Response.StatusCode = StatusCodes.Status404NotFound;
-                break;
+                return;
+        }
+
+        context.Response.ContentType = "application/x-ndjson";
+        BufferedStream body = new(context.Response.Body, BufferBytes); // not disposed: Kestrel owns the response stream
+        foreach (byte[] line in lines)
+        {
+            await body.WriteAsync(line, context.RequestAborted);
+            await body.WriteAsync(LineEnd, context.RequestAborted);
         }
 
         await body.FlushAsync(context.RequestAborted);
+    }
+
+    /// <summary>Searches in one of the turns. A caller without permissions needs none, and a slow reader holds none.</summary>
+    private async Task<IReadOnlyList<T>> SearchAsync<T>(Scope scope, Func<IReadOnlyList<T>> search)
+    {
+        if (scope.Access is { Grants.Count: 0 })
+        {
+            return [];
+        }
+
+        await _turns.WaitAsync(scope.Cancellation);
+        try
+        {
+            return search();
+        }
+        finally
+        {
+            _turns.Release();
+        }
+    }
+
+    /// <summary>Sets the headers that say what the history does not know. Called after the search, which finds damaged blocks.</summary>
+    private void TellCoverage(HttpResponse response, Scope scope, DateTimeOffset since, DateTimeOffset until)
+    {
+        if (_history.Begin is { } begin)
+        {
+            response.Headers[BeginHeader] = begin.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture);
+            since = since > begin ? since : begin;
+        }
+
+        List<Gap> gaps = [.. _history.Gaps.Between(since, until, scope.Group, scope.Resource)];
+        if (WatchedResource.OmissionOf(scope.Group, scope.Resource, scope.Namespace) is { } omission)
+        {
+            gaps.Insert(0, omission);
+        }
+
+        if (gaps.Count > 0)
+        {
+            response.Headers[GapsHeader] = JsonSerializer.Serialize(gaps, StoryJson.Default.IReadOnlyListGap);
+        }
     }
 }

@@ -8,7 +8,7 @@ namespace Kapell.Story.Watching;
 
 /// <summary>
 /// Strips noise from an object before it is recorded: managed fields, node heartbeats and lease renewal times. The last-applied annotation
-/// of <c>kubectl apply</c> is removed too, because it repeats the values of secrets.
+/// of <c>kubectl apply</c> is removed too, because it repeats the object.
 /// </summary>
 internal static class CleanObject
 {
@@ -18,7 +18,7 @@ internal static class CleanObject
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true,
     };
 
-    /// <param name="kind">The kind to write, because a metadata-only object has the kind PartialObjectMetadata.</param>
+    /// <param name="kind">The kind to write, because the items of a list may have none.</param>
     public static ReadOnlyMemory<byte> Of(KubeObject value, string apiVersion, string kind)
     {
         ArrayBufferWriter<byte> buffer = new(value.Utf8.Length);

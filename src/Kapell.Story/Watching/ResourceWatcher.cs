@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Story.History;
@@ -5,105 +6,154 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Story.Watching;
 
-/// <summary>Watches one resource for the history, and lists it for the snapshot at the start of each file.</summary>
-internal sealed class ResourceWatcher(WatchedResource resource, KubeClient client, Recorder recorder, TimeProvider time, ILogger log)
+/// <summary>Lists and watches one resource for the history, and notes a gap whenever it cannot.</summary>
+internal sealed class ResourceWatcher(WatchedResource resource, KubeClient client, HistoryFolder history, Recorder recorder,
+    TimeProvider time, ILogger log)
 {
     private const int PageSize = 20; // a page is copied several times, and should stay off the large object heap
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(2), ListPauseMax = TimeSpan.FromSeconds(30);
 
-    /// <summary>The plural of the resource.</summary>
-    public string Name => resource.Resource.Resource;
+    /// <summary>An object of a newly discovered resource that is older than this is recorded as present, not as created.</summary>
+    private static readonly TimeSpan DiscoveredWithin = TimeSpan.FromMinutes(1);
 
-    /// <summary>
-    /// True after a watch could not resume (410 Gone). A relist does not report deletions, so the history needs a new file.
-    /// <see cref="Watchers"/> resets the flag.
-    /// </summary>
-    public bool HasMissedChanges { get; set; }
+    private readonly TaskCompletionSource _tried = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly string _name = Gap.NameOf(resource.Resource.Group, resource.Resource.Resource);
+    private WatchedResource _resource = resource;
 
-    /// <summary>Records all existing objects of the resource.</summary>
-    /// <returns>The revision of the list.</returns>
-    public async Task<string> ListAsync(CancellationToken cancellation)
+    /// <summary>Completes when the first list has ended, with or without success.</summary>
+    public Task Tried => _tried.Task;
+
+    /// <summary>Records changes until cancelled, or until the API server stops serving this version of the resource.</summary>
+    public async Task RunAsync(CancellationToken cancellation)
     {
-        ListOptions options = new() { Limit = PageSize, MetadataOnly = resource.MetadataOnly };
-        while (true)
-        {
-            KubeList page = await client.ListPageAsync(resource.Resource, resource.Namespace, options, cancellation);
-            foreach (KubeObject item in page.Items)
-            {
-                recorder.Add(resource, item, RecordKind.Present);
-            }
-
-            if (page.Continue.Length == 0)
-            {
-                return page.ResourceVersion;
-            }
-
-            options = options with { Continue = page.Continue };
-        }
-    }
-
-    /// <summary>Records changes until cancelled, or until the API server stops serving the resource.</summary>
-    /// <param name="version">The resourceVersion after which the watch starts.</param>
-    public async Task FollowAsync(string version, CancellationToken cancellation)
-    {
+        string? version = null; // null: a list is due
+        DateTimeOffset heardAt = time.GetUtcNow();
+        DateTimeOffset? failedAt = null;
+        TimeSpan pause = PauseMin;
         while (!cancellation.IsCancellationRequested)
         {
             try
             {
-                ListOptions options = new() { ResourceVersion = version, Bookmarks = true, MetadataOnly = resource.MetadataOnly };
-                await foreach (WatchEvent change in client.WatchAsync(resource.Resource, resource.Namespace, options, cancellation))
+                // Asked before each watch, because the API server may have restarted with another configuration.
+                bool isEncrypted = await IsEncryptedAsync(cancellation);
+                if (version is not null && isEncrypted != _resource.IsEncrypted)
                 {
-                    version = change.Object.ResourceVersion;
-                    if (change.Type != WatchEventType.Bookmark)
-                    {
-                        recorder.Add(resource, change.Object, change.Type switch
-                        {
-                            WatchEventType.Added => RecordKind.Added, WatchEventType.Deleted => RecordKind.Deleted,
-                            _ => RecordKind.Modified,
-                        });
-                    }
+                    history.Gaps.Add(new Gap(heardAt, null, Gap.Unwatched, _name));
+                    version = null;
+                }
+
+                _resource = _resource with { IsEncrypted = isEncrypted };
+                if (version is null)
+                {
+                    version = await ListAsync(cancellation);
+                    (heardAt, failedAt, pause) = (time.GetUtcNow(), null, PauseMin);
+                }
+
+                history.Gaps.Close(name => name == _name);
+                _tried.TrySetResult();
+                ListOptions options = new() { ResourceVersion = version, Bookmarks = true };
+                await foreach (WatchEvent change in client.WatchAsync(_resource.Resource, _resource.Namespace, options, cancellation))
+                {
+                    Record(change);
+                    (version, heardAt, failedAt) = (change.Object.ResourceVersion, time.GetUtcNow(), null);
                 }
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                return; // the CustomResourceDefinition was deleted
-            }
-            catch (StatusException e) when (e.IsGone)
-            {
-                HasMissedChanges = true;
-                if (await ListAgainAsync(cancellation) is not { } listed)
+                // The CustomResourceDefinition was deleted, or serves other versions now. Watchers finds out which.
+                if (recorder.Resources.Contains(_resource.Resource.GroupResource))
                 {
-                    return;
+                    history.Gaps.Add(new Gap(time.GetUtcNow(), null, Gap.Unlisted, _name));
+                }
+                else
+                {
+                    history.Gaps.Close(name => name == _name);
                 }
 
-                version = listed;
+                _tried.TrySetResult();
+                return;
             }
-            catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
+            catch (StatusException e) when (e.IsGone && version is not null)
             {
-                Log.WatchBroke(log, resource.Resource.Resource, e.GetBaseException().Message);
-                await time.DelayAsync(Pause, cancellation);
+                history.Gaps.Add(new Gap(heardAt, null, Gap.Expired, _name));
+                version = null;
+            }
+            catch (Exception e) when (!cancellation.IsCancellationRequested)
+            {
+                Log.WatchBroke(log, _name, e.GetBaseException().Message);
+                if (version is null || failedAt is not null) // a watch that resumes at the first try loses nothing
+                {
+                    history.Gaps.Add(new Gap(failedAt ?? time.GetUtcNow(), null, version is null ? Gap.Unlisted : Gap.Unwatched, _name));
+                }
+
+                failedAt ??= time.GetUtcNow();
+                _tried.TrySetResult();
+                await time.DelayAsync(pause, cancellation);
+                pause = version is not null ? PauseMin : pause * 2 < ListPauseMax ? pause * 2 : ListPauseMax;
             }
         }
     }
 
-    /// <returns>The revision of the list; null if the API server has stopped serving the resource.</returns>
-    private async Task<string?> ListAgainAsync(CancellationToken cancellation)
+    private void Record(WatchEvent change)
     {
-        while (true)
+        if (change.Type != WatchEventType.Bookmark)
         {
-            try
+            recorder.Add(_resource, change.Object, change.Type switch
             {
-                return await ListAsync(cancellation);
-            }
-            catch (StatusException e) when (e.IsNotFound)
+                WatchEventType.Added => RecordKind.Added, WatchEventType.Deleted => RecordKind.Deleted, _ => RecordKind.Modified,
+            });
+        }
+    }
+
+    /// <summary>Records the differences between the resource's objects and their last recorded states.</summary>
+    /// <returns>The revision of the list.</returns>
+    private async Task<string> ListAsync(CancellationToken cancellation)
+    {
+        GroupResource type = _resource.Resource.GroupResource;
+        bool hasBegun = history.Begin is not null;
+        bool isNew = !history.Collections.Any(c => c.Group == type.Group && c.Resource == type.Resource);
+        DateTimeOffset unseenSince = history.Gaps.OpenSince("") ?? time.GetUtcNow(), oldest = unseenSince;
+        Dictionary<ObjectKey, string> listed = [];
+        ListOptions options = new() { Limit = PageSize };
+        KubeList page;
+        do
+        {
+            page = await client.ListPageAsync(_resource.Resource, _resource.Namespace, options, cancellation);
+            foreach (KubeObject item in page.Items)
             {
-                return null;
+                DateTimeOffset created = isNew && item.Metadata.Get("creationTimestamp") is { ValueKind: JsonValueKind.String } text
+                    && text.TryGetDateTimeOffset(out DateTimeOffset parsed) ? parsed : unseenSince;
+                oldest = created < oldest ? created : oldest;
+                listed[item.Key] = item.Uid;
+                recorder.AddListed(_resource, item,
+                    hasBegun && unseenSince - created < DiscoveredWithin ? RecordKind.Added : RecordKind.Present);
             }
-            catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-            {
-                Log.WatchBroke(log, resource.Resource.Resource, e.GetBaseException().Message);
-                await time.DelayAsync(Pause, cancellation);
-            }
+
+            options = options with { Continue = page.Continue };
+        }
+        while (page.Continue.Length > 0);
+
+        recorder.DeleteUnlisted(type, listed);
+        if (hasBegun && oldest < unseenSince)
+        {
+            history.Gaps.Add(new Gap(oldest, time.GetUtcNow(), Gap.Unwatched, _name));
+        }
+
+        return page.ResourceVersion;
+    }
+
+    /// <summary>Asks whether the store encrypts the resource. Any failure but an upstream API server's 404 stops the recording.</summary>
+    private async Task<bool> IsEncryptedAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            KubeObject answer = await client.GetPathAsync($"/kapell/encrypted?group={Uri.EscapeDataString(_resource.Resource.Group)}"
+                + $"&resource={Uri.EscapeDataString(_resource.Resource.Resource)}", cancellation);
+            return answer.Root.Bool("encrypted", absent: true);
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return false;
         }
     }
 }

@@ -49,9 +49,11 @@ internal static class ChangesCommand
 
     private static void Print(HistoryAnswer answer, HistoryQuery question, DateTimeOffset now, TextWriter output)
     {
-        if (answer.Begin is { } begin && begin > question.Since)
+        string[] unknown = [.. answer.Begin <= question.Since ? [] : (string[])[WriteLines.BeginOf(answer.Begin)],
+            .. answer.Gaps.Select(static g => g.Text)];
+        foreach (string line in unknown)
         {
-            output.WriteLine($"the history begins at {begin:yyyy-MM-dd HH:mm:ss}Z");
+            output.WriteLine(VisibleText.Line(line));
         }
 
         if (answer.Writes.Count == question.Limit)
@@ -61,9 +63,10 @@ internal static class ChangesCommand
 
         ObjectWrite[] shown = question.IsNet && question.Name.Length == 0 ? [.. answer.Writes.Where(static w => w.IsWanted)]
             : [.. answer.Writes];
-        foreach (string line in shown.Length > 0 ? WriteLines.Of(shown, now) : ["nothing has changed"])
+        foreach (string line in shown.Length > 0 ? WriteLines.Of(shown, now)
+            : [unknown.Length > 0 ? "no change is recorded" : "nothing has changed"])
         {
-            output.WriteLine(line);
+            output.WriteLine(VisibleText.Line(line));
         }
 
         if (answer.Writes.Count(static w => w.Message.Length == 0) - shown.Length is > 0 and int others)

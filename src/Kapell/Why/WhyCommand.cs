@@ -37,28 +37,23 @@ internal static class WhyCommand
             KnownKind kind = await ClusterQuestion.KindAsync(client, word, stopping);
             bool isTold = kind == KnownKind.Pod && await TellPodAsync(client, new ObjectKey(space.Value, name), time, output, stopping);
             WhyAnswer answer = await new WhyAnswerer(client, new EnglishDiagnosis()).AskAsync(kind, space.Value, name, stopping);
-            if (!isTold)
+            foreach (string line in Tell(answer, isTold, time.GetUtcNow()))
             {
-                output.WriteLine($"{answer.Kind}/{answer.Name}{(answer.Namespace.Length > 0 ? " in " + answer.Namespace : "")}: "
-                    + $"{answer.Finding.Text}");
-                output.Write(answer.Finding.Detail.Length > 0 ? $"  {answer.Finding.Detail}\n" : "");
-            }
-            else if (answer.Finding.Health != Health.Well)
-            {
-                output.WriteLine($"why: it {answer.Finding.Text}");
-            }
-
-            foreach (string line in WriteLines.Of(answer, time.GetUtcNow()))
-            {
-                output.WriteLine(line);
-            }
-
-            if (!isTold && answer.Finding.Next.Length > 0)
-            {
-                output.WriteLine("next: " + answer.Finding.Next);
+                output.WriteLine(VisibleText.Line(line));
             }
         });
         return 0;
+    }
+
+    /// <param name="isTold">True if a pod's timeline has been printed already.</param>
+    private static IEnumerable<string> Tell(WhyAnswer answer, bool isTold, DateTimeOffset now)
+    {
+        Finding finding = answer.Finding;
+        string place = answer.Namespace.Length > 0 ? " in " + answer.Namespace : "";
+        string[] head = isTold ? finding.Health == Health.Well ? [] : [$"why: it {finding.Text}"]
+            : [$"{answer.Kind}/{answer.Name}{place}: {finding.Text}",
+                .. finding.Detail.Length > 0 ? (string[])["  " + finding.Detail] : []];
+        return [.. head, .. WriteLines.Of(answer, now), .. !isTold && finding.Next.Length > 0 ? (string[])["next: " + finding.Next] : []];
     }
 
     /// <returns>False if the pod does not exist.</returns>
@@ -81,7 +76,7 @@ internal static class WhyCommand
             ? await PlacementReport.OfAsync(client, pod, time, stopping) : [];
         foreach (string line in PodTimeline.Tell(pod, events.Items, nodes))
         {
-            output.WriteLine(line);
+            output.WriteLine(VisibleText.Line(line));
         }
 
         return true;

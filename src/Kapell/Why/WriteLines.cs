@@ -10,10 +10,16 @@ internal static class WriteLines
     private const int LinesMax = 40;
     private const int FieldsMax = 3;
 
-    /// <summary>The newest writes of an answer, below a heading; nothing without a history.</summary>
-    public static IEnumerable<string> Of(WhyAnswer answer, DateTimeOffset now) => answer.Writes.Count == 0 ? [] :
-        [answer.Writes.Count > LinesMax ? $"the newest {LinesMax} writes:" : "written:",
-            .. Of([.. answer.Writes.TakeLast(LinesMax)], now)];
+    /// <summary>What the history does not know of an object, then its newest writes below a heading.</summary>
+    public static IEnumerable<string> Of(WhyAnswer answer, DateTimeOffset now) =>
+    [
+        .. answer.IsOlder || answer.Begin is null ? (string[])[BeginOf(answer.Begin)] : [], .. answer.Gaps.Select(static g => g.Text),
+        .. answer.Writes.Count == 0 ? [] : (string[])[answer.Writes.Count > LinesMax ? $"the newest {LinesMax} writes:" : "written:",
+            .. Of([.. answer.Writes.TakeLast(LinesMax)], now)],
+    ];
+
+    public static string BeginOf(DateTimeOffset? begin) =>
+        begin is null ? "the cluster has no history at the moment" : $"the history begins at {begin:yyyy-MM-dd HH:mm:ss}Z";
 
     /// <summary>Formats one line per write, with times in UTC. All lines include the date if any write is not from today.</summary>
     public static IEnumerable<string> Of(IReadOnlyList<ObjectWrite> writes, DateTimeOffset now)

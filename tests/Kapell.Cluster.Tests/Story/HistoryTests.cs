@@ -98,7 +98,6 @@ public sealed class HistoryTests : IDisposable
         _history.Flush(all: true);
         StoryRecord kept = Assert.Single(new Historian(_history).At(Scope.All, Later()));
         Assert.DoesNotContain("aHVudGVyMg", Encoding.UTF8.GetString(kept.Document.Span), StringComparison.Ordinal);
-        Assert.True(Secrets.MetadataOnly);
     }
 
     [Fact]
@@ -119,20 +118,20 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public void A_write_failure_is_reported_once_and_a_new_file_is_started()
+    public void A_write_failure_opens_a_gap_and_is_reported_until_a_new_file_is_started()
     {
         string file = HistoryFile.All(_folder.FullName)[0].Path;
         File.Delete(file);
         Directory.CreateDirectory(file); // a directory cannot be opened for writing, even by root
         Write(RecordKind.Added, 5, 2);
-        _history.Flush(all: true);
+        Assert.Throws<HistoryWriteException>(() => _history.Flush(all: true));
         Assert.Throws<HistoryWriteException>(() => _history.Flush(all: false));
-        _history.Flush(all: false);
+        Assert.Equal(Gap.Disk, Assert.Single(_history.Gaps.Between(Later(), Later(), "", "")).Cause);
         Directory.Delete(file);
-        Assert.True(_history.IsFileFull);
-        _time.Advance(TimeSpan.FromSeconds(1));
         _history.BeginFile();
-        Assert.False(_history.IsFileFull);
+        Write(RecordKind.Modified, 6, 3);
+        _history.Flush(all: true);
+        Assert.Equal(6, Assert.Single(new Historian(_history).At(Scope.All, Later())).Revision);
     }
 
     [Fact]

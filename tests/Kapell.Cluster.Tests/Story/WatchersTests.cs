@@ -26,8 +26,12 @@ public sealed class WatchersTests : IDisposable
         HistoryFolder history = new(_folder.FullName, HistoryLimits.Usual, _clock);
         Task running = new Watchers(client, history, writers, _clock, NullLogger.Instance).RunAsync(stop.Token);
         await UntilAsync(history, "gone kept");
+        IReadOnlyList<Gap> GapsOf(string resource) => history.Gaps.Between(default, DateTimeOffset.MaxValue, "", resource);
         server.Expiry.SetResult();
         await UntilAsync(history, "kept");
+        Assert.Equal(Gap.Expired, Assert.Single(GapsOf("configmaps")).Cause);
+        Assert.EndsWith(": secrets could not be listed", Assert.Single(GapsOf("secrets")).Text, StringComparison.Ordinal);
+        Assert.Empty(GapsOf("pods"));
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
@@ -45,8 +49,8 @@ public sealed class WatchersTests : IDisposable
     }
 
     /// <summary>
-    /// A fake API server. After <see cref="Expiry"/> the first ConfigMap watch has expired, one ConfigMap is deleted, and requests for pods
-    /// fail.
+    /// A fake API server. After <see cref="Expiry"/> the first ConfigMap watch has expired and one ConfigMap is deleted. Secrets can never
+    /// be listed.
     /// </summary>
     private sealed class Server : HttpMessageHandler
     {
@@ -66,10 +70,12 @@ public sealed class WatchersTests : IDisposable
             return path switch
             {
                 "/api/v1" => Answer(200, """
-                    {"resources": [{"name": "pods", "verbs": ["list", "watch"]}, {"name": "configmaps", "verbs": ["list", "watch"]}]}
+                    {"resources": [{"name": "pods", "verbs": ["list", "watch"]}, {"name": "secrets", "verbs": ["list", "watch"]},
+                      {"name": "configmaps", "verbs": ["list", "watch"]}]}
                     """),
                 "/apis" => Answer(200, "{}"),
-                "/api/v1/pods" => isLate ? Failure(500) : List(1),
+                "/api/v1/pods" => List(1),
+                "/api/v1/secrets" => Failure(403),
                 "/api/v1/configmaps" => isLate ? List(9, "kept") : List(5, "gone", "kept"),
                 _ => Failure(404),
             };

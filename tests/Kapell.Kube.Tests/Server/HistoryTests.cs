@@ -20,15 +20,18 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
         9 {"apiVersion":"apps/v1","metadata":{"name":"c","namespace":"other"}}
         """;
 
-    private const string Writes = """
-        {"group":"apps","resource":"deployments","namespace":"mine","name":"a"}
-        {"group":"apps","resource":"deployments","namespace":"other","name":"b"}
-        {"group":"apps","resource":"deployments","namespace":"mine","name":"c"}
+    private const string Collections = """
+        {"group":"apps","resource":"deployments","namespace":"mine"}
+        {"group":"apps","resource":"deployments","namespace":"other"}
         """;
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-history");
     private readonly List<string> _asked = [];
     private (int Code, string Body) _answer = (200, Objects);
+    private string _gaps = "[]", _access = "";
+
+    private HistoryAccess Access => new(this,
+        static (_, _) => Task.FromResult<NamespaceCreation?>(new(7, DateTimeOffset.FromUnixTimeMilliseconds(500))), static (_, _) => false);
 
     private string Socket => Path.Combine(_folder.FullName, "socket");
 
@@ -36,8 +39,8 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
 
     ValueTask<AuthorizationResult> IAuthorizer.AuthorizeAsync(AuthorizationAttributes a, CancellationToken cancel)
     {
-        _asked.Add($"may {a.User.Name} {a.Verb} {a.Group}/{a.Version} {a.Resource} in {a.Namespace}?");
-        return ValueTask.FromResult(a.Namespace == "mine" ? AuthorizationResult.Allow() : AuthorizationResult.NoOpinion());
+        bool isAllowed = a.Verb == "list" && (a.Namespace == "mine" || a.User.Name != "al");
+        return ValueTask.FromResult(isAllowed ? AuthorizationResult.Allow() : AuthorizationResult.NoOpinion());
     }
 
     [Fact]
@@ -52,6 +55,10 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
         Assert.Equal("410 the history begins at 1970-01-01 00:00:01Z", await ReadAsync("deployments", "a", at: 999));
         _answer = (200, "");
         Assert.Equal("404 deployments.apps \"a b\" not found", await ReadAsync("deployments", "a b"));
+        _gaps = """[{"cause":"undated","text":"the history has a gap"}]""";
+        Assert.Equal("200 at 0: ", await ReadAsync("deployments", ""));
+        _gaps = """[{"cause":"stopped","text":"the history has a gap"}]""";
+        Assert.Equal("410 the history has a gap", await ReadAsync("deployments", ""));
         _answer = (400, "");
         Assert.Equal("500 Internal error occurred: the history could not answer: HTTP 400", await ReadAsync("deployments", ""));
         Assert.Equal(
@@ -65,18 +72,42 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
     }
 
     [Fact]
-    public async Task A_caller_sees_only_writes_to_objects_that_it_may_list()
+    public async Task The_keeper_searches_only_what_the_caller_may_list()
     {
         await using WebApplication keeper = await StartKeeperAsync();
-        _answer = (200, Writes);
+        (_answer, _gaps) = ((200, "writes"), """[{"cause":"stopped","text":"a gap"}]""");
         using MemoryStream body = new();
-        DefaultHttpContext context = NewContext("?after=1", body);
-        await new HistoryEndpoint(new HistoryServer(Socket), this).HandleAsync(context,
+        DefaultHttpContext context = NewContext("?since=1", body);
+        await new HistoryEndpoint(new HistoryServer(Socket), Access, new HistoryAudit(null, TimeProvider.System)).HandleAsync(context,
             new RequestInfo { Path = "", IsResourceRequest = false, Verb = "get" }, new UserInfo { Name = "al" }, CancellationToken.None);
-        string[] writes = Writes.Split('\n');
-        Assert.Equal($"{writes[0]}\n{writes[2]}\n", Encoding.UTF8.GetString(body.ToArray()));
+        Assert.Equal("writes", Encoding.UTF8.GetString(body.ToArray()));
         Assert.Equal("application/x-ndjson 1000", $"{context.Response.ContentType} {context.Response.Headers[HistoryServer.BeginHeader]}");
-        Assert.Equal(["/writes?after=1", "may al list apps/* deployments in mine?", "may al list apps/* deployments in other?"], _asked);
+        Assert.Equal("299 - \"the history begins at 1970-01-01 00:00:01Z\",299 - \"a gap\"", context.Response.Headers.Warning.ToString());
+        Assert.Equal(["/collections?since=1", "/writes?since=1"], _asked);
+        Assert.Equal("""
+            {"user":"al","grants":[{"group":"apps","resource":"deployments","namespace":"mine","revision":7,"since":500,"isEncrypted":false}],"seesBindings":false}
+            """, _access);
+    }
+
+    [Fact]
+    public async Task The_accounts_of_a_namespace_search_one_at_a_time_and_others_do_not_wait_for_them()
+    {
+        await using WebApplication keeper = await StartKeeperAsync();
+        HistoryServer history = new(Socket);
+        TaskCompletionSource<JsonObject> slow = new();
+        List<string> begun = [];
+        Task<HttpResponseMessage> Search(string account) => history.SearchAsync(new UserInfo { Name = "system:serviceaccount:" + account },
+            "writes", () =>
+            {
+                begun.Add(account);
+                return account == "a:one" ? slow.Task : Task.FromResult(new JsonObject());
+            }, CancellationToken.None);
+        (Task<HttpResponseMessage> first, Task<HttpResponseMessage> second) = (Search("a:one"), Search("a:two"));
+        using HttpResponseMessage other = await Search("b:one");
+        Assert.Equal(["a:one", "b:one"], begun);
+        slow.SetResult([]);
+        using HttpResponseMessage one = await first, two = await second;
+        Assert.Equal(["a:one", "b:one", "a:two"], begun);
     }
 
     [Fact]
@@ -97,8 +128,9 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
         };
         try
         {
-            await new PastHandler(new HistoryServer(Socket)).HandleAsync(context, info, BuiltinResources.All.First(k => k.Plural == plural),
-                new PastMoment(DateTimeOffset.FromUnixTimeMilliseconds(at)), CancellationToken.None);
+            await new PastHandler(new HistoryServer(Socket), Access, new HistoryAudit(null, TimeProvider.System)).HandleAsync(context, info,
+                BuiltinResources.All.First(k => k.Plural == plural), new PastMoment(DateTimeOffset.FromUnixTimeMilliseconds(at)),
+                CancellationToken.None);
         }
         catch (StatusException e)
         {
@@ -117,12 +149,15 @@ public sealed class HistoryTests : IAuthorizer, IDisposable
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(k => k.ListenUnixSocket(Socket));
         WebApplication app = builder.Build();
-        app.Run(context =>
+        app.Run(async context =>
         {
             _asked.Add($"{context.Request.Path}{context.Request.QueryString}");
+            using StreamReader body = new(context.Request.Body);
+            _access = await body.ReadToEndAsync(context.RequestAborted);
             context.Response.StatusCode = _answer.Code;
             context.Response.Headers[HistoryServer.BeginHeader] = "1000";
-            return context.Response.WriteAsync(_answer.Body, context.RequestAborted);
+            context.Response.Headers[HistoryServer.GapsHeader] = _gaps;
+            await context.Response.WriteAsync(context.Request.Path == "/collections" ? Collections : _answer.Body, context.RequestAborted);
         });
         await app.StartAsync(CancellationToken.None);
         return app;

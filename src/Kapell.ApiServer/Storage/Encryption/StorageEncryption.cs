@@ -24,6 +24,9 @@ internal sealed class StorageEncryption
 
     private static ReadOnlySpan<byte> Mark => "k8s:enc:"u8;
 
+    /// <summary>True if a resource has an encrypting provider, also one that only reads during a migration.</summary>
+    public bool Encrypts(string group, string plural) => _rules.For(group, plural).Any(static p => p.Prefix.Length > 0);
+
     /// <summary>Encrypts an object's JSON with the first provider of its resource. <paramref name="key"/> is the etcd key.</summary>
     public byte[] Close(string storageKey, byte[] key, byte[] value)
     {
