@@ -61,8 +61,9 @@ internal static class Program
             (message, cause) = (CommandFault.Explain(e, isVerbose), e);
         }
 
-        await errors.WriteLineAsync(
-            $"kapell {command}: {UpException.Show(message)}{(isVerbose ? "\n" + VisibleText.Entry($"{cause}") : "")}");
+        // Stack frames keep the form that editors link to.
+        string trace = !isVerbose ? "" : "\n" + VisibleText.Entry($"{cause}").Replace("\n  |    at ", "\n   at ", StringComparison.Ordinal);
+        await errors.WriteLineAsync($"kapell {command}: {UpException.Show(message)}{trace}");
         return code;
     }
 
