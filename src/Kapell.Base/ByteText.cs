@@ -4,6 +4,7 @@ using System.Text;
 namespace Kapell.Base;
 
 /// <summary>Formats raw bytes for logs and messages.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ByteText
 {
     /// <summary>Formats printable ASCII as it is, and all other bytes, quotes and backslashes as <c>\xNN</c>.</summary>

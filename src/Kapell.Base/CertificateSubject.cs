@@ -10,6 +10,7 @@ namespace Kapell.Base;
 /// <remarks>Go: crypto/x509/pkix Name.FillFromRDNSequence</remarks>
 /// <param name="CommonName">The last CN attribute; empty if it is absent or the subject is malformed.</param>
 /// <param name="Organizations">All O attributes, in order; empty if the subject is malformed.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record CertificateSubject(string CommonName, IReadOnlyList<string> Organizations)
 {
     private const string CommonNameOid = "2.5.4.3";

@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 namespace Kapell.Base;
 
 /// <summary>Assertions that are never compiled out: a broken invariant stops the process that owns it.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Check
 {
     /// <summary>Throws <see cref="InvariantBrokenException"/> when <paramref name="condition"/> does not hold.</summary>
@@ -30,4 +31,5 @@ public static class Check
 }
 
 /// <summary>An assertion failed, which means a bug. Only the process's top level catches this exception, and then exits.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class InvariantBrokenException(string message) : Exception(message);

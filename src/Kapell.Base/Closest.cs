@@ -1,6 +1,7 @@
 namespace Kapell.Base;
 
 /// <summary>Finds "did you mean" suggestions for mistyped words.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Closest
 {
     /// <summary>Returns the known word with the smallest edit distance.</summary>

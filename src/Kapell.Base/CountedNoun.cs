@@ -3,6 +3,7 @@ using System.Globalization;
 namespace Kapell.Base;
 
 /// <summary>Pluralizes nouns in messages: <c>1 pod</c>, <c>2 pods</c>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class CountedNoun
 {
     /// <summary>Formats a count with its noun in singular or plural.</summary>

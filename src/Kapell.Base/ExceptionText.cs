@@ -4,9 +4,11 @@ using System.Text.Json;
 namespace Kapell.Base;
 
 /// <summary>Marks an exception with an external cause, such as a refused request. Logs show its message without a stack trace.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IExpectedFailure;
 
 /// <summary>Formats exceptions for logs.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ExceptionText
 {
     /// <summary>True for network, disk and server failures and malformed responses; false for exceptions that indicate a bug.</summary>

@@ -8,6 +8,7 @@ namespace Kapell.Base;
 /// alone means true and takes a value only after <c>=</c>; <c>--</c> ends the flags. Errors are thrown as <see cref="FlagException"/> with
 /// Go's messages.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FlagSet(string program, string synopsis, FlagWords words = FlagWords.Pflag)
 {
     private const string ChoiceKind = "choice";
@@ -327,6 +328,7 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
 }
 
 /// <summary>The kind of value that a flag takes.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FlagKind
 {
     /// <summary>Any string.</summary>
@@ -349,6 +351,7 @@ public enum FlagKind
 }
 
 /// <summary>The Go flag library whose error messages and parsing details a <see cref="FlagSet"/> imitates.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FlagWords
 {
     /// <summary>spf13/pflag, which Kubernetes' programs use.</summary>
@@ -359,6 +362,7 @@ public enum FlagWords
 }
 
 /// <summary>The value of one flag, read after <see cref="FlagSet.Parse"/>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FlagValue<T>(T value)
 {
     /// <summary>The parsed value, or the default if the flag was not set.</summary>
@@ -366,6 +370,7 @@ public sealed class FlagValue<T>(T value)
 }
 
 /// <summary>The command line or configuration is invalid; the message says why.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FlagException(string message) : Exception(message)
 {
     /// <summary>For an unknown flag, the closest known one as a "did you mean" suggestion; otherwise null.</summary>

@@ -1,6 +1,7 @@
 namespace Kapell.Base;
 
 /// <summary>The base class of non-seekable streams without a length. Derived classes override the read or write members.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class FlowingStream : Stream
 {
     /// <inheritdoc/>

@@ -4,6 +4,7 @@ using System.Text;
 namespace Kapell.Base;
 
 /// <summary>Parses and formats durations in Go's syntax: <c>1h30m</c>, <c>500ms</c>, <c>1.5s</c>. The resolution is 100 ns.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoDuration
 {
     private static readonly (string Unit, double Ticks)[] Units =

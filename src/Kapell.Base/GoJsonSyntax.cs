@@ -7,6 +7,7 @@ namespace Kapell.Base;
 /// upstream's messages.
 /// </summary>
 /// <remarks>Go: encoding/json/scanner.go</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class GoJsonSyntax
 {
     /// <summary>Go's message for input that ends in the middle of a value.</summary>

@@ -5,6 +5,7 @@ namespace Kapell.Base;
 /// <summary>
 /// Parses integers as Go's strconv does with base 0: <c>10</c>, <c>0xA</c>, <c>0o12</c>, <c>012</c>, <c>0b1010</c>, <c>1_000</c>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoNumber
 {
     private const uint Octal = 8;

@@ -6,6 +6,7 @@ namespace Kapell.Base;
 /// <summary>
 /// Quotes strings like Go's <c>%q</c>, which upstream's messages use. Invisible characters, such as a no-break space, are escaped.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoQuote
 {
     /// <summary>Returns the string in double quotes, with Go's escape sequences.</summary>

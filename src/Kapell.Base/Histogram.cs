@@ -1,6 +1,7 @@
 namespace Kapell.Base;
 
 /// <summary>A thread-safe Prometheus histogram: counts observations in buckets with upper bounds.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Histogram
 {
     private readonly double[] _bounds;

@@ -8,6 +8,7 @@ namespace Kapell.Base;
 /// Writes metrics in Prometheus' text format, version 0.0.4, directly into the response buffers. As one string, a member's metrics would
 /// take hundreds of kilobytes on the large object heap, which only a gen 2 collection frees, with pauses of tens of milliseconds.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class MetricsText(IBufferWriter<byte> output)
 {
     /// <summary>The Content-Type of Prometheus' text format.</summary>

@@ -1,6 +1,7 @@
 namespace Kapell.Base;
 
 /// <summary>Creates files that only their owner can read and write.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class OwnerOnly
 {
     private const UnixFileMode Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite;

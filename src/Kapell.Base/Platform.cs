@@ -3,6 +3,7 @@ using System.Runtime.Versioning;
 namespace Kapell.Base;
 
 /// <summary>Facts about the operating system that the program runs on.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Platform
 {
     /// <summary>

@@ -7,6 +7,7 @@ namespace Kapell.Base;
 /// gives the same sequence on every machine and runtime. Not for secrets. Not thread-safe: give each owner its own generator with <see
 /// cref="Split"/>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class Prng
 {
     private ulong _s0, _s1, _s2, _s3;

@@ -1,6 +1,7 @@
 namespace Kapell.Base;
 
 /// <summary>Quotes arguments in commands that users copy into a shell.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ShellText
 {
     private const string Plain = "_./@%+=:,-~";

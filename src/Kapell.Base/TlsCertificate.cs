@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace Kapell.Base;
 
 /// <summary>Loads certificates with their private keys in a form that TLS can use on every platform.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class TlsCertificate
 {
     /// <summary>Loads a TLS certificate and its private key from PEM.</summary>

@@ -1,6 +1,7 @@
 namespace Kapell.Base;
 
 /// <summary>Whether a flag acts, has no effect, or is refused.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FlagEffect
 {
     /// <summary>The flag is implemented.</summary>
@@ -17,6 +18,7 @@ public enum FlagEffect
 /// Declares upstream's flags that Kapell does not implement. The type of the default (bool, int, double, string, TimeSpan or string[])
 /// decides how a value is parsed, and the reason becomes the help.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class UnusedFlags
 {
     /// <summary>Declares a flag that is harmless to ignore. <see cref="FlagSet.Notices"/> names it when it is set.</summary>

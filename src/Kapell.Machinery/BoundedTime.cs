@@ -4,6 +4,7 @@ namespace Kapell.Machinery;
 /// Saturating time arithmetic. API objects may hold any number of seconds, and .NET throws if a sum passes the year 9999; these methods
 /// clamp the result instead.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class BoundedTime
 {
     /// <summary>About 10,000 years: more than any difference of dates, yet small enough that adding a few cannot overflow.</summary>

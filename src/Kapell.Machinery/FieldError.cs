@@ -6,6 +6,7 @@ namespace Kapell.Machinery;
 
 /// <summary>The type of a field error, which becomes the <c>reason</c> of a Status cause.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation/field ErrorType</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FieldErrorType
 {
     /// <summary>The value refers to something that does not exist.</summary>
@@ -44,6 +45,7 @@ public enum FieldErrorType
 /// 0</c>.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation/field Error</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record FieldError(FieldErrorType Type, FieldPath Path, string? BadValueText, string Detail)
 {
     private static readonly JsonSerializerOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,

@@ -5,6 +5,7 @@ namespace Kapell.Machinery;
 /// <summary>
 /// The immutable path of a field in an object, such as <c>spec.containers[0].ports[1].name</c> or <c>metadata.labels[app]</c>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FieldPath
 {
     private readonly string _text;

@@ -3,6 +3,7 @@ using System.Text;
 namespace Kapell.Machinery;
 
 /// <summary>One term of a field selector: <c>field=value</c> or <c>field!=value</c>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record FieldRequirement(string Field, string Value, bool Negated)
 {
     /// <inheritdoc/>
@@ -14,6 +15,7 @@ public sealed record FieldRequirement(string Field, string Value, bool Negated)
 
 /// <summary>An immutable field selector. An object matches if all its terms match.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/fields Selector</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FieldSelector
 {
     private FieldSelector(IReadOnlyList<FieldRequirement> requirements) => Requirements = requirements;

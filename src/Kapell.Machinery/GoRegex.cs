@@ -7,6 +7,7 @@ namespace Kapell.Machinery;
 /// Compiles regular expressions in Go's RE2 syntax, so that a pattern matches the same text here as upstream. Matching takes linear time,
 /// so user-supplied patterns are safe.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoRegex
 {
     private static readonly (string Go, string Class)[] PosixClasses =

@@ -5,6 +5,7 @@ namespace Kapell.Machinery;
 
 /// <summary>A value that is an integer or a string, such as a port's number or name, or a count or percentage.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/intstr IntOrString</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct IntOrString(bool IsText, int Number, string Text)
 {
     /// <summary>Creates an integer value.</summary>

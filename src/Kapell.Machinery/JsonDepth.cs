@@ -4,6 +4,7 @@ namespace Kapell.Machinery;
 /// The nesting limits for JSON and YAML: far above real objects, and low enough not to overflow a thread's stack. A CRD schema needs two
 /// JSON levels for each level that it describes.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class JsonDepth
 {
     /// <summary>The maximum depth of an object that a client sends.</summary>

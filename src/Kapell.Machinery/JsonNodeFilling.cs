@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery;
 
 /// <summary>Extension methods that set defaults in mutable JSON objects.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class JsonNodeFilling
 {
     /// <summary>Sets a string field if it is absent or null.</summary>

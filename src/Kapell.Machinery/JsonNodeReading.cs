@@ -7,6 +7,7 @@ namespace Kapell.Machinery;
 /// Lenient accessors for mutable JSON nodes, like <see cref="JsonElementReading"/>: an absent value or one of the wrong type reads as
 /// empty. Numbers read the same whether parsed or set from code, which System.Text.Json distinguishes.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class JsonNodeReading
 {
     /// <summary>Returns an object property, or null.</summary>

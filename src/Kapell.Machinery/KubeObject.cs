@@ -212,6 +212,7 @@ public static class JsonElementReading
 }
 
 /// <summary>Converts between JSON nodes and UTF-8 bytes, with the same options throughout Kapell.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class JsonBytes
 {
     private static readonly JsonWriterOptions WriterOptions = new()

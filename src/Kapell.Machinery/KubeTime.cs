@@ -3,6 +3,7 @@ using System.Globalization;
 namespace Kapell.Machinery;
 
 /// <summary>RFC 3339 times as Kubernetes writes them: metav1.Time to the second, MicroTime to the microsecond, always UTC.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class KubeTime
 {
     private static readonly string[] Forms =

@@ -3,6 +3,7 @@ using System.Globalization;
 namespace Kapell.Machinery;
 
 /// <summary>The operator of a label selector requirement.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum LabelOperator
 {
     /// <summary><c>key=value</c>: the label has the value.</summary>
@@ -35,6 +36,7 @@ public enum LabelOperator
 
 /// <summary>One requirement of a label selector: a key, an operator and values.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels Requirement</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record LabelRequirement(string Key, LabelOperator Operator, IReadOnlyList<string> Values)
 {
     /// <summary>True if the labels satisfy this requirement.</summary>

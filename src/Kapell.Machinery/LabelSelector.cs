@@ -4,6 +4,7 @@ namespace Kapell.Machinery;
 
 /// <summary>An immutable label selector. An object matches if its labels satisfy all requirements.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/labels Selector</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LabelSelector
 {
     private readonly bool _nothing;

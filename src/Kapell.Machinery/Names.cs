@@ -7,6 +7,7 @@ namespace Kapell.Machinery;
 /// UTF-8 bytes.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/validation, api/validate/content</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Names
 {
     /// <summary>The maximum length of a DNS label.</summary>

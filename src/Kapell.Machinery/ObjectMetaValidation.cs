@@ -6,10 +6,12 @@ namespace Kapell.Machinery;
 /// Validates an object name and returns the error messages, none if it is valid. <paramref name="prefix"/> is true for a generateName, to
 /// which a suffix will be appended.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public delegate IReadOnlyList<string> NameCheck(string name, bool prefix);
 
 /// <summary>The checks that resources use for metadata.name and metadata.generateName.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/validation/generic.go</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class NameChecks
 {
     /// <summary>Requires an RFC 1123 subdomain, as most resources do.</summary>
@@ -34,6 +36,7 @@ public static class NameChecks
 /// absent.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/api/validation/objectmeta.go</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ObjectMetaValidation
 {
     /// <summary>The limit for the total size of an object's annotation keys and values, in bytes.</summary>

@@ -8,6 +8,7 @@ namespace Kapell.Client.Certificates;
 /// Verifies client certificates against a server's trusted CAs. The check is separate from the TLS handshake, which succeeds either way:
 /// the server's authenticators decide what an invalid certificate means.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ClientCertificateCheck(X509Certificate2Collection authorities, TimeProvider time)
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";

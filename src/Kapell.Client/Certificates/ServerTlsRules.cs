@@ -6,6 +6,7 @@ namespace Kapell.Client.Certificates;
 
 /// <summary>The TLS versions and cipher suites that a server accepts.</summary>
 /// <remarks>Kubernetes: component-base/cli/flag/ciphersuites_flag.go</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ServerTlsRules
 {
     /// <summary>

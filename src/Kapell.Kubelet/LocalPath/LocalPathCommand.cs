@@ -8,6 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.LocalPath;
 
 /// <summary><c>kapell local-path</c>: provisions PersistentVolumes backed by local directories. One instance runs on each node.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class LocalPathCommand
 {
     /// <summary>Runs the provisioner until <paramref name="stopping"/> is cancelled.</summary>

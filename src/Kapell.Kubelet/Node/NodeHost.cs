@@ -19,6 +19,7 @@ namespace Kapell.Kubelet;
 /// <see cref="Simulation.SimulatedNode"/>.
 /// </summary>
 [SupportedOSPlatform("linux")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class NodeHost
 {
     /// <summary>The real machine, with the container runtime that the flags specify.</summary>

@@ -10,6 +10,7 @@ namespace Kapell.Kubelet;
 
 /// <summary>Stops the pods and removes the cgroups that kubelets left on this machine, when a node is torn down.</summary>
 [SupportedOSPlatform("linux")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class NodeCleanup
 {
     private const int AtOnceMax = 8;

@@ -8,6 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet;
 
 /// <summary>The <c>kubelet</c> command. Containers keep running after it exits.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class KubeletCommand
 {
     /// <summary>Runs a kubelet on this machine until <paramref name="stopping"/> is cancelled.</summary>

@@ -7,6 +7,7 @@ namespace Kapell.Kubelet.Simulation;
 /// <summary>
 /// Injects failures and hangs into CRI calls, selected by method name (such as <c>CreateContainer</c>, or <c>*</c> for all).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RuntimeFaults
 {
     private readonly ConcurrentDictionary<string, Fault> _faults = new(StringComparer.Ordinal);

@@ -13,6 +13,7 @@ namespace Kapell.Kubelet.Simulation;
 /// A node without real containers, cgroups or network. Passed to <see cref="KubeletCommand"/>, it runs a whole kubelet in-process,
 /// unprivileged and on any clock. Like a container runtime it outlives the kubelet: a restarted kubelet finds the earlier one's pods.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SimulatedNode : NodeHost
 {
     private readonly SimulatedRuntime _runtime;

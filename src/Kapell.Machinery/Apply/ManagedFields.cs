@@ -8,6 +8,7 @@ namespace Kapell.Machinery.Apply;
 /// defaulting, so that the caller does not own defaulted fields.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields FieldManager.Update</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ManagedFields
 {
     internal static readonly FieldSet Stripped = Paths(

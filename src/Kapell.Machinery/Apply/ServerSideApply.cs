@@ -9,6 +9,7 @@ namespace Kapell.Machinery.Apply;
 /// omits, and reports conflicts with fields that other managers own.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields, sigs.k8s.io/structured-merge-diff/merge Updater</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ServerSideApply
 {
     private const string LastApplied = "kubectl.kubernetes.io/last-applied-configuration";

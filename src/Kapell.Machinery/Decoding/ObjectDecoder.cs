@@ -12,6 +12,7 @@ namespace Kapell.Machinery.Decoding;
 /// Field names are case-sensitive.
 /// </summary>
 /// <remarks>Kubernetes: sigs.k8s.io/json</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ObjectDecoder
 {
     /// <summary>The size limit of a request body: 3 MiB, as upstream. etcd's own limit is 1.5 MiB.</summary>

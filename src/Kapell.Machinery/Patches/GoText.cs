@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery.Patches;
 
 /// <summary>Formats JSON as Go's %v does, for messages that match upstream's: <c>map[name:web ports:[1 2]]</c>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoText
 {
     /// <summary>Parses UTF-8 JSON and formats it as Go's %v does. Of duplicate properties the last wins.</summary>

@@ -7,6 +7,7 @@ namespace Kapell.Machinery.Patches;
 /// JSON Patch (RFC 6902), with the error messages of evanphx/json-patch v4, which upstream uses. The number of operations and the amount of
 /// copied data are limited.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class JsonPatch
 {
     /// <summary>The maximum number of operations in one patch.</summary>

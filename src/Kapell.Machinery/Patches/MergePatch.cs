@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery.Patches;
 
 /// <summary>JSON merge patch (RFC 7386). The inputs are never modified, and results share no nodes with them.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class MergePatch
 {
     /// <summary>Returns a patched copy of the target. A patch that is not an object replaces the target.</summary>

@@ -9,6 +9,7 @@ namespace Kapell.Machinery.Patches;
 /// limit bounds the recursion.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/strategicpatch</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class StrategicMergePatch
 {
     private const string Directive = "$patch";

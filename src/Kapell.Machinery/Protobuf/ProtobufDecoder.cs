@@ -9,6 +9,7 @@ namespace Kapell.Machinery.Protobuf;
 /// Converts a protobuf object to the JSON that Go would write for it, guided by the schema. As protobuf specifies, unknown fields are
 /// skipped, and a repeated occurrence replaces a scalar but is merged into a message, list or map.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ProtobufDecoder
 {
     /// <summary>Decodes an enveloped object to JSON with the envelope's kind and the schema's version.</summary>

@@ -7,6 +7,7 @@ namespace Kapell.Machinery.Protobuf;
 /// Encodes JSON objects in Kubernetes' protobuf format, guided by the schema. Use one encoder per response: each result is valid only until
 /// the next call.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ProtobufEncoder(SchemaSet schemas)
 {
     private const string Meta = "io.k8s.apimachinery.pkg.apis.meta.v1.";

@@ -7,6 +7,7 @@ namespace Kapell.Machinery.Protobuf;
 /// 2), the object's bytes (2), contentEncoding (3) and contentType (4).
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/runtime/serializer/protobuf</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ProtobufEnvelope
 {
     /// <summary>The media type of Kubernetes' protobuf encoding.</summary>

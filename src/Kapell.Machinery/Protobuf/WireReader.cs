@@ -10,6 +10,7 @@ internal enum WireType
 }
 
 /// <summary>Thrown for bytes that are not a valid protobuf message. The message gives the reason but no offset.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class WireFormatException(string message) : Exception(message);
 
 /// <summary>Reads the fields of one protobuf message from a span, checking every length against the remaining bytes.</summary>

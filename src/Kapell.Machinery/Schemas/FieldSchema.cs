@@ -1,6 +1,7 @@
 namespace Kapell.Machinery.Schemas;
 
 /// <summary>How server-side apply merges a list (<c>x-kubernetes-list-type</c>).</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum ListType
 {
     /// <summary>The list is owned and replaced as a whole.</summary>
@@ -14,6 +15,7 @@ public enum ListType
 }
 
 /// <summary>The schema of one field of an API type.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record FieldSchema
 {
     /// <summary>The field's name in JSON.</summary>

@@ -4,6 +4,7 @@ using System.Text.Json;
 namespace Kapell.Machinery.Schemas;
 
 /// <summary>An immutable set of API type schemas, read from the output of tools/Kapell.SchemaGen.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SchemaSet
 {
     /// <summary>The schema of an object without fields, where only its presence matters.</summary>

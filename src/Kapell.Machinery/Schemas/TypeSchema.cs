@@ -3,6 +3,7 @@ using System.Collections.Frozen;
 namespace Kapell.Machinery.Schemas;
 
 /// <summary>The schema of one API object type: its fields, their merge rules and descriptions. Immutable and thread-safe.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class TypeSchema
 {
     private readonly FrozenDictionary<string, FieldSchema> _byName;

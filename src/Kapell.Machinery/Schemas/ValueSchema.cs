@@ -1,6 +1,7 @@
 namespace Kapell.Machinery.Schemas;
 
 /// <summary>The type of a JSON value in an API schema. Raw, Object, List and Map may contain other values; the rest are scalars.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum ValueKind
 {
     /// <summary>A string.</summary>
@@ -47,6 +48,7 @@ public enum ValueKind
 }
 
 /// <summary>The schema of a value: a scalar, an object of a named type, a list or a map. Immutable after loading.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ValueSchema
 {
     /// <summary>The Go type of a field that holds a JSON schema or a list of schemas.</summary>

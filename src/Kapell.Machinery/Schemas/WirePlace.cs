@@ -4,6 +4,7 @@ namespace Kapell.Machinery.Schemas;
 /// <param name="Path">The field numbers from the outermost message inwards; usually just one. Each is from 1 to 536870911.</param>
 /// <param name="ByPointer">True for a Go pointer field, where a zero value differs from an absent one.</param>
 /// <param name="ZeroShown">True if the JSON form includes the zero value (no omitempty).</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record WirePlace(IReadOnlyList<int> Path, bool ByPointer, bool ZeroShown)
 {
     /// <summary>

@@ -8,6 +8,7 @@ namespace Kapell.Machinery.Settings;
 /// <see cref="SettingsShape"/>, so a value of the wrong type never reads as absent. Every error is a <see cref="FormatException"/> that
 /// names the file, the line and the field.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SettingsDocument
 {
     private const int BytesMax = 16 << 20;

@@ -12,6 +12,7 @@ namespace Kapell.Machinery.Settings;
 /// gives the type of a list's items. The scalar types are <c>string</c>, <c>bool</c>, <c>int</c>, <c>number</c>, <c>duration</c> (Go's
 /// syntax), <c>scalar</c>, <c>any</c>, and a choice of strings such as <c>None|Metadata</c>.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SettingsShape
 {
     private const string OtherKeys = "*";

@@ -4,6 +4,7 @@ namespace Kapell.Machinery.Structural;
 
 /// <summary>Applies the defaults of a structural schema to a custom resource.</summary>
 /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Defaulting
 {
     /// <summary>Sets defaults in place. A null in a field that is not nullable is treated as absent.</summary>

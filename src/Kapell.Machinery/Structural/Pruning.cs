@@ -4,6 +4,7 @@ namespace Kapell.Machinery.Structural;
 
 /// <summary>Removes the fields of a custom resource that its schema does not declare.</summary>
 /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Pruning
 {
     private const int ReportedMax = 100;

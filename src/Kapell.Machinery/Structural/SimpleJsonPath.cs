@@ -8,6 +8,7 @@ namespace Kapell.Machinery.Structural;
 /// <c>.a['b.c']</c>, <c>.conditions[?(@.type=="Ready")].status</c>.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/client-go/util/jsonpath</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SimpleJsonPath
 {
     private readonly IReadOnlyList<Func<JsonElement, IEnumerable<JsonElement>>> _steps;

@@ -7,6 +7,7 @@ namespace Kapell.Machinery.Structural;
 /// The immutable schema of a custom resource or of a value in it, as its CRD declares it (JSONSchemaProps). Subschemas in <c>allOf</c>,
 /// <c>anyOf</c>, <c>oneOf</c> and <c>not</c> only add constraints.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class StructuralSchema
 {
     private static readonly Dictionary<string, StructuralSchema> NoProperties = [];

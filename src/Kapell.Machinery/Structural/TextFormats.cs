@@ -7,6 +7,7 @@ namespace Kapell.Machinery.Structural;
 
 /// <summary>Validates strings against the <c>format</c> keyword of a schema.</summary>
 /// <remarks>Kubernetes: k8s.io/kube-openapi/pkg/validation/strfmt</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static partial class TextFormats
 {
     /// <summary>True if the value has the format, such as <c>date-time</c> or <c>ipv4</c>. An unknown format accepts every value.</summary>

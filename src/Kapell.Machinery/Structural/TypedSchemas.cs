@@ -3,6 +3,7 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Structural;
 
 /// <summary>Converts a custom resource's structural schema to the <see cref="TypeSchema"/> that server-side apply uses.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class TypedSchemas
 {
     private static readonly ValueSchema Text = new(ValueKind.Text, null, null, "string");

@@ -6,6 +6,7 @@ namespace Kapell.Machinery.Structural;
 
 /// <summary>Validates a custom resource against its schema, with upstream's messages. Validation stops after 100 errors.</summary>
 /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/validation, apiserver/schema/listtype</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ValueValidation
 {
     private const int FaultsMax = 100;

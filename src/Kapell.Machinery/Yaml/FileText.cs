@@ -3,6 +3,7 @@ using System.Text;
 namespace Kapell.Machinery.Yaml;
 
 /// <summary>Decodes a text file as editors save it: UTF-8 with or without a byte-order mark, or UTF-16 with one.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class FileText
 {
     private static readonly Encoding Utf8 = new UTF8Encoding(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);

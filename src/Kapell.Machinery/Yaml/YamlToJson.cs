@@ -9,6 +9,7 @@ namespace Kapell.Machinery.Yaml;
 /// become strings. Documents are limited by <see cref="NodesMax"/> and <see cref="DepthMax"/>.
 /// </summary>
 /// <remarks>Kubernetes: sigs.k8s.io/yaml</remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class YamlToJson
 {
     /// <summary>The maximum nesting depth of a document.</summary>

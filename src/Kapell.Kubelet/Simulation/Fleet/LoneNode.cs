@@ -7,6 +7,7 @@ namespace Kapell.Kubelet.Simulation.Fleet;
 /// A simulated node that replaces a kubelet and accepts every pod. It needs nothing from the machine, so it also runs where containers do
 /// not. In contrast, a <see cref="SimulatedNode"/> runs a whole kubelet, with volumes, logs and exec, and needs Linux.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class LoneNode
 {
     /// <summary>Runs the node until <paramref name="stopping"/> is cancelled.</summary>

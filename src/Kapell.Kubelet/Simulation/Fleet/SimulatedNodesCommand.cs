@@ -8,6 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.Simulation.Fleet;
 
 /// <summary><c>kapell simulated-nodes</c>: nodes without machines, for trying out large clusters.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class SimulatedNodesCommand
 {
     private const int ZonesUsual = 3;
