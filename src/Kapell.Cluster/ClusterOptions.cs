@@ -56,6 +56,9 @@ internal sealed record ClusterOptions
     /// <summary>True to run neither controllers nor scheduler, so that nothing acts on stored objects.</summary>
     public bool ApiServerOnly { get; init; }
 
+    /// <summary>False runs controllers and scheduler without leases, which a stall would cost them. Only for a single server.</summary>
+    public bool LeaderElection { get; init; } = true;
+
     /// <summary>False to skip fsync, so that data is lost if the machine crashes. For tests.</summary>
     public bool Durable { get; init; } = true;
 

@@ -21,6 +21,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// </summary>
     private string Identity => $"--leader-elect-identity={options.NodeName}_{layout.Id}";
 
+    private string LeaderElect => options.LeaderElection ? "--leader-elect=true" : "--leader-elect=false";
+
     /// <summary>The limit of etcd learners, higher than any cluster's number of servers.</summary>
     private const int LearnersMax = 32;
 
@@ -101,7 +103,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     public IReadOnlyList<string> ControllerManager() =>
     [
-        $"--kubeconfig={Kubeconfig("controller-manager")}", "--leader-elect=true", Identity, "--allocate-node-cidrs=true",
+        $"--kubeconfig={Kubeconfig("controller-manager")}", LeaderElect, Identity, "--allocate-node-cidrs=true",
         $"--cluster-cidr={podNetwork}", $"--service-cluster-ip-range={options.ServiceCidr}",
         $"--root-ca-file={Pki("ca.crt")}", $"--service-account-private-key-file={Pki("sa.key")}",
         $"--cluster-signing-cert-file={Pki("ca.crt")}", $"--cluster-signing-key-file={Pki("ca.key")}",
@@ -112,7 +114,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     ];
 
     public IReadOnlyList<string> Scheduler() =>
-        [$"--kubeconfig={Kubeconfig("scheduler")}", "--leader-elect=true", Identity, .. MetricsPort(10259)];
+        [$"--kubeconfig={Kubeconfig("scheduler")}", LeaderElect, Identity, .. MetricsPort(10259)];
 
     private string[] MetricsPort(int port) => options.MetricsAddress.Length == 0 ? ["--secure-port=0"]
         : [$"--secure-port={port}", $"--bind-address={options.MetricsAddress}", $"--client-ca-file={Pki("ca.crt")}",

@@ -36,14 +36,20 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
     }
 
     /// <summary>
-    /// Throws if a component has exited during the start. One that lost its lease on a busy machine is restarted by <see cref="WaitAsync"/>
-    /// instead.
+    /// Supervises the components during the start: restarts those that may have lost their lease in a stall, and throws if another one has
+    /// exited.
     /// </summary>
     public void ThrowIfEnded()
     {
-        if (_components.FirstOrDefault(static c => c.Completion.IsCompleted && !(c.StartsAgain && c.Age > LeaseLostAfter)) is { } ended)
+        foreach (Component ended in _components.FindAll(static c => c.Completion.IsCompleted))
         {
-            throw ended.Failure();
+            if (!ended.StartsAgain || ended.Age <= LeaseLostAfter)
+            {
+                throw ended.Failure();
+            }
+
+            output.WriteLine($"  {ended.Failure().Why}; it is started again");
+            StartAgain(ended);
         }
     }
 
@@ -132,13 +138,15 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
         }
         finally
         {
-            foreach (Component component in some)
-            {
-                Component again = component.Again();
-                _components[_components.IndexOf(component)] = again;
-                again.Start(NewSeed());
-                component.Dispose();
-            }
+            Array.ForEach(some, StartAgain);
         }
+    }
+
+    private void StartAgain(Component ended)
+    {
+        Component again = ended.Again();
+        _components[_components.IndexOf(ended)] = again;
+        ended.Dispose(); // closes the log file before its successor opens it
+        again.Start(NewSeed());
     }
 }

@@ -12,13 +12,24 @@ public sealed class ComponentSupervisorTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task A_component_that_ends_at_once_fails_the_start_and_one_that_may_have_lost_its_lease_does_not()
+    public async Task A_component_that_ends_at_once_fails_the_start_and_one_that_may_have_lost_its_lease_is_restarted()
     {
         FakeTimeProvider time = new();
         ClusterLayout layout = new(_folder.FullName);
         Directory.CreateDirectory(layout.Logs);
         await using ComponentSupervisor parts = new(layout, LogLevel.Information, time, TextWriter.Null);
-        parts.Start("scheduler", static (_, _, _, _, _, _) => Task.FromResult(1), static () => [], startsAgain: true);
+        int starts = 0;
+        TaskCompletionSource again = new();
+        parts.Start("scheduler", async (_, _, _, _, _, stopping) =>
+        {
+            if (++starts > 1)
+            {
+                again.SetResult();
+                await Task.Delay(Timeout.Infinite, stopping);
+            }
+
+            return 1;
+        }, static () => [], startsAgain: true);
         while (Record.Exception(parts.ThrowIfEnded) is null)
         {
             await Task.Delay(10, TestContext.Current.CancellationToken);
@@ -26,6 +37,7 @@ public sealed class ComponentSupervisorTests : IDisposable
 
         Assert.StartsWith("scheduler ended", Assert.Throws<UpException>(parts.ThrowIfEnded).Why, StringComparison.Ordinal);
         time.Advance(TimeSpan.FromSeconds(11));
-        Assert.Null(Record.Exception(parts.ThrowIfEnded));
+        parts.ThrowIfEnded();
+        await again.Task.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
     }
 }
