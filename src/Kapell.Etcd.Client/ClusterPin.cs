@@ -29,13 +29,13 @@ internal sealed class ClusterPin
     {
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            await pin._asked.Task.WaitAsync(cancellationToken);
+            await pin._asked.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
             if (pin._id is { } id)
             {
                 request.Headers.Add(Header, id);
             }
 
-            return await base.SendAsync(request, cancellationToken);
+            return await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
         }
     }
 }

@@ -4,9 +4,10 @@ namespace Kapell.Etcd.Client;
 
 /// <summary>
 /// A copy in memory of all keys below a prefix, which a watch keeps current. While the store is unreachable the cache keeps its last
-/// content, and catches up afterwards, also across a compaction. Safe for concurrent use. Keys must be UTF-8.
+/// content, and lists again afterwards, so it also follows a store that was replaced or restored. Safe for concurrent use. Keys must be
+/// UTF-8.
 /// </summary>
-public sealed class EtcdCache : IAsyncDisposable
+public sealed class EtcdCache : IEtcdCache
 {
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _following;
@@ -30,15 +31,17 @@ public sealed class EtcdCache : IAsyncDisposable
     /// <exception cref="EtcdException">The first read failed.</exception>
     public static async Task<EtcdCache> StartAsync(EtcdClient client, string prefix, CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(client);
+        ArgumentNullException.ThrowIfNull(prefix);
         EtcdCache cache = new(client, prefix);
         try
         {
-            await cache.ReadAllAsync(cancellation).FirstAsync(cancellation);
+            await cache.WaitUntilAsync(static _ => true, cancellation).ConfigureAwait(false);
             return cache;
         }
         catch
         {
-            await cache.DisposeAsync();
+            await cache.DisposeAsync().ConfigureAwait(false);
             throw;
         }
     }
@@ -57,18 +60,24 @@ public sealed class EtcdCache : IAsyncDisposable
                 yield return state.Snapshot;
             }
 
-            await Task.WhenAny(state.Replaced.Task, _following).WaitAsync(cancellation);
+            await Task.WhenAny(state.Replaced.Task, _following).WaitAsync(cancellation).ConfigureAwait(false);
         }
     }
 
     /// <summary>Waits until the content satisfies a condition, and returns that content.</summary>
-    public async Task<EtcdSnapshot> WaitUntilAsync(Func<EtcdSnapshot, bool> holds, CancellationToken cancellation = default) =>
-        await ReadAllAsync(cancellation).FirstAsync(holds, cancellation);
+    public async Task<EtcdSnapshot> WaitUntilAsync(Func<EtcdSnapshot, bool> holds, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(holds);
+        return await ReadAllAsync(cancellation).UntilAsync(holds).ConfigureAwait(false);
+    }
+
+    /// <summary>Ends the watch.</summary>
+    public void Dispose() => _stop.Cancel();
 
     /// <summary>Ends the watch.</summary>
     public async ValueTask DisposeAsync()
     {
-        await _stop.CancelAsync();
+        await _stop.CancelAsync().ConfigureAwait(false);
         await _following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // Readers already get the exception.
     }
 
@@ -83,7 +92,7 @@ public sealed class EtcdCache : IAsyncDisposable
 
     private async Task FollowAsync(EtcdClient client, string prefix)
     {
-        await foreach (EtcdSnapshot snapshot in PrefixFollower.FollowAsync(client, prefix, client.Time, _stop.Token))
+        await foreach (EtcdSnapshot snapshot in PrefixFollower.FollowAsync(client, prefix, _stop.Token).ConfigureAwait(false))
         {
             State old = _state;
             _state = new State(snapshot, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));

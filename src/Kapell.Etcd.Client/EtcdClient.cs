@@ -8,7 +8,7 @@ namespace Kapell.Etcd.Client;
 /// A client of any etcd v3 store over gRPC. Safe for concurrent use: share one in a process. Reads are retried on other endpoints, writes
 /// only if they cannot have been sent.
 /// </summary>
-public sealed class EtcdClient : IEtcdClient
+public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
 {
     private const int RetryPauseMaxMilliseconds = 250;
     private readonly EtcdConnections _connections;
@@ -22,6 +22,8 @@ public sealed class EtcdClient : IEtcdClient
     /// </summary>
     public EtcdClient(EtcdClientOptions options, TimeProvider time)
     {
+        ArgumentNullException.ThrowIfNull(options);
+        ArgumentNullException.ThrowIfNull(time);
         _options = options;
         _time = time;
         ClusterPin? pin = options.FollowMembers ? new ClusterPin() : null;
@@ -34,14 +36,17 @@ public sealed class EtcdClient : IEtcdClient
     /// <inheritdoc/>
     public async Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)
     {
+        ArgumentNullException.ThrowIfNull(range);
         RangeRequest request = ToWire(range);
-        RangeResponse response = await CallAsync(request, static (c, r, o) => c.Kv.RangeAsync(r, o), idempotent: true, cancel);
+        RangeResponse response = await CallAsync(request, static (c, r, o) => c.Kv.RangeAsync(r, o), idempotent: true, cancel)
+            .ConfigureAwait(false);
         return FromWire(response, response.Header.Revision);
     }
 
     /// <inheritdoc/>
     public async Task<EtcdTxnResult> TxnAsync(EtcdTxn txn, CancellationToken cancel)
     {
+        ArgumentNullException.ThrowIfNull(txn);
         TxnRequest request = new();
         bool writes = false;
         foreach (EtcdCompare compare in txn.Compare)
@@ -61,7 +66,8 @@ public sealed class EtcdClient : IEtcdClient
             request.Failure.Add(ToWire(op));
         }
 
-        TxnResponse response = await CallAsync(request, static (c, r, o) => c.Kv.TxnAsync(r, o), idempotent: !writes, cancel);
+        TxnResponse response = await CallAsync(request, static (c, r, o) => c.Kv.TxnAsync(r, o), idempotent: !writes, cancel)
+            .ConfigureAwait(false);
         List<EtcdRangeResult> reads = [];
         long deleted = 0;
         foreach (ResponseOp op in response.Responses)
@@ -84,7 +90,8 @@ public sealed class EtcdClient : IEtcdClient
     public async Task<bool> HasOrderedProgressAsync(CancellationToken cancellation)
     {
         StatusResponse status = await CallAsync(new StatusRequest(),
-            static (c, r, o) => new Maintenance.MaintenanceClient(c.Channel).StatusAsync(r, o), idempotent: true, cancellation);
+            static (c, r, o) => new Maintenance.MaintenanceClient(c.Channel).StatusAsync(r, o), idempotent: true, cancellation)
+            .ConfigureAwait(false);
         return Version.TryParse(status.Version.Split('-')[0], out Version? version)
             && (version >= new Version(3, 5, 13) || (version.Minor == 4 && version >= new Version(3, 4, 31)));
     }
@@ -94,7 +101,8 @@ public sealed class EtcdClient : IEtcdClient
     {
         // A repeated grant leaves at most an empty lease behind, which expires. etcd's client repeats it too.
         LeaseGrantResponse response = await CallAsync(
-            new LeaseGrantRequest { TTL = seconds }, static (c, r, o) => c.Lease.LeaseGrantAsync(r, o), idempotent: true, cancel);
+            new LeaseGrantRequest { TTL = seconds }, static (c, r, o) => c.Lease.LeaseGrantAsync(r, o), idempotent: true, cancel)
+            .ConfigureAwait(false);
         return response.Error.Length > 0 ? throw new EtcdException(EtcdErrorKind.Other, response.Error) : response.ID;
     }
 
@@ -109,16 +117,39 @@ public sealed class EtcdClient : IEtcdClient
     public IEtcdWatch Watch(ReadOnlyMemory<byte> prefix, long startRevision, bool progressNotify) =>
         new EtcdWatch(_connections, prefix, startRevision, progressNotify, _time);
 
-    /// <summary>Closes the connections. Dispose locks, sessions and caches first: they cannot reach the store afterwards.</summary>
-    public async ValueTask DisposeAsync()
-    {
-        if (_follower is not null)
-        {
-            await _follower.DisposeAsync();
-        }
+    /// <inheritdoc/>
+    public async Task<IEtcdLock?> TryAcquireLockAsync(string name, TimeSpan wait, TimeSpan timeToLive,
+        CancellationToken cancellation = default) => await EtcdLock.TryAcquireAsync(this, name, wait, timeToLive, cancellation)
+            .ConfigureAwait(false);
 
+    /// <inheritdoc/>
+    public async Task<IEtcdLock> AcquireLockAsync(string name, CancellationToken cancellation = default) =>
+        await EtcdLock.AcquireAsync(this, name, cancellation).ConfigureAwait(false);
+
+    /// <inheritdoc/>
+    public async Task<IEtcdCache> StartCacheAsync(string prefix, CancellationToken cancellation = default) =>
+        await EtcdCache.StartAsync(this, prefix, cancellation).ConfigureAwait(false);
+
+    /// <inheritdoc/>
+    public IEtcdElection Election(string name) => new EtcdElection(this, name);
+
+    /// <summary>Closes the connections. Dispose locks, sessions and caches first: they cannot reach the store afterwards.</summary>
+    public void Dispose()
+    {
+        _follower?.Stop();
         _connections.Dispose();
     }
+
+    /// <inheritdoc cref="Dispose"/>
+    public async ValueTask DisposeAsync()
+    {
+        Dispose();
+        await (_follower?.Completion ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Opens a watch that fails with its connection, for a reader that lists again instead of resuming.</summary>
+    internal EtcdWatch WatchOnce(ReadOnlyMemory<byte> prefix, long startRevision) =>
+        new(_connections, prefix, startRevision, progressNotify: true, _time) { Resumes = false };
 
     internal static EtcdEntry FromWire(KeyValue kv) =>
         new(kv.Key.Memory, kv.Value.Memory, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease);
@@ -128,7 +159,7 @@ public sealed class EtcdClient : IEtcdClient
     /// <param name="patience">The timeout after which the member is treated as failed, and the next call goes to another member.</param>
     internal async Task<long> KeepAliveAsync(long lease, TimeSpan patience, CancellationToken cancellation)
     {
-        long left = await RetryAsync(lease, KeepAliveOnceAsync, idempotent: true, patience, cancellation);
+        long left = await RetryAsync(lease, KeepAliveOnceAsync, idempotent: true, patience, cancellation).ConfigureAwait(false);
 
         // The store reports an expired or revoked lease as a TTL of zero.
         return left > 0 ? left : throw new EtcdException(EtcdErrorKind.LeaseNotFound, "etcdserver: requested lease not found");
@@ -137,9 +168,9 @@ public sealed class EtcdClient : IEtcdClient
     private static async Task<long> KeepAliveOnceAsync(EtcdConnections.Connection connection, long lease, CallOptions options)
     {
         using var call = connection.Lease.LeaseKeepAlive(options);
-        await call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = lease });
-        await call.RequestStream.CompleteAsync();
-        return await call.ResponseStream.MoveNext(CancellationToken.None) ? call.ResponseStream.Current.TTL
+        await call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = lease }).ConfigureAwait(false);
+        await call.RequestStream.CompleteAsync().ConfigureAwait(false);
+        return await call.ResponseStream.MoveNext(CancellationToken.None).ConfigureAwait(false) ? call.ResponseStream.Current.TTL
             : throw new RpcException(new Status(StatusCode.Unavailable, "the store closed the keep-alive without an answer"));
     }
 
@@ -162,17 +193,20 @@ public sealed class EtcdClient : IEtcdClient
     {
         using CancellationTokenSource timeout = new(patience, _time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
+        long began = _time.GetTimestamp();
+        FailedAttempts? attempts = null;
         for (int attempt = 0; ; attempt++)
         {
             EtcdConnections.Connection connection = _connections.Current;
             EtcdException failure;
             try
             {
-                return await send(connection, request, new CallOptions(cancellationToken: both.Token));
+                return await send(connection, request, new CallOptions(cancellationToken: both.Token)).ConfigureAwait(false);
             }
             catch (RpcException e)
             {
                 failure = Failed(e, connection, timeout, cancellation);
+                failure = (attempts ??= new()).Add(connection.Endpoint, failure, _time.GetElapsedTime(began));
 
                 // The store checks the token before it applies a request, so a write may be repeated with a new one.
                 bool isTokenStale = connection.Login?.ForgetIfStale(e) == true;
@@ -184,7 +218,7 @@ public sealed class EtcdClient : IEtcdClient
             }
 
             await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(25 * (attempt + 1), RetryPauseMaxMilliseconds)), _time, both.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
             if (timeout.IsCancellationRequested)
             {
@@ -196,6 +230,7 @@ public sealed class EtcdClient : IEtcdClient
     private EtcdException Failed(
         RpcException e, EtcdConnections.Connection connection, CancellationTokenSource timeout, CancellationToken cancellation)
     {
+        _connections.ThrowIfDisposed();
         if (e.StatusCode == StatusCode.Cancelled)
         {
             cancellation.ThrowIfCancellationRequested();
@@ -270,6 +305,7 @@ public sealed class EtcdClient : IEtcdClient
         {
             RequestDeleteRange = new DeleteRangeRequest { Key = ToWire(delete.Key), RangeEnd = ToWire(delete.End) },
         },
+        null => throw new ArgumentNullException(nameof(op), "an operation of the transaction is null"),
         _ => throw new System.Diagnostics.UnreachableException(),
     };
 

@@ -44,7 +44,11 @@ public sealed record EtcdClientOptions
     /// names of this type's properties. Durations are written as <c>5s</c>. <see cref="WaitForReady"/> is true unless the string says no.
     /// </summary>
     /// <exception cref="FormatException">A setting is unknown or has a wrong value; the message names it.</exception>
-    public static EtcdClientOptions Parse(string connectionString) => ConnectionString.Parse(connectionString);
+    public static EtcdClientOptions Parse(string connectionString)
+    {
+        ArgumentNullException.ThrowIfNull(connectionString);
+        return ConnectionString.Parse(connectionString);
+    }
 
     /// <summary>The options for a log, without the password.</summary>
     public override string ToString() =>

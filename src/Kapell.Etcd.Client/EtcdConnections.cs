@@ -11,14 +11,16 @@ namespace Kapell.Etcd.Client;
 internal sealed class EtcdConnections : IDisposable
 {
     private const int EndpointsMax = 32;
-    private readonly Lock _lock = new(); // guards writes to _all and _current
+    private readonly Lock _lock = new(); // guards writes to _all, _current and _disposed
     private readonly ClusterPin? _pin;
     private volatile Connection[] _all;
     private volatile Connection _current;
+    private volatile bool _disposed;
 
     /// <param name="pin">The cluster id check, which applies to all endpoints but the first.</param>
     public EtcdConnections(EtcdClientOptions options, ClusterPin? pin = null)
     {
+        ArgumentNullException.ThrowIfNull(options);
         if (options.Endpoints.Count == 0)
         {
             throw new ArgumentException("no etcd endpoint is given");
@@ -69,12 +71,19 @@ internal sealed class EtcdConnections : IDisposable
         lock (_lock)
         {
             string[] fresh = [.. endpoints.Except(_all.Select(static c => c.Endpoint)).Take(EndpointsMax - _all.Length)];
-            _all = fresh.Length == 0 ? _all : [.. _all, .. fresh.Select(e => Connection.Open(e, options, _pin))];
+            _all = fresh.Length == 0 || _disposed ? _all : [.. _all, .. fresh.Select(e => Connection.Open(e, options, _pin))];
         }
     }
 
+    public void ThrowIfDisposed() => ObjectDisposedException.ThrowIf(_disposed, typeof(EtcdClient));
+
     public void Dispose()
     {
+        lock (_lock)
+        {
+            _disposed = true;
+        }
+
         foreach (Connection one in _all)
         {
             one.Channel.Dispose();

@@ -11,9 +11,11 @@ namespace Kapell.Etcd.Client;
 /// <param name="client">The client of the store that holds the election.</param>
 /// <param name="name">The election's name. Candidates write their keys below <c>NAME/</c>, where no other keys may be.</param>
 /// <param name="log">The logger for won and lost leadership and for failed campaigns.</param>
-public sealed partial class EtcdElection(EtcdClient client, string name, ILogger? log = null)
+public sealed partial class EtcdElection(EtcdClient client, string name, ILogger? log = null) : IEtcdElection
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
+    private readonly EtcdClient _client = client ?? throw new ArgumentNullException(nameof(client));
+    private readonly string _name = name ?? throw new ArgumentNullException(nameof(name));
     private readonly ILogger _log = log ?? NullLogger.Instance;
 
     /// <summary>How long a dead leader blocks the next one, in whole seconds. The default is 15 seconds.</summary>
@@ -22,8 +24,12 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
     /// <summary>Waits until this candidate leads. Disposing the result resigns.</summary>
     /// <param name="candidate">What observers see as the leader, such as a host name or an address.</param>
     /// <exception cref="EtcdException">The store refused, or was unreachable for so long that the candidacy is lost.</exception>
-    public async Task<EtcdLock> CampaignAsync(string candidate, CancellationToken cancellation = default) =>
-        (await EtcdLock.QueueAsync(client, name, candidate, TimeToLive, Timeout.InfiniteTimeSpan, cancellation))!;
+    public async Task<EtcdLock> CampaignAsync(string candidate, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(candidate);
+        return (await EtcdLock.QueueAsync(_client, _name, candidate, TimeToLive, Timeout.InfiniteTimeSpan, cancellation)
+            .ConfigureAwait(false))!;
+    }
 
     /// <summary>
     /// Campaigns, runs <paramref name="lead"/> while this candidate leads, and campaigns again after a lost leadership or an outage.
@@ -37,11 +43,13 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
     /// <exception cref="EtcdException">The store refuses the candidate, for example for a missing permission.</exception>
     public async Task RunAsync(string candidate, Func<EtcdLock, CancellationToken, Task> lead, CancellationToken stopping)
     {
+        ArgumentNullException.ThrowIfNull(candidate);
+        ArgumentNullException.ThrowIfNull(lead);
         try
         {
-            while (!await LeadOnceAsync(candidate, lead, stopping))
+            while (!await LeadOnceAsync(candidate, lead, stopping).ConfigureAwait(false))
             {
-                await Task.Delay(RetryPause, client.Time, stopping);
+                await Task.Delay(RetryPause, _client.Time, stopping).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
@@ -52,24 +60,31 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
 
     /// <summary>Reads the leader's candidate text. Returns null if the election has no candidates.</summary>
     public async Task<string?> GetLeaderAsync(CancellationToken cancellation = default) =>
-        Oldest(await client.GetPrefixAsync(name + "/", cancellation))?.ValueText();
+        Oldest(await _client.GetPrefixAsync(_name + "/", cancellation).ConfigureAwait(false))?.ValueText();
 
     /// <summary>
     /// Yields the leader's candidate text now and after each change of leader; null while the election has no candidates.
     /// </summary>
     public async IAsyncEnumerable<string?> ObserveAsync([EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        long seen = -1;
-        await foreach (EtcdSnapshot snapshot in PrefixFollower.FollowAsync(client, name + "/", client.Time, cancellation))
+        (long Revision, string? Candidate) seen = (-1, null);
+        await foreach (EtcdSnapshot snapshot in PrefixFollower.FollowAsync(_client, _name + "/", cancellation).ConfigureAwait(false))
         {
             EtcdEntry? leader = Oldest(snapshot.Entries.Values);
-            if ((leader?.ModRevision ?? 0) != seen)
+            (long Revision, string? Candidate) now = (leader?.ModRevision ?? 0, leader?.ValueText());
+            if (now != seen)
             {
-                seen = leader?.ModRevision ?? 0;
-                yield return leader?.ValueText();
+                seen = now;
+                yield return now.Candidate;
             }
         }
     }
+
+    async Task<IEtcdLock> IEtcdElection.CampaignAsync(string candidate, CancellationToken cancellation) =>
+        await CampaignAsync(candidate, cancellation).ConfigureAwait(false);
+
+    Task IEtcdElection.RunAsync(string candidate, Func<IEtcdLock, CancellationToken, Task> lead, CancellationToken stopping) =>
+        RunAsync(candidate, lead, stopping);
 
     private static EtcdEntry? Oldest(IEnumerable<EtcdEntry> candidates) =>
         candidates.Cast<EtcdEntry?>().MinBy(static e => e!.Value.CreateRevision);
@@ -80,21 +95,21 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
         EtcdLock leadership;
         try
         {
-            leadership = await CampaignAsync(candidate, stopping);
+            leadership = await CampaignAsync(candidate, stopping).ConfigureAwait(false);
         }
         catch (EtcdException e) when (e.IsOfMember || e.Kind is EtcdErrorKind.LeaseNotFound or EtcdErrorKind.TooManyRequests)
         {
-            LogCampaignFailed(_log, candidate, name, e.Message);
+            LogCampaignFailed(_log, candidate, _name, e.Message);
             return false;
         }
 
-        await using (leadership)
+        await using (leadership.ConfigureAwait(false))
         {
-            LogLeading(_log, candidate, name);
+            LogLeading(_log, candidate, _name);
             using CancellationTokenSource leading = CancellationTokenSource.CreateLinkedTokenSource(stopping, leadership.Lost);
             try
             {
-                await lead(leadership, leading.Token);
+                await lead(leadership, leading.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (leadership.Lost.IsCancellationRequested)
             {
@@ -102,7 +117,7 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
             }
             catch (EtcdException e) when (e.IsOfMember)
             {
-                LogCampaignFailed(_log, candidate, name, e.Message);
+                LogCampaignFailed(_log, candidate, _name, e.Message);
                 return false;
             }
 
@@ -111,7 +126,7 @@ public sealed partial class EtcdElection(EtcdClient client, string name, ILogger
                 return true;
             }
 
-            LogLost(_log, candidate, name, reason.Message);
+            LogLost(_log, candidate, _name, reason.Message);
             return false;
         }
     }

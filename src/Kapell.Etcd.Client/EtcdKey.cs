@@ -12,7 +12,7 @@ namespace Kapell.Etcd.Client;
 /// <param name="name">The key, or the prefix for <see cref="GetPrefix"/> and <see cref="DeletePrefix"/>.</param>
 public sealed class EtcdKey(string name)
 {
-    private readonly byte[] _bytes = Encoding.UTF8.GetBytes(name);
+    private readonly byte[] _bytes = Encoding.UTF8.GetBytes(name ?? throw new ArgumentNullException(nameof(name)));
 
     /// <summary>The condition that the key exists.</summary>
     public EtcdCompare Exists() => Has(EtcdCompareTarget.CreateRevision, EtcdCompareOperator.Greater, 0);

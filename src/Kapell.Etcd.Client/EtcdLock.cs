@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace Kapell.Etcd.Client;
@@ -16,7 +17,7 @@ namespace Kapell.Etcd.Client;
 /// await WriteReportAsync(held.Lost);
 /// </code>
 /// </example>
-public sealed class EtcdLock : IAsyncDisposable
+public sealed class EtcdLock : IEtcdLock
 {
     private readonly EtcdSession _session;
     private readonly Task _guarding;
@@ -42,12 +43,22 @@ public sealed class EtcdLock : IAsyncDisposable
     /// <summary>Why <see cref="Lost"/> is cancelled. Null while the lock is held.</summary>
     public Exception? LostReason => _session.LostReason;
 
+    /// <inheritdoc cref="AcquireAsync(EtcdClient, string, TimeSpan?, CancellationToken)"/>
+    [OverloadResolutionPriority(-1)]
+    public static Task<EtcdLock> AcquireAsync(EtcdClient client, string name, CancellationToken cancellation) =>
+        AcquireAsync(client, name, null, cancellation);
+
     /// <summary>Waits for a lock, however long others hold it.</summary>
     /// <param name="timeToLive">How long the lock outlives a dead holder, in whole seconds. The default is 15 seconds.</param>
     /// <exception cref="EtcdException">The store refused, or was unreachable for so long that the place in the queue is lost.</exception>
     public static async Task<EtcdLock> AcquireAsync(EtcdClient client, string name, TimeSpan? timeToLive = null,
         CancellationToken cancellation = default) =>
-        (await QueueAsync(client, name, "", timeToLive, Timeout.InfiniteTimeSpan, cancellation))!;
+        (await QueueAsync(client, name, "", timeToLive, Timeout.InfiniteTimeSpan, cancellation).ConfigureAwait(false))!;
+
+    /// <summary>Acquires a lock if it is free. Returns null if it is held by another owner.</summary>
+    [OverloadResolutionPriority(-1)]
+    public static Task<EtcdLock?> TryAcquireAsync(EtcdClient client, string name, CancellationToken cancellation) =>
+        TryAcquireAsync(client, name, TimeSpan.Zero, null, cancellation);
 
     /// <summary>Acquires a lock if it is free or becomes free in time. Returns null if it is still held by another owner.</summary>
     /// <param name="wait">How long to wait for the holders before this one. The default, zero, does not wait.</param>
@@ -62,23 +73,27 @@ public sealed class EtcdLock : IAsyncDisposable
     /// <summary>Cancels <see cref="Lost"/> and releases the lock. If the store is unreachable, the lock is left to expire.</summary>
     public async ValueTask DisposeAsync()
     {
-        await _session.DisposeAsync();
-        await _guarding;
+        await _session.DisposeAsync().ConfigureAwait(false);
+        await _guarding.ConfigureAwait(false);
     }
+
+    /// <inheritdoc cref="DisposeAsync"/>
+    public void Dispose() => _session.Dispose();
 
     internal static async Task<EtcdLock?> QueueAsync(EtcdClient client, string name, string value, TimeSpan? timeToLive, TimeSpan wait,
         CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(client);
         ArgumentException.ThrowIfNullOrEmpty(name);
         using CancellationTokenSource patience = new(wait, client.Time);
-        EtcdSession session = await EtcdSession.StartAsync(client, timeToLive, cancellation);
+        EtcdSession session = await EtcdSession.StartAsync(client, timeToLive, cancellation).ConfigureAwait(false);
         EtcdLock? held = null;
         try
         {
             using CancellationTokenSource alive = CancellationTokenSource.CreateLinkedTokenSource(cancellation, session.Lost);
             string key = $"{name}/{session.Lease:x}";
-            long created = await client.PutAsync(key, value, session.Lease, alive.Token);
-            if (await WaitForTurnAsync(client, name, created, patience.Token, alive.Token))
+            long created = await client.PutAsync(key, value, session.Lease, alive.Token).ConfigureAwait(false);
+            if (await WaitForTurnAsync(client, name, created, patience.Token, alive.Token).ConfigureAwait(false))
             {
                 held = new EtcdLock(client, session, key, created);
             }
@@ -93,7 +108,7 @@ public sealed class EtcdLock : IAsyncDisposable
         {
             if (held is null)
             {
-                await session.DisposeAsync();
+                await session.DisposeAsync().ConfigureAwait(false);
             }
         }
     }
@@ -106,7 +121,7 @@ public sealed class EtcdLock : IAsyncDisposable
         EtcdRange all = new EtcdKey(name + "/").GetPrefix().Range with { KeysOnly = true };
         while (true)
         {
-            EtcdRangeResult queue = await client.RangeAsync(all, alive);
+            EtcdRangeResult queue = await client.RangeAsync(all, alive).ConfigureAwait(false);
             if (!queue.Entries.Any(e => e.CreateRevision == created))
             {
                 throw PlaceLost(name, null);
@@ -121,7 +136,7 @@ public sealed class EtcdLock : IAsyncDisposable
             try
             {
                 EtcdEntry predecessor = ahead.MaxBy(static e => e.CreateRevision);
-                await UntilDeletedAsync(client, predecessor.KeyText(), predecessor.CreateRevision, waiting.Token);
+                await UntilDeletedAsync(client, predecessor.KeyText(), predecessor.CreateRevision, waiting.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (!alive.IsCancellationRequested)
             {
@@ -136,14 +151,14 @@ public sealed class EtcdLock : IAsyncDisposable
         {
             try
             {
-                await PrefixFollower.FollowAsync(client, key, client.Time, cancellation)
-                    .FirstAsync(s => s.Entries.GetValueOrDefault(key).CreateRevision != created, cancellation);
+                await PrefixFollower.FollowAsync(client, key, cancellation)
+                    .UntilAsync(s => s.Entries.GetValueOrDefault(key).CreateRevision != created).ConfigureAwait(false);
                 return;
             }
             catch (EtcdException e) when (e.IsOfMember)
             {
                 // The session decides how long an outage may last: its end cancels this wait.
-                await Task.Delay(TimeSpan.FromMilliseconds(100), client.Time, cancellation);
+                await Task.Delay(TimeSpan.FromMilliseconds(100), client.Time, cancellation).ConfigureAwait(false);
             }
         }
     }
@@ -156,7 +171,7 @@ public sealed class EtcdLock : IAsyncDisposable
         Exception reason;
         try
         {
-            await UntilDeletedAsync(client, Key, FencingToken, Lost);
+            await UntilDeletedAsync(client, Key, FencingToken, Lost).ConfigureAwait(false);
             reason = new EtcdException(EtcdErrorKind.LeaseNotFound, $"the key {Key} was deleted, or its lease has ended");
         }
         catch (Exception e)
@@ -165,6 +180,6 @@ public sealed class EtcdLock : IAsyncDisposable
             reason = e;
         }
 
-        await _session.LoseAsync(reason);
+        await _session.LoseAsync(reason).ConfigureAwait(false);
     }
 }

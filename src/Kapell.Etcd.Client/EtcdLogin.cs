@@ -37,7 +37,7 @@ internal sealed class EtcdLogin(string user, string password)
 
         // A watch with an expired token is cancelled like one without permission, so each stream gets a new token, as in etcd's client.
         bool isWatch = call.MethodName == "Watch";
-        string token = (isWatch ? null : _token) ?? await LogInAsync(isWatch, call.CancellationToken);
+        string token = (isWatch ? null : _token) ?? await LogInAsync(isWatch, call.CancellationToken).ConfigureAwait(false);
         if (token.Length > 0)
         {
             headers.Add("token", token);
@@ -46,11 +46,11 @@ internal sealed class EtcdLogin(string user, string password)
 
     private async Task<string> LogInAsync(bool always, CancellationToken cancellation)
     {
-        await _loggingIn.WaitAsync(cancellation);
+        await _loggingIn.WaitAsync(cancellation).ConfigureAwait(false);
         try
         {
             return !always && _token is { } fresh ? fresh : _token = (await _auth!.AuthenticateAsync(
-                new AuthenticateRequest { Name = user, Password = password }, cancellationToken: cancellation)).Token;
+                new AuthenticateRequest { Name = user, Password = password }, cancellationToken: cancellation).ConfigureAwait(false)).Token;
         }
         catch (RpcException e) when (e.Status.Detail == "etcdserver: authentication is not enabled")
         {

@@ -13,13 +13,15 @@ public sealed record EtcdMemberState(string Name, ulong Id, bool IsLearner, Etcd
     public static async Task<IReadOnlyList<EtcdMemberState>> ReadAllAsync(EtcdClientOptions options, TimeProvider time,
         CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(options);
+        ArgumentNullException.ThrowIfNull(time);
         foreach (string endpoint in options.Endpoints)
         {
-            if (await MembersAsync(options with { Endpoints = [endpoint] }, time, cancellation) is { } members)
+            if (await MembersAsync(options with { Endpoints = [endpoint] }, time, cancellation).ConfigureAwait(false) is { } members)
             {
                 return await Task.WhenAll(members.Select(async m => new EtcdMemberState(m.Name, m.ID, m.IsLearner,
                     m.ClientURLs.Count == 0 ? null : await EtcdStatus.ReadAsync(options with { Endpoints = [.. m.ClientURLs] }, time,
-                        cancellation))));
+                        cancellation).ConfigureAwait(false)))).ConfigureAwait(false);
             }
         }
 
@@ -34,7 +36,7 @@ public sealed record EtcdMemberState(string Name, ulong Id, bool IsLearner, Etcd
         try
         {
             return (await new Cluster.ClusterClient(connections.Current.Channel).MemberListAsync(
-                new MemberListRequest { Linearizable = false }, call)).Members;
+                new MemberListRequest { Linearizable = false }, call).ConfigureAwait(false)).Members;
         }
         catch (RpcException) when (!cancellation.IsCancellationRequested)
         {

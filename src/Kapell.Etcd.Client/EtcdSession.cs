@@ -1,10 +1,12 @@
+using System.Runtime.CompilerServices;
+
 namespace Kapell.Etcd.Client;
 
 /// <summary>
 /// A lease that is renewed in the background until it is disposed. Keys written with <see cref="Lease"/> disappear when the session ends
 /// or the process dies: use it to register a service.
 /// </summary>
-public sealed class EtcdSession : IAsyncDisposable
+public sealed class EtcdSession : IAsyncDisposable, IDisposable
 {
     /// <summary>The fraction of the TTL that the client relies on. The rest covers clock drift and late timers.</summary>
     private const double TrustedPart = 0.9;
@@ -44,12 +46,17 @@ public sealed class EtcdSession : IAsyncDisposable
     public Exception? LostReason => !Lost.IsCancellationRequested ? null : _reason ?? new EtcdException(EtcdErrorKind.Timeout,
         $"lease {Lease:x} could not be renewed within its time to live of {_timeToLive.TotalSeconds} s", _lastFailure);
 
+    /// <inheritdoc cref="StartAsync(EtcdClient, TimeSpan?, CancellationToken)"/>
+    [OverloadResolutionPriority(-1)]
+    public static Task<EtcdSession> StartAsync(EtcdClient client, CancellationToken cancellation) => StartAsync(client, null, cancellation);
+
     /// <summary>Creates a lease and begins to renew it, three times in each time to live.</summary>
     /// <param name="timeToLive">How long keys outlive a dead process: whole seconds, at most a day. The default is 15 seconds.</param>
     /// <exception cref="EtcdException">The store did not grant the lease.</exception>
     public static async Task<EtcdSession> StartAsync(EtcdClient client, TimeSpan? timeToLive = null,
         CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(client);
         TimeSpan ttl = timeToLive ?? DefaultTimeToLive;
         if (ttl <= TimeSpan.Zero || ttl > TimeSpan.FromDays(1) || ttl.Ticks % TimeSpan.TicksPerSecond != 0)
         {
@@ -59,7 +66,7 @@ public sealed class EtcdSession : IAsyncDisposable
         for (int grant = 0; grant < GrantsMax; grant++)
         {
             long askedAt = client.Time.GetTimestamp();
-            long lease = await client.LeaseGrantAsync((long)ttl.TotalSeconds, cancellation);
+            long lease = await client.LeaseGrantAsync((long)ttl.TotalSeconds, cancellation).ConfigureAwait(false);
 
             // After a slow grant, too little of the TTL may be left: grant again. The unused lease has no keys, and expires.
             if (client.Time.GetElapsedTime(askedAt) < ttl / 2)
@@ -85,12 +92,31 @@ public sealed class EtcdSession : IAsyncDisposable
 
         try
         {
-            await LoseAsync(new ObjectDisposedException(nameof(EtcdSession), $"lease {Lease:x} was given up by its holder"));
-            await _renewing;
+            await LoseAsync(GivenUp()).ConfigureAwait(false);
+            await _renewing.ConfigureAwait(false);
         }
         finally
         {
-            await RevokeAsync();
+            await RevokeAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <inheritdoc cref="DisposeAsync"/>
+    public void Dispose()
+    {
+        if (Interlocked.Exchange(ref _disposed, 1) != 0)
+        {
+            return;
+        }
+
+        // Dispose does not wait for the renewal loop: a callback of Lost may call it, and the loop ends in a later callback.
+        try
+        {
+            LoseAsync(GivenUp()).GetAwaiter().GetResult();
+        }
+        finally
+        {
+            RevokeAsync().GetAwaiter().GetResult();
         }
     }
 
@@ -105,12 +131,14 @@ public sealed class EtcdSession : IAsyncDisposable
         return _lost.CancelAsync();
     }
 
+    private ObjectDisposedException GivenUp() => new(nameof(EtcdSession), $"lease {Lease:x} was given up by its holder");
+
     private async Task RevokeAsync()
     {
         using CancellationTokenSource patience = new(RevokePatience, _client.Time);
         try
         {
-            await _client.LeaseRevokeAsync(Lease, patience.Token);
+            await _client.LeaseRevokeAsync(Lease, patience.Token).ConfigureAwait(false);
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException
             or EtcdException { IsOfMember: true } or EtcdException { Kind: EtcdErrorKind.LeaseNotFound or EtcdErrorKind.TooManyRequests })
@@ -135,11 +163,11 @@ public sealed class EtcdSession : IAsyncDisposable
         {
             try
             {
-                await Task.Delay(pause, _client.Time, Lost);
+                await Task.Delay(pause, _client.Time, Lost).ConfigureAwait(false);
                 long sentAt = _client.Time.GetTimestamp();
 
                 // A timeout of a fifth of the TTL leaves time to try two other members if this one does not respond.
-                await _client.KeepAliveAsync(Lease, _timeToLive / 5, Lost);
+                await _client.KeepAliveAsync(Lease, _timeToLive / 5, Lost).ConfigureAwait(false);
                 TrustFrom(sentAt);
                 pause = _timeToLive / 3;
             }
@@ -153,7 +181,7 @@ public sealed class EtcdSession : IAsyncDisposable
             }
             catch (Exception e)
             {
-                await LoseAsync(e);
+                await LoseAsync(e).ConfigureAwait(false);
             }
         }
     }

@@ -19,12 +19,13 @@ public sealed record EtcdStatus(ulong Member, ulong Leader, ulong Term, ulong Lo
     /// <returns>Null if the endpoint does not answer within <see cref="EtcdClientOptions.CallTimeout"/>.</returns>
     public static async Task<EtcdStatus?> ReadAsync(EtcdClientOptions options, TimeProvider time, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(time);
         using EtcdConnections connections = new(options);
         CallOptions call = new(deadline: (time.GetUtcNow() + options.CallTimeout).UtcDateTime, cancellationToken: cancellation);
         try
         {
             StatusResponse status = await new Maintenance.MaintenanceClient(connections.Current.Channel).StatusAsync(new StatusRequest(),
-                call);
+                call).ConfigureAwait(false);
             return new EtcdStatus(status.Header.MemberId, status.Leader, status.RaftTerm, status.RaftIndex, status.RaftAppliedIndex,
                 status.Header.Revision) { IsLearner = status.IsLearner };
         }

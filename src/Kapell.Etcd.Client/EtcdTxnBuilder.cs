@@ -12,12 +12,18 @@ public sealed class EtcdTxnBuilder
     internal EtcdTxnBuilder(IEtcdClient client, EtcdTxn txn) => (_client, _txn) = (client, txn);
 
     /// <summary>Adds operations that run if all conditions hold.</summary>
-    public EtcdTxnBuilder Then(params IEnumerable<EtcdOp> operations) =>
-        new(_client, _txn with { Success = [.. _txn.Success, .. operations] });
+    public EtcdTxnBuilder Then(params IEnumerable<EtcdOp> operations)
+    {
+        ArgumentNullException.ThrowIfNull(operations);
+        return new(_client, _txn with { Success = [.. _txn.Success, .. operations] });
+    }
 
     /// <summary>Adds operations that run if a condition does not hold.</summary>
-    public EtcdTxnBuilder Else(params IEnumerable<EtcdOp> operations) =>
-        new(_client, _txn with { Failure = [.. _txn.Failure, .. operations] });
+    public EtcdTxnBuilder Else(params IEnumerable<EtcdOp> operations)
+    {
+        ArgumentNullException.ThrowIfNull(operations);
+        return new(_client, _txn with { Failure = [.. _txn.Failure, .. operations] });
+    }
 
     /// <summary>Runs the transaction atomically. <see cref="EtcdTxnResult.Succeeded"/> says which branch ran.</summary>
     /// <exception cref="EtcdException">The store refused the transaction or could not be reached.</exception>

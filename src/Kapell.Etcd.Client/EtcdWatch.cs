@@ -7,7 +7,8 @@ namespace Kapell.Etcd.Client;
 /// <summary>A watch on its own gRPC stream, which resumes after connection failures.</summary>
 /// <remarks>etcd: client/v3/watch.go</remarks>
 internal sealed class EtcdWatch(
-    EtcdConnections connections, ReadOnlyMemory<byte> prefix, long startRevision, bool progressNotify, TimeProvider time) : IEtcdWatch
+    EtcdConnections connections, ReadOnlyMemory<byte> prefix, long startRevision, bool progressNotify, TimeProvider time)
+    : IEtcdWatch, IDisposable
 {
     private static readonly TimeSpan BackoffMax = TimeSpan.FromSeconds(2);
 
@@ -16,20 +17,35 @@ internal sealed class EtcdWatch(
     private static readonly Metadata RequireLeader = new() { { "hasleader", "true" } };
 
     private readonly SemaphoreSlim _writing = new(1, 1);
+    private readonly CancellationTokenSource _disposed = new();
     private AsyncDuplexStreamingCall<WatchRequest, WatchResponse>? _call;
     private long _next = startRevision;
     private bool _created;
 
+    /// <summary>
+    /// False ends the watch with <see cref="EtcdErrorKind.Unavailable"/> when its connection fails, or when the store's revision is lower
+    /// than the one before the start revision.
+    /// </summary>
+    public bool Resumes { get; init; } = true;
+
     public async IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
+        using CancellationTokenSource reading = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _disposed.Token);
         TimeSpan backoff = TimeSpan.FromMilliseconds(50);
         while (true)
         {
-            cancellation.ThrowIfCancellationRequested();
-            WatchResponse? response = await NextAsync(cancellation);
+            ThrowIfEnded(cancellation);
+            WatchResponse? response = await NextAsync(reading.Token).ConfigureAwait(false);
+            ThrowIfEnded(cancellation);
+            if (!Resumes && (response is null || (response is { Created: true, Canceled: false }
+                && response.Header.Revision < _next - 1)))
+            {
+                throw new EtcdException(EtcdErrorKind.Unavailable, "the watch lost its connection, or the store went back in its history");
+            }
+
             if (response is null)
             {
-                await Task.Delay(backoff, time, cancellation);
+                await Task.Delay(backoff, time, reading.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 backoff = backoff * 2 > BackoffMax ? BackoffMax : backoff * 2;
                 continue;
             }
@@ -77,10 +93,11 @@ internal sealed class EtcdWatch(
             return;
         }
 
-        await _writing.WaitAsync(cancellation);
+        await _writing.WaitAsync(cancellation).ConfigureAwait(false);
         try
         {
-            await call.RequestStream.WriteAsync(new WatchRequest { ProgressRequest = new WatchProgressRequest() }, cancellation);
+            await call.RequestStream.WriteAsync(new WatchRequest { ProgressRequest = new WatchProgressRequest() }, cancellation)
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (e is RpcException or InvalidOperationException)
         {
@@ -93,11 +110,23 @@ internal sealed class EtcdWatch(
         }
     }
 
+    public void Dispose()
+    {
+        _disposed.Cancel();
+        Close();
+    }
+
     public ValueTask DisposeAsync()
     {
-        Close();
-        _writing.Dispose();
+        Dispose();
         return ValueTask.CompletedTask;
+    }
+
+    private void ThrowIfEnded(CancellationToken cancellation)
+    {
+        cancellation.ThrowIfCancellationRequested();
+        ObjectDisposedException.ThrowIf(_disposed.IsCancellationRequested, typeof(IEtcdWatch));
+        connections.ThrowIfDisposed();
     }
 
     private EtcdWatchBatch Batch(WatchResponse response)
@@ -115,34 +144,38 @@ internal sealed class EtcdWatch(
         return new EtcdWatchBatch(events, last);
     }
 
-    /// <summary>The next response, or null when the connection failed and has been closed.</summary>
+    /// <summary>The next response, or null when the stream has failed or was cancelled, and has been closed.</summary>
     private async Task<WatchResponse?> NextAsync(CancellationToken cancellation)
     {
         EtcdConnections.Connection connection = connections.Current;
         try
         {
-            if (_call is null)
+            if (_call is not { } call)
             {
                 _created = false;
-                _call = connection.Watch.Watch(new CallOptions(RequireLeader, cancellationToken: cancellation));
-                await _call.RequestStream.WriteAsync(new WatchRequest
+                _call = call = connection.Watch.Watch(new CallOptions(RequireLeader, cancellationToken: cancellation));
+                await call.RequestStream.WriteAsync(new WatchRequest
                 {
                     CreateRequest = new WatchCreateRequest
                     {
                         Key = EtcdClient.ToWire(prefix), RangeEnd = EtcdClient.ToWire(EtcdRange.EndOfPrefix(prefix.Span)),
                         StartRevision = _next, ProgressNotify = progressNotify,
                     },
-                }, cancellation);
+                }, cancellation).ConfigureAwait(false);
             }
 
-            if (await _call.ResponseStream.MoveNext(cancellation))
+            if (await call.ResponseStream.MoveNext(cancellation).ConfigureAwait(false))
             {
-                return _call.ResponseStream.Current;
+                return call.ResponseStream.Current;
             }
+        }
+        catch (Exception) when (cancellation.IsCancellationRequested)
+        {
+            Close();
+            return null;
         }
         catch (RpcException e)
         {
-            cancellation.ThrowIfCancellationRequested();
             EtcdException failure = EtcdErrors.From(e);
             if (!failure.IsOfMember && failure.Kind is not EtcdErrorKind.TooManyRequests && e.StatusCode is not StatusCode.Cancelled)
             {
@@ -156,9 +189,5 @@ internal sealed class EtcdWatch(
         return null;
     }
 
-    private void Close()
-    {
-        _call?.Dispose();
-        _call = null;
-    }
+    private void Close() => Interlocked.Exchange(ref _call, null)?.Dispose();
 }

@@ -47,7 +47,8 @@ public interface IEtcdWatch : IAsyncDisposable
 {
     /// <summary>
     /// Yields the changes in the order of their revisions. Ends only by cancellation or with an exception:
-    /// <see cref="EtcdErrorKind.Compacted"/> if changes were missed for good.
+    /// <see cref="EtcdErrorKind.Compacted"/> if changes were missed for good, <see cref="ObjectDisposedException"/> once the watch or its
+    /// client is disposed.
     /// </summary>
     IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync(CancellationToken cancel);
 

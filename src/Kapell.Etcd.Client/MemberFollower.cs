@@ -7,7 +7,7 @@ namespace Kapell.Etcd.Client;
 /// Keeps a client's endpoints current: discovers the voting members from the member list, and fails back to the preferred endpoint when it
 /// serves again. A learner serves no client requests, so its local client uses the voters until the learner is promoted.
 /// </summary>
-internal sealed class MemberFollower : IAsyncDisposable
+internal sealed class MemberFollower
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
@@ -16,27 +16,23 @@ internal sealed class MemberFollower : IAsyncDisposable
     private readonly EtcdClientOptions _options;
     private readonly TimeProvider _time;
     private readonly CancellationTokenSource _ending = new();
-    private readonly Task _running;
 
     public MemberFollower(EtcdConnections connections, ClusterPin pin, EtcdClientOptions options, TimeProvider time)
     {
         (_connections, _pin, _options, _time) = (connections, pin, options, time);
-        _running = RunAsync(_ending.Token);
+        Completion = RunAsync(_ending.Token);
     }
 
-    public async ValueTask DisposeAsync()
-    {
-        await _ending.CancelAsync();
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _ending.Dispose();
-    }
+    public Task Completion { get; }
+
+    public void Stop() => _ending.Cancel();
 
     private async Task RunAsync(CancellationToken ending)
     {
         while (true)
         {
-            await LookAsync(ending);
-            await Task.Delay(Period, _time, ending);
+            await LookAsync(ending).ConfigureAwait(false);
+            await Task.Delay(Period, _time, ending).ConfigureAwait(false);
         }
     }
 
@@ -44,7 +40,7 @@ internal sealed class MemberFollower : IAsyncDisposable
     {
         if (!_pin.IsKnown || _connections.Current != _connections.Preferred)
         {
-            StatusResponse? preferred = await StatusAsync(_connections.Preferred, ending);
+            StatusResponse? preferred = await StatusAsync(_connections.Preferred, ending).ConfigureAwait(false);
             _pin.Set(preferred?.Header.ClusterId ?? 0);
             if (preferred is { IsLearner: false, Leader: not 0 })
             {
@@ -57,7 +53,7 @@ internal sealed class MemberFollower : IAsyncDisposable
         {
             MemberListResponse members =
                 await new Cluster.ClusterClient(current.Channel).MemberListAsync(new MemberListRequest { Linearizable = false },
-                    Call(ending));
+                    Call(ending)).ConfigureAwait(false);
             _pin.Set(members.Header.ClusterId);
             _connections.Learn(members.Members.Where(static m => !m.IsLearner).SelectMany(static m => m.ClientURLs), _options);
         }
@@ -72,7 +68,8 @@ internal sealed class MemberFollower : IAsyncDisposable
     {
         try
         {
-            return await new Maintenance.MaintenanceClient(connection.Channel).StatusAsync(new StatusRequest(), Call(ending));
+            return await new Maintenance.MaintenanceClient(connection.Channel).StatusAsync(new StatusRequest(), Call(ending))
+                .ConfigureAwait(false);
         }
         catch (RpcException) when (!ending.IsCancellationRequested)
         {

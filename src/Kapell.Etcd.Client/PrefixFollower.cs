@@ -4,16 +4,23 @@ using System.Text;
 
 namespace Kapell.Etcd.Client;
 
-/// <summary>List and watch: yields the keys below a prefix after each change, and lists again when the watch is compacted.</summary>
+/// <summary>List and watch: yields the keys below a prefix after each change, and lists again whenever the watch breaks.</summary>
+/// <remarks>
+/// Resuming the watch would be cheaper, but the next connection may reach a replaced or restored store. Such a store can have the same
+/// cluster id and any revision, so nothing but a list shows its content.
+/// </remarks>
 internal static class PrefixFollower
 {
     private const int PageSize = 1000;
+    private static readonly TimeSpan RelistPauseMin = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan RelistPauseMax = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
 
     /// <summary>The first list throws if the store is unreachable. Later outages are waited out; refusals are thrown.</summary>
-    public static async IAsyncEnumerable<EtcdSnapshot> FollowAsync(IEtcdClient client, string prefix, TimeProvider time,
+    public static async IAsyncEnumerable<EtcdSnapshot> FollowAsync(EtcdClient client, string prefix,
         [EnumeratorCancellation] CancellationToken cancellation)
     {
+        TimeSpan pause = RelistPauseMin;
         for (bool isFirst = true; ; isFirst = false)
         {
             ImmutableSortedDictionary<string, EtcdEntry>.Builder entries =
@@ -21,20 +28,22 @@ internal static class PrefixFollower
             long revision;
             try
             {
-                revision = await ListAsync(client, prefix, entries, cancellation);
+                revision = await ListAsync(client, prefix, entries, cancellation).ConfigureAwait(false);
             }
             catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted
                 || (!isFirst && (e.IsOfMember || e.Kind == EtcdErrorKind.TooManyRequests)))
             {
-                await Task.Delay(RetryPause, time, cancellation);
+                await Task.Delay(RetryPause, client.Time, cancellation).ConfigureAwait(false);
                 continue;
             }
 
             yield return new EtcdSnapshot(entries.ToImmutable(), revision);
-            await using IEtcdWatch watch = client.Watch(Encoding.UTF8.GetBytes(prefix), revision + 1, progressNotify: true);
-            await using IAsyncEnumerator<EtcdWatchBatch> batches = watch.ReadAllAsync(cancellation).GetAsyncEnumerator(cancellation);
-            while (await NextAsync(batches))
+            using EtcdWatch watch = client.WatchOnce(Encoding.UTF8.GetBytes(prefix), revision + 1);
+            IAsyncEnumerator<EtcdWatchBatch> batches = watch.ReadAllAsync(cancellation).GetAsyncEnumerator(cancellation);
+            await using ConfiguredAsyncDisposable disposal = batches.ConfigureAwait(false);
+            while (await NextAsync(batches).ConfigureAwait(false))
             {
+                pause = RelistPauseMin;
                 foreach (EtcdEvent change in batches.Current.Events)
                 {
                     entries.Remove(change.Entry.KeyText());
@@ -49,30 +58,47 @@ internal static class PrefixFollower
                     yield return new EtcdSnapshot(entries.ToImmutable(), batches.Current.Revision);
                 }
             }
+
+            await Task.Delay(pause, client.Time, cancellation).ConfigureAwait(false);
+            pause = pause * 2 < RelistPauseMax ? pause * 2 : RelistPauseMax;
         }
     }
 
-    /// <summary>Advances the watch. Returns false if the revisions that it needs have been compacted.</summary>
+    /// <summary>Returns the first snapshot that satisfies a condition. LINQ's FirstAsync would capture the caller's context.</summary>
+    public static async Task<EtcdSnapshot> UntilAsync(this IAsyncEnumerable<EtcdSnapshot> snapshots, Func<EtcdSnapshot, bool> holds)
+    {
+        await foreach (EtcdSnapshot snapshot in snapshots.ConfigureAwait(false))
+        {
+            if (holds(snapshot))
+            {
+                return snapshot;
+            }
+        }
+
+        throw new System.Diagnostics.UnreachableException("following a prefix ends only with an exception");
+    }
+
+    /// <summary>Advances the watch. Returns false if it has broken, or the revisions that it needs have been compacted.</summary>
     private static async Task<bool> NextAsync(IAsyncEnumerator<EtcdWatchBatch> batches)
     {
         try
         {
-            return await batches.MoveNextAsync();
+            return await batches.MoveNextAsync().ConfigureAwait(false);
         }
-        catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted)
+        catch (EtcdException e) when (e.Kind is EtcdErrorKind.Compacted or EtcdErrorKind.Unavailable)
         {
             return false;
         }
     }
 
     /// <summary>Reads page by page, all at the revision of the first page, and returns that revision.</summary>
-    private static async Task<long> ListAsync(IEtcdClient client, string prefix, IDictionary<string, EtcdEntry> entries,
+    private static async Task<long> ListAsync(EtcdClient client, string prefix, IDictionary<string, EtcdEntry> entries,
         CancellationToken cancellation)
     {
         EtcdRange range = new EtcdKey(prefix).GetPrefix().Range with { Limit = PageSize };
         while (true)
         {
-            EtcdRangeResult page = await client.RangeAsync(range, cancellation);
+            EtcdRangeResult page = await client.RangeAsync(range, cancellation).ConfigureAwait(false);
             long revision = range.Revision == 0 ? page.Revision : range.Revision;
             foreach (EtcdEntry entry in page.Entries)
             {

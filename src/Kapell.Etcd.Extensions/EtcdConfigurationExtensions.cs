@@ -15,9 +15,13 @@ public static class EtcdConfigurationExtensions
     /// <param name="prefix">The key prefix, which is stripped from the settings' names.</param>
     /// <param name="onFailure">Gets a refused watch or an exception of a change listener. The default writes to standard error.</param>
     public static IConfigurationBuilder AddEtcd(this IConfigurationBuilder configuration, string connectionString, string prefix,
-        Action<Exception>? onFailure = null) =>
-        configuration.Add(new Source(EtcdClientOptions.Parse(connectionString), prefix,
+        Action<Exception>? onFailure = null)
+    {
+        ArgumentNullException.ThrowIfNull(configuration);
+        ArgumentNullException.ThrowIfNull(prefix);
+        return configuration.Add(new Source(EtcdClientOptions.Parse(connectionString), prefix,
             onFailure ?? (e => Console.Error.WriteLine($"the configuration below {prefix} in etcd was not reloaded: {e}"))));
+    }
 
     private sealed class Source(EtcdClientOptions options, string prefix, Action<Exception> onFailure) : IConfigurationSource
     {

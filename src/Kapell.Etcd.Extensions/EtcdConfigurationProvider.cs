@@ -15,27 +15,28 @@ internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix
     {
         if (_following is null or { IsCompleted: true })
         {
-            EtcdCache cache = Task.Run(() => EtcdCache.StartAsync(client, prefix, _stop.Token)).GetAwaiter().GetResult();
-            EtcdSnapshot first = cache.Current;
-            Show(first);
-            _following = Task.Run(() => FollowAsync(cache, first));
+            EtcdCache cache = EtcdCache.StartAsync(client, prefix, _stop.Token).GetAwaiter().GetResult();
+            Show(cache.Current);
+            _following = Task.Run(() => FollowAsync(cache));
         }
     }
 
     public void Dispose()
     {
         _stop.Cancel();
-        Task.Run(() => client.DisposeAsync().AsTask()).GetAwaiter().GetResult();
+        client.Dispose();
     }
 
-    private async Task FollowAsync(EtcdCache cache, EtcdSnapshot first)
+    private async Task FollowAsync(EtcdCache cache)
     {
         try
         {
-            await foreach (EtcdSnapshot snapshot in cache.ReadAllAsync(_stop.Token).Where(s => !ReferenceEquals(s, first)))
+            await foreach (EtcdSnapshot snapshot in cache.ReadAllAsync(_stop.Token).ConfigureAwait(false))
             {
-                Show(snapshot);
-                Notify();
+                if (Show(snapshot))
+                {
+                    Notify();
+                }
             }
         }
         catch (Exception e)
@@ -47,7 +48,7 @@ internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix
         }
         finally
         {
-            await cache.DisposeAsync();
+            await cache.DisposeAsync().ConfigureAwait(false);
         }
     }
 
@@ -64,7 +65,8 @@ internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix
         }
     }
 
-    private void Show(EtcdSnapshot snapshot)
+    /// <returns>True if a setting has changed. A list after an outage often changes none.</returns>
+    private bool Show(EtcdSnapshot snapshot)
     {
         Dictionary<string, string?> settings = new(StringComparer.OrdinalIgnoreCase);
         foreach ((string key, EtcdEntry entry) in snapshot.Entries)
@@ -72,6 +74,8 @@ internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix
             settings[key[prefix.Length..].TrimStart('/').Replace('/', ':')] = entry.ValueText();
         }
 
+        bool isChanged = settings.Count != Data.Count || settings.Except(Data).Any();
         Data = settings;
+        return isChanged;
     }
 }

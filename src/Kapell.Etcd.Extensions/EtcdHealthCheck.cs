@@ -7,12 +7,16 @@ namespace Kapell.Etcd.Extensions;
 /// <param name="client">The client whose store is checked.</param>
 public sealed class EtcdHealthCheck(IEtcdClient client) : IHealthCheck
 {
+    private readonly IEtcdClient _client = client ?? throw new ArgumentNullException(nameof(client));
+
     /// <inheritdoc/>
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
+        ArgumentNullException.ThrowIfNull(context);
         try
         {
-            EtcdRangeResult read = await client.RangeAsync(new EtcdRange("health"u8.ToArray()) { CountOnly = true }, cancellationToken);
+            EtcdRangeResult read = await _client.RangeAsync(new EtcdRange("health"u8.ToArray()) { CountOnly = true }, cancellationToken)
+                .ConfigureAwait(false);
             return HealthCheckResult.Healthy($"revision {read.Revision}");
         }
         catch (EtcdException e) when (e.Message == "etcdserver: permission denied")

@@ -13,6 +13,9 @@ namespace Kapell.Etcd.Extensions;
 /// <param name="log">The logger for won and lost leadership.</param>
 public abstract class EtcdLeaderService(EtcdClient client, string election, ILogger log) : BackgroundService
 {
+    private readonly EtcdClient _client = client ?? throw new ArgumentNullException(nameof(client));
+    private readonly string _election = election ?? throw new ArgumentNullException(nameof(election));
+
     /// <summary>The leader name that observers see while this replica leads. The default is the machine's name and process id.</summary>
     protected virtual string Candidate => $"{Environment.MachineName}-{Environment.ProcessId}";
 
@@ -26,5 +29,5 @@ public abstract class EtcdLeaderService(EtcdClient client, string election, ILog
 
     /// <summary>Takes part in the election until the host stops.</summary>
     protected sealed override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        new EtcdElection(client, election, log) { TimeToLive = TimeToLive }.RunAsync(Candidate, LeadAsync, stoppingToken);
+        new EtcdElection(_client, _election, log) { TimeToLive = TimeToLive }.RunAsync(Candidate, LeadAsync, stoppingToken);
 }

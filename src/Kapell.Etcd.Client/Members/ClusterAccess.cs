@@ -24,18 +24,19 @@ internal sealed class ClusterAccess : IDisposable
     {
         AuthenticateResponse response = await AskAsync(
             (channel, call) => new Auth.AuthClient(channel).AuthenticateAsync(new AuthenticateRequest { Name = user, Password = password },
-                call), cancellation);
+                call), cancellation).ConfigureAwait(false);
         _token.Add("token", response.Token);
     }
 
     public async Task<IReadOnlyList<Member>> MembersAsync(CancellationToken cancellation) => (await AskAsync(
         static (channel, call) => new Cluster.ClusterClient(channel).MemberListAsync(new MemberListRequest { Linearizable = true }, call),
-        cancellation)).Members;
+        cancellation).ConfigureAwait(false)).Members;
 
     /// <summary>Returns the ids of the members that answer on one of their client URLs.</summary>
     public async Task<IReadOnlySet<ulong>> AliveAsync(IReadOnlyList<Member> members, CancellationToken cancellation)
     {
-        (ulong Id, bool Alive)[] probes = await Task.WhenAll(members.Select(async m => (m.ID, await AnswersAsync(m, cancellation))));
+        (ulong Id, bool Alive)[] probes = await Task.WhenAll(members.Select(async m => (m.ID, await AnswersAsync(m, cancellation)
+            .ConfigureAwait(false)))).ConfigureAwait(false);
         return probes.Where(static p => p.Alive).Select(static p => p.Id).ToHashSet();
     }
 
@@ -47,7 +48,7 @@ internal sealed class ClusterAccess : IDisposable
         MemberAddRequest request = new() { IsLearner = true };
         request.PeerURLs.AddRange(peerUrls);
         return (await CallAsync((channel, call) => new Cluster.ClusterClient(channel).MemberAddAsync(request, Replacing(call, dead)),
-            cancellation)).Member;
+            cancellation).ConfigureAwait(false)).Member;
     }
 
     private static CallOptions Replacing(CallOptions call, ulong dead)
@@ -63,16 +64,19 @@ internal sealed class ClusterAccess : IDisposable
     }
 
     public async Task PromoteAsync(ulong id, CancellationToken cancellation) => await CallAsync(
-        (channel, call) => new Cluster.ClusterClient(channel).MemberPromoteAsync(new MemberPromoteRequest { ID = id }, call), cancellation);
+        (channel, call) => new Cluster.ClusterClient(channel).MemberPromoteAsync(new MemberPromoteRequest { ID = id }, call), cancellation)
+        .ConfigureAwait(false);
 
     public async Task RemoveAsync(ulong id, CancellationToken cancellation) => await CallAsync(
-        (channel, call) => new Cluster.ClusterClient(channel).MemberRemoveAsync(new MemberRemoveRequest { ID = id }, call), cancellation);
+        (channel, call) => new Cluster.ClusterClient(channel).MemberRemoveAsync(new MemberRemoveRequest { ID = id }, call), cancellation)
+        .ConfigureAwait(false);
 
     public async Task UpdateAsync(ulong id, IEnumerable<string> peerUrls, CancellationToken cancellation)
     {
         MemberUpdateRequest request = new() { ID = id };
         request.PeerURLs.AddRange(peerUrls);
-        await AskAsync((channel, call) => new Cluster.ClusterClient(channel).MemberUpdateAsync(request, call), cancellation);
+        await AskAsync((channel, call) => new Cluster.ClusterClient(channel).MemberUpdateAsync(request, call), cancellation)
+            .ConfigureAwait(false);
     }
 
     public void Dispose() => _connections.Dispose();
@@ -85,7 +89,7 @@ internal sealed class ClusterAccess : IDisposable
         {
             try
             {
-                return await CallAsync(call, cancellation);
+                return await CallAsync(call, cancellation).ConfigureAwait(false);
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
             {
@@ -103,7 +107,7 @@ internal sealed class ClusterAccess : IDisposable
         EtcdConnections.Connection connection = _connections.Current;
         try
         {
-            return await call(connection.Channel.CreateCallInvoker(), Options(_options.CallTimeout, cancellation));
+            return await call(connection.Channel.CreateCallInvoker(), Options(_options.CallTimeout, cancellation)).ConfigureAwait(false);
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
         {
@@ -128,7 +132,8 @@ internal sealed class ClusterAccess : IDisposable
             using var channel = connection.Channel;
             try
             {
-                await new Maintenance.MaintenanceClient(channel).StatusAsync(new StatusRequest(), Options(ProbeTimeout, cancellation));
+                await new Maintenance.MaintenanceClient(channel).StatusAsync(new StatusRequest(), Options(ProbeTimeout, cancellation))
+                    .ConfigureAwait(false);
                 return true;
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unauthenticated or StatusCode.PermissionDenied)

@@ -6,6 +6,7 @@ using Kapell.Etcd.Protocol;
 namespace Kapell.Etcd.Client.Members;
 
 /// <summary>The command <c>kapell member replace</c>. Exit codes: 0 success, 1 refused or timed out, 2 invalid flags.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class MemberCommand
 {
     private const int Failed = 1;
@@ -25,12 +26,12 @@ public static class MemberCommand
     {
         if (args.Count == 0 || args[0] is "help" or "--help" or "-h")
         {
-            await output.WriteLineAsync(Usage);
+            await output.WriteLineAsync(Usage).ConfigureAwait(false);
             return 0;
         }
 
         return args[0] == "replace"
-            ? await ReplaceAsync([.. args.Skip(1)], time, output, stopping)
+            ? await ReplaceAsync([.. args.Skip(1)], time, output, stopping).ConfigureAwait(false)
             : throw new FlagException($"unknown command \"{args[0]}\"");
     }
 
@@ -51,7 +52,7 @@ public static class MemberCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            await output.WriteLineAsync(flags.Help());
+            await output.WriteLineAsync(flags.Help()).ConfigureAwait(false);
             return 0;
         }
 
@@ -62,19 +63,19 @@ public static class MemberCommand
         {
             if (user.Value.Split(':', 2) is [{ Length: > 0 } name, string password])
             {
-                await cluster.LogInAsync(name, password, stopping);
+                await cluster.LogInAsync(name, password, stopping).ConfigureAwait(false);
             }
 
-            ulong dead = Find(await cluster.MembersAsync(stopping), flags.Arguments[0]);
+            ulong dead = Find(await cluster.MembersAsync(stopping).ConfigureAwait(false), flags.Arguments[0]);
             MemberReplacement replacement = new(cluster, new ReplacementRequest(dead, peers.Value, min.Value), time, output);
-            return await replacement.RunAsync(timeout.Value, stopping) ? 0 : Failed;
+            return await replacement.RunAsync(timeout.Value, stopping).ConfigureAwait(false) ? 0 : Failed;
         }
         catch (Exception e) when (e is RpcException or TimeoutException or InvalidDataException)
         {
             string reason = e is RpcException { Status.Detail: var detail } ? detail : e.Message;
             await output.WriteLineAsync(
                 $"failed: {reason}\n  next: does a member of the store run at {string.Join(" or ", endpoints.Value)}? --endpoints names "
-                    + $"others");
+                    + $"others").ConfigureAwait(false);
             return Failed;
         }
     }

@@ -19,17 +19,19 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementReques
         {
             try
             {
-                IReadOnlyList<Member> members = await cluster.MembersAsync(cancellation);
-                ReplacementPlan plan = ReplacementPlan.Next(wish, members, await cluster.AliveAsync(members, cancellation));
+                IReadOnlyList<Member> members = await cluster.MembersAsync(cancellation).ConfigureAwait(false);
+                ReplacementPlan plan = ReplacementPlan.Next(wish, members, await cluster.AliveAsync(members, cancellation)
+                    .ConfigureAwait(false));
                 if (plan.Step is ReplacementStep.Done or ReplacementStep.Refused)
                 {
                     await output.WriteLineAsync(
-                        plan.Step == ReplacementStep.Done ? "replaced: " + Describe(members) : "refused: " + plan.Words);
+                        plan.Step == ReplacementStep.Done ? "replaced: " + Describe(members) : "refused: " + plan.Words)
+                        .ConfigureAwait(false);
                     return plan.Step == ReplacementStep.Done;
                 }
 
-                await SayAsync(plan.Step, members);
-                await CarryOutAsync(plan.Step, members, cancellation);
+                await SayAsync(plan.Step, members).ConfigureAwait(false);
+                await CarryOutAsync(plan.Step, members, cancellation).ConfigureAwait(false);
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded
                 or StatusCode.FailedPrecondition)
@@ -38,7 +40,7 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementReques
                 last = e.Status.Detail;
             }
 
-            await Task.Delay(Pause, time, cancellation);
+            await Task.Delay(Pause, time, cancellation).ConfigureAwait(false);
         }
 
         throw new TimeoutException(
@@ -51,16 +53,16 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementReques
         switch (step)
         {
             case ReplacementStep.Add:
-                Member added = await cluster.AddLearnerAsync(wish.PeerUrls, wish.Dead, cancellation);
-                await output.WriteLineAsync($"added member {ReplacementPlan.Hex(added.ID)} as a learner");
+                Member added = await cluster.AddLearnerAsync(wish.PeerUrls, wish.Dead, cancellation).ConfigureAwait(false);
+                await output.WriteLineAsync($"added member {ReplacementPlan.Hex(added.ID)} as a learner").ConfigureAwait(false);
                 break;
             case ReplacementStep.Promote:
-                await cluster.PromoteAsync(Fresh(members).ID, cancellation);
-                await output.WriteLineAsync($"member {ReplacementPlan.Hex(Fresh(members).ID)} votes");
+                await cluster.PromoteAsync(Fresh(members).ID, cancellation).ConfigureAwait(false);
+                await output.WriteLineAsync($"member {ReplacementPlan.Hex(Fresh(members).ID)} votes").ConfigureAwait(false);
                 break;
             case ReplacementStep.Remove:
-                await cluster.RemoveAsync(wish.Dead, cancellation);
-                await output.WriteLineAsync($"member {ReplacementPlan.Hex(wish.Dead)} is removed for good");
+                await cluster.RemoveAsync(wish.Dead, cancellation).ConfigureAwait(false);
+                await output.WriteLineAsync($"member {ReplacementPlan.Hex(wish.Dead)} is removed for good").ConfigureAwait(false);
                 break;
         }
     }
@@ -86,7 +88,7 @@ internal sealed class MemberReplacement(ClusterAccess cluster, ReplacementReques
         };
         if (text is not null)
         {
-            await output.WriteLineAsync(text);
+            await output.WriteLineAsync(text).ConfigureAwait(false);
         }
     }
 

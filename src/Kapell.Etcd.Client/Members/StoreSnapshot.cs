@@ -13,14 +13,14 @@ internal static class StoreSnapshot
         using var call = new Maintenance.MaintenanceClient(connections.Current.Channel).Snapshot(new SnapshotRequest(),
             cancellationToken: cancellation);
 #pragma warning disable RS0030 // The client package does not depend on Kapell.Storage.
-        await using FileStream file = new(path,
+        using FileStream file = new(path,
             Base.OwnerOnly.Create(new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write }));
 #pragma warning restore RS0030
-        await foreach (SnapshotResponse part in call.ResponseStream.ReadAllAsync(cancellation))
+        await foreach (SnapshotResponse part in call.ResponseStream.ReadAllAsync(cancellation).ConfigureAwait(false))
         {
-            await file.WriteAsync(part.Blob.Memory, cancellation);
+            await file.WriteAsync(part.Blob.Memory, cancellation).ConfigureAwait(false);
         }
 
-        await file.FlushAsync(cancellation);
+        await file.FlushAsync(cancellation).ConfigureAwait(false);
     }
 }
