@@ -8,7 +8,7 @@ public static class ClusterConfig
     private const string ServiceAccountFolder = "/var/run/secrets/kubernetes.io/serviceaccount";
 
     /// <summary>
-    /// Loads the first configuration that exists: the file in <c>KUBECONFIG</c>, the pod's service account, or <c>~/.kube/config</c>.
+    /// Loads the first configuration that exists: the files in <c>KUBECONFIG</c>, the pod's service account, or <c>~/.kube/config</c>.
     /// </summary>
     /// <exception cref="KubeconfigException">No configuration exists, or the one found is invalid.</exception>
     public static RestConfig Find() =>
@@ -18,9 +18,7 @@ public static class ClusterConfig
     {
         if (variable("KUBECONFIG") is { Length: > 0 } named)
         {
-            return named.Contains(Path.PathSeparator)
-                ? throw new KubeconfigException("KUBECONFIG names several files, which this client does not merge; name one of them")
-                : Kubeconfig.LoadRestConfig(named);
+            return Kubeconfig.LoadAll(named.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries)).ToRestConfig();
         }
 
         if (variable("KUBERNETES_SERVICE_HOST") is { Length: > 0 } host && variable("KUBERNETES_SERVICE_PORT") is { Length: > 0 } port)

@@ -24,8 +24,11 @@ public sealed record ImpersonationConfig(string User)
     /// The <see cref="SocketsHttpHandler.RequestHeaderEncodingSelector"/> of a handler that sends impersonated requests. Without it, a
     /// request with several groups fails. The handler of <see cref="KubeClient.OpenTransport"/> has it.
     /// </summary>
-    public static Encoding? SelectHeaderEncoding(string header, HttpRequestMessage request) =>
-        header.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase) ? new HeaderLines(header) : null;
+    public static Encoding? SelectHeaderEncoding(string header, HttpRequestMessage request)
+    {
+        ArgumentNullException.ThrowIfNull(header);
+        return header.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase) ? new HeaderLines(header) : null;
+    }
 
     /// <summary>Sets the request's <c>Impersonate-*</c> headers, and removes any that it had.</summary>
     /// <remarks>

@@ -28,13 +28,14 @@ public sealed class KubeClient : IDisposable
     private readonly string _prefix;
     private readonly bool _ownsHandler;
     private readonly HttpMessageHandler _handler;
+    private volatile bool _disposed;
 
     /// <summary>
     /// Creates a client with connections of its own. <paramref name="time"/> runs timeouts and retries: pass <c>TimeProvider.System</c>
     /// outside of tests.
     /// </summary>
     public KubeClient(RestConfig config, TimeProvider time, ILoggerFactory? logs = null)
-        : this(config, Transport.Open(config), time, logs)
+        : this(config, Transport.Open(config, time), time, logs)
     {
         _ownsHandler = true;
     }
@@ -42,6 +43,8 @@ public sealed class KubeClient : IDisposable
     /// <summary>Creates a client that sends through the caller's handler, and does not dispose it.</summary>
     public KubeClient(RestConfig config, HttpMessageHandler handler, TimeProvider time, ILoggerFactory? logs = null)
     {
+        ArgumentNullException.ThrowIfNull(config);
+        ArgumentNullException.ThrowIfNull(time);
         Config = config;
         _time = time;
         _log = (logs ?? NullLoggerFactory.Instance).CreateLogger("Kapell.Client");
@@ -57,7 +60,9 @@ public sealed class KubeClient : IDisposable
     public RestConfig Config { get; }
 
     /// <summary>Creates a connection pool to share among clients that differ only in user agent. Dispose it after the clients.</summary>
-    public static HttpMessageHandler OpenTransport(RestConfig config) => Transport.Open(config);
+#pragma warning disable RS0030 // The clock is only for the expiry of an exec plugin's credentials, which is real time.
+    public static HttpMessageHandler OpenTransport(RestConfig config) => Transport.Open(config, TimeProvider.System);
+#pragma warning restore RS0030
 
     /// <summary>Reads one object. A missing one is a <see cref="StatusException"/> with <c>IsNotFound</c>.</summary>
     public Task<KubeObject> GetAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation) =>
@@ -71,9 +76,10 @@ public sealed class KubeClient : IDisposable
     /// <summary>Lists one page: as many objects as <see cref="ListOptions.Limit"/> allows, with the token for the next page.</summary>
     public async Task<KubeList> ListPageAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(options);
         string accept = options.MetadataOnly ? KubeUrls.AcceptMetadataList : "application/json";
         byte[] body = await ReadAsync(HttpMethod.Get, KubeUrls.List(resource, ns, options), default, null, accept, resource, "",
-            cancellation);
+            cancellation).OffContext();
         return ResponseReading.List(body);
     }
 
@@ -82,7 +88,7 @@ public sealed class KubeClient : IDisposable
     /// </summary>
     public async Task<KubeList> ListAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation)
     {
-        KubeList page = await ListPageAsync(resource, ns, options, cancellation);
+        KubeList page = await ListPageAsync(resource, ns, options, cancellation).OffContext();
         if (page.Continue.Length == 0)
         {
             return page;
@@ -93,7 +99,7 @@ public sealed class KubeClient : IDisposable
         {
             // The continue token holds the resourceVersion, and the server refuses a request that names both.
             page = await ListPageAsync(resource, ns,
-                options with { Continue = page.Continue, ResourceVersion = "", ResourceVersionMatch = "" }, cancellation);
+                options with { Continue = page.Continue, ResourceVersion = "", ResourceVersionMatch = "" }, cancellation).OffContext();
             all.AddRange(page.Items);
         }
 
@@ -142,19 +148,31 @@ public sealed class KubeClient : IDisposable
 
     /// <summary>Deletes one object. Returns the object if it still exists (grace period, finalizers), otherwise usually a Status.</summary>
     public Task<KubeObject> DeleteAsync(GroupVersionResource resource, ObjectKey key, DeleteOptions options,
-        CancellationToken cancellation) =>
-        ObjectAsync(HttpMethod.Delete, resource, key, KubeUrls.Object(resource, key, RequestOptions.None), options.ToJson(),
+        CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        return ObjectAsync(HttpMethod.Delete, resource, key, KubeUrls.Object(resource, key, RequestOptions.None), options.ToJson(),
             "application/json", cancellation);
+    }
 
     /// <summary>Deletes all objects of a namespace that match the selection.</summary>
     public Task DeleteCollectionAsync(
-        GroupVersionResource resource, string ns, DeleteOptions options, ListOptions selection, CancellationToken cancellation) =>
-        ReadAsync(HttpMethod.Delete, KubeUrls.List(resource, ns, selection), options.ToJson(), "application/json", "application/json",
-            resource, "", cancellation);
+        GroupVersionResource resource, string ns, DeleteOptions options, ListOptions selection, CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        ArgumentNullException.ThrowIfNull(selection);
+        return ReadAsync(HttpMethod.Delete, KubeUrls.List(resource, ns, selection), options.ToJson(), "application/json",
+            "application/json", resource, "", cancellation);
+    }
 
     /// <summary>Reads a JSON object from any path, such as <c>/apis</c> or <c>/version</c>.</summary>
-    public async Task<KubeObject> GetPathAsync(string pathAndQuery, CancellationToken cancellation) => new(
-        await ReadAsync(HttpMethod.Get, pathAndQuery, default, null, "application/json", new GroupResource("", ""), "", cancellation));
+    public async Task<KubeObject> GetPathAsync(string pathAndQuery, CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(pathAndQuery);
+        return new(
+            await ReadAsync(HttpMethod.Get, pathAndQuery, default, null, "application/json", new GroupResource("", ""), "", cancellation)
+                .OffContext());
+    }
 
     /// <summary>
     /// Watches from <see cref="ListOptions.ResourceVersion"/>. The sequence ends when the server ends the stream (which it does every
@@ -167,11 +185,11 @@ public sealed class KubeClient : IDisposable
     {
         using HttpRequestMessage request = Request(HttpMethod.Get, KubeUrls.Watch(resource, ns, options));
         request.Headers.TryAddWithoutValidation("Accept", options.MetadataOnly ? KubeUrls.AcceptMetadata : "application/json");
-        using HttpResponseMessage response = await WithDeadlineAsync(t => SendOnceAsync(request, t), cancellation);
-        await ThrowIfFailedAsync(response, "WATCH", resource.GroupResource, "", cancellation);
-        await using Stream stream = await response.Content.ReadAsStreamAsync(cancellation);
+        using HttpResponseMessage response = await WithDeadlineAsync(t => SendOnceAsync(request, t), cancellation).OffContext();
+        await ThrowIfFailedAsync(response, "WATCH", resource.GroupResource, "", cancellation).OffContext();
+        using Stream stream = await response.Content.ReadAsStreamAsync(cancellation).OffContext();
         using WatchLines lines = new(stream);
-        while (await lines.NextAsync(cancellation) is { } line)
+        while (await lines.NextAsync(cancellation).OffContext() is { } line)
         {
             yield return ResponseReading.Event(line);
         }
@@ -183,6 +201,7 @@ public sealed class KubeClient : IDisposable
     /// </summary>
     public Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(request);
         request.Version = HttpVersion.Version20;
         request.VersionPolicy = HttpVersionPolicy.RequestVersionOrLower;
         return SendOnceAsync(request, cancellation);
@@ -192,19 +211,22 @@ public sealed class KubeClient : IDisposable
     public static async Task ThrowIfFailedAsync(
         HttpResponseMessage response, string verb, GroupResource resource, string name, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(response);
         if (response.IsSuccessStatusCode)
         {
             return;
         }
 
-        byte[] body = await WatchLines.ReadAtMostAsync(await response.Content.ReadAsStreamAsync(cancellation), ErrorBodyBytesMax,
-            cancellation);
+        byte[] body = await WatchLines.ReadAtMostAsync(await response.Content.ReadAsStreamAsync(cancellation)
+            .OffContext(), ErrorBodyBytesMax,
+            cancellation).OffContext();
         throw new StatusException(ResponseReading.StatusOf(body, (int)response.StatusCode, verb, resource, name));
     }
 
     /// <summary>Ends running requests, and closes the connections unless the handler is the caller's.</summary>
     public void Dispose()
     {
+        _disposed = true;
         _http.Dispose();
         if (_ownsHandler)
         {
@@ -215,7 +237,7 @@ public sealed class KubeClient : IDisposable
     private async Task<KubeObject> ObjectAsync(
         HttpMethod method, GroupVersionResource resource, ObjectKey key, string url, KubeBody body, string? contentType,
         CancellationToken cancellation) =>
-        new(await ReadAsync(method, url, body, contentType, "application/json", resource, key.Name, cancellation));
+        new(await ReadAsync(method, url, body, contentType, "application/json", resource, key.Name, cancellation).OffContext());
 
     private Task<byte[]> ReadAsync(
         HttpMethod method, string url, KubeBody body, string? contentType, string accept, GroupVersionResource resource, string name,
@@ -240,7 +262,7 @@ public sealed class KubeClient : IDisposable
                             body.Utf8) { Headers = { ContentType = new MediaTypeHeaderValue(contentType) } };
                     }
 
-                    using HttpResponseMessage response = await SendOnceAsync(request, token);
+                    using HttpResponseMessage response = await SendOnceAsync(request, token).OffContext();
                     TimeSpan? retryAfter = RetryAfter(response);
                     if (retryAfter is { } pause && attempt < AttemptsMax
                         && (IsIdempotent(method) || response.StatusCode == HttpStatusCode.TooManyRequests))
@@ -248,9 +270,9 @@ public sealed class KubeClient : IDisposable
                         throw new RetryException(pause);
                     }
 
-                    await ThrowIfFailedAsync(response, method.Method, resource, name, token);
-                    return await response.Content.ReadAsByteArrayAsync(token);
-                }, cancellation);
+                    await ThrowIfFailedAsync(response, method.Method, resource, name, token).OffContext();
+                    return await response.Content.ReadAsByteArrayAsync(token).OffContext();
+                }, cancellation).OffContext();
             }
             catch (RetryException retry)
             {
@@ -258,7 +280,7 @@ public sealed class KubeClient : IDisposable
             }
 
             Log.Retrying(_log, method.Method, url, attempt, wait.TotalSeconds);
-            await _time.DelayAsync(wait, cancellation);
+            await _time.DelayAsync(wait, cancellation).OffContext();
         }
     }
 
@@ -286,7 +308,7 @@ public sealed class KubeClient : IDisposable
     {
         if (_limiter is not null)
         {
-            await _limiter.WaitAsync(cancellation);
+            await _limiter.WaitAsync(cancellation).OffContext();
         }
 
         request.Headers.TryAddWithoutValidation("User-Agent", Config.UserAgent);
@@ -301,12 +323,22 @@ public sealed class KubeClient : IDisposable
         HttpResponseMessage? response = null;
         try
         {
-            return response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation);
+            return response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation).OffContext();
+        }
+        catch (HttpRequestException) when (_disposed)
+        {
+            throw new ObjectDisposedException(nameof(KubeClient));
         }
         catch (System.Net.Sockets.SocketException e)
         {
             // SocketsHttpHandler does not wrap ENOTCONN, which occurs if the server resets a connection right after accepting it.
             throw new HttpRequestException(HttpRequestError.ConnectionError, e.Message, e);
+        }
+        catch (HttpRequestException e) when (e is { InnerException: { } cause, HttpRequestError: not HttpRequestError.ConnectionError })
+        {
+            // .NET's message for a failed TLS handshake or a broken connection names neither the server nor the cause.
+            throw new HttpRequestException(e.HttpRequestError,
+                $"{request.Method} to the API server at {Config.Server} failed: {cause.GetBaseException().Message}", cause, e.StatusCode);
         }
         finally
         {
@@ -320,7 +352,7 @@ public sealed class KubeClient : IDisposable
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, deadline.Token);
         try
         {
-            return await send(both.Token);
+            return await send(both.Token).OffContext();
         }
         catch (OperationCanceledException) when (deadline.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
@@ -328,6 +360,8 @@ public sealed class KubeClient : IDisposable
         }
         catch (OperationCanceledException e) when (!cancellation.IsCancellationRequested)
         {
+            ObjectDisposedException.ThrowIf(_disposed, this);
+
             // The handler's ConnectTimeout also throws OperationCanceledException.
             throw new TimeoutException($"the API server at {Config.Server} accepts no connection", e);
         }

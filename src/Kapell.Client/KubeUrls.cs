@@ -20,6 +20,7 @@ internal static class KubeUrls
 
     public static string Object(GroupVersionResource resource, ObjectKey key, RequestOptions options)
     {
+        ArgumentNullException.ThrowIfNull(options);
         StringBuilder url = Collection(resource, key.Namespace);
         if (key.Name.Length > 0)
         {
@@ -42,6 +43,7 @@ internal static class KubeUrls
 
     public static string List(GroupVersionResource resource, string ns, ListOptions options)
     {
+        ArgumentNullException.ThrowIfNull(options);
         StringBuilder url = Collection(resource, ns);
         Add(new Query(url), options);
         return url.ToString();
@@ -49,6 +51,7 @@ internal static class KubeUrls
 
     public static string Watch(GroupVersionResource resource, string ns, ListOptions options)
     {
+        ArgumentNullException.ThrowIfNull(options);
         StringBuilder url = Collection(resource, ns);
         Query query = new(url);
         query.Add("watch", "true");
@@ -70,6 +73,7 @@ internal static class KubeUrls
 
     private static StringBuilder Collection(GroupVersionResource resource, string ns)
     {
+        ArgumentNullException.ThrowIfNull(ns);
         StringBuilder url = new(resource.BasePath);
         if (ns.Length > 0)
         {

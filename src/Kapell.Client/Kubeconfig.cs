@@ -9,8 +9,8 @@ using Kapell.Machinery.Settings;
 namespace Kapell.Client;
 
 /// <summary>
-/// A kubeconfig file: clusters, users, contexts and the current context. Relative paths are resolved against the file's folder. Exec and
-/// auth-provider plugins and <c>proxy-url</c> are refused with an error.
+/// A kubeconfig file: clusters, users, contexts and the current context. Relative paths are resolved against the file's folder. The
+/// deprecated auth-provider plugins are refused. An exec plugin is a program that the client runs, so read only files that you trust.
 /// </summary>
 /// <remarks>Kubernetes: client-go/tools/clientcmd/api/v1</remarks>
 public sealed class Kubeconfig
@@ -31,21 +31,20 @@ public sealed class Kubeconfig
         - name: scalar
           user: {client-certificate: string, client-certificate-data: string, client-key: string, client-key-data: string, token: string,
             tokenFile: string, username: string, password: string, as: string, as-uid: string, as-groups: [string],
-            as-user-extra: {'*': [string]}, auth-provider: {'*': any}, exec: {'*': any}, extensions: any}
+            as-user-extra: {'*': [string]}, auth-provider: {'*': any}, extensions: any,
+            exec: {apiVersion: string, command: string, args: [string], env: [{name: string, value: string}], installHint: string,
+              provideClusterInfo: bool, interactiveMode: '|Never|IfAvailable|Always'}}
         """);
 
     private static readonly string[] ImpersonationFields = ["as", "as-uid", "as-groups", "as-user-extra"];
     private readonly SettingsDocument _file;
     private readonly JsonObject _root;
     private readonly string _folder;
+    private Kubeconfig[] _merged; // this file, then those that it is merged with
 
     private Kubeconfig(SettingsDocument file, string folder)
     {
-        if (file.IsEmpty)
-        {
-            throw new KubeconfigException(
-                "invalid configuration: no configuration has been provided, try setting KUBERNETES_MASTER environment variable");
-        }
+        _merged = [this];
 
         // Like kubectl, ignore unknown fields and take the last of duplicate ones: many tools write this file.
         (_file, _root, _folder) = (file, file.Read(Shape, warn: static _ => { }), folder);
@@ -60,17 +59,31 @@ public sealed class Kubeconfig
     }
 
     /// <summary>The name of the context that the file selects; empty if it selects none.</summary>
-    public string CurrentContext => Name(_root, "current-context");
+    public string CurrentContext => _merged.Select(static f => Name(f._root, "current-context")).FirstOrDefault(static n => n != "") ?? "";
 
     /// <summary>Reads a kubeconfig file.</summary>
     /// <exception cref="KubeconfigException">The file is missing, too large or not a valid kubeconfig.</exception>
     public static Kubeconfig Load(string path) => !File.Exists(path)
         ? throw new KubeconfigException($"stat {path}: no such file or directory")
-        : Read(() => SettingsDocument.Load(path, File.OpenRead), Path.GetDirectoryName(Path.GetFullPath(path))!);
+        : LoadAll([path]);
+
+    /// <summary>
+    /// Merges files as kubectl merges those of <c>KUBECONFIG</c>: the first file that has a name, or a current context, decides. Missing
+    /// and empty files are skipped.
+    /// </summary>
+    /// <exception cref="KubeconfigException">No file exists, or one is too large or not a valid kubeconfig.</exception>
+    public static Kubeconfig LoadAll(IReadOnlyList<string> paths)
+    {
+        ArgumentNullException.ThrowIfNull(paths);
+        Kubeconfig[] files = [.. paths.Where(File.Exists).Select(static path =>
+            Read(() => SettingsDocument.Load(path, File.OpenRead), Path.GetDirectoryName(Path.GetFullPath(path))!))];
+        return files.Length > 0 ? Merge(files)
+            : throw new KubeconfigException($"stat {string.Join(", ", paths)}: no such file or directory");
+    }
 
     /// <summary>Reads the text of a kubeconfig; <paramref name="folder"/> is what relative file names in it are relative to.</summary>
     public static Kubeconfig Parse(string yaml, string folder, string source) =>
-        Read(() => SettingsDocument.Parse(source, Encoding.UTF8.GetBytes(yaml)), folder);
+        Merge([Read(() => SettingsDocument.Parse(source, Encoding.UTF8.GetBytes(yaml)), folder)]);
 
     /// <summary>Loads a kubeconfig file and returns the configuration of its current context.</summary>
     public static RestConfig LoadRestConfig(string path) => Load(path).ToRestConfig();
@@ -80,7 +93,7 @@ public sealed class Kubeconfig
     public RestConfig ToRestConfig(string context = "")
     {
         string contextName = context.Length > 0 ? context : CurrentContext;
-        JsonObject? contextNode = contextName.Length == 0 ? null : Named("contexts", contextName, "context");
+        JsonObject? contextNode = contextName.Length == 0 ? null : Named("contexts", contextName, "context")?.Body;
         if (contextNode is null)
         {
             throw new KubeconfigException(contextName.Length == 0
@@ -89,13 +102,13 @@ public sealed class Kubeconfig
         }
 
         string clusterName = Name(contextNode, "cluster");
-        JsonObject cluster = Named("clusters", clusterName, "cluster")
+        (Kubeconfig clusterFile, JsonObject cluster) = Named("clusters", clusterName, "cluster")
             ?? throw new KubeconfigException(
                 $"invalid configuration: cluster \"{clusterName}\" was not found for context \"{contextName}\"");
         string userName = Name(contextNode, "user");
-        JsonObject user = Named("users", userName, "user") ?? (userName.Length == 0 ? [] :
+        (Kubeconfig userFile, JsonObject user) = Named("users", userName, "user") ?? (userName.Length == 0 ? (this, []) :
             throw new KubeconfigException($"invalid configuration: user \"{userName}\" was not found for context \"{contextName}\""));
-        RefuseUnsupported(cluster, user, userName);
+        userFile.RefuseUnsupported(user, userName);
         string server = cluster.Text("server");
         if (!Uri.TryCreate(server.Contains("://", StringComparison.Ordinal) ? server : "http://" + server, UriKind.Absolute, out Uri? uri)
             || uri.Scheme is not ("http" or "https"))
@@ -104,7 +117,7 @@ public sealed class Kubeconfig
         }
 
         bool insecure = cluster.Bool("insecure-skip-tls-verify");
-        X509Certificate2Collection? authorities = Authorities(cluster);
+        X509Certificate2Collection? authorities = clusterFile.Authorities(cluster);
         if (insecure && authorities is not null)
         {
             throw new KubeconfigException(
@@ -120,10 +133,23 @@ public sealed class Kubeconfig
         return new RestConfig
         {
             Server = uri, InsecureSkipTlsVerify = insecure, Authorities = authorities, TlsServerName = cluster.Text("tls-server-name"),
-            ClientCertificate = ClientCertificate(user, userName), BearerToken = user.Text("token"),
-            BearerTokenFile = FileName(user, "tokenFile"),
-            Username = login[0], Password = login[1], Namespace = ns.Length > 0 ? ns : "default", Impersonate = Impersonation(user),
+            ClientCertificate = userFile.ClientCertificate(user, userName), BearerToken = user.Text("token"),
+            BearerTokenFile = userFile.FileName(user, "tokenFile"), Proxy = clusterFile.Proxy(cluster),
+            Username = login[0], Password = login[1], Namespace = ns.Length > 0 ? ns : "default",
+            Impersonate = userFile.Impersonation(user), Exec = userFile.Exec(user, cluster, authorities),
         };
+    }
+
+    private static Kubeconfig Merge(Kubeconfig[] files)
+    {
+        if (files.All(static f => f._file.IsEmpty))
+        {
+            throw new KubeconfigException(
+                "invalid configuration: no configuration has been provided, try setting KUBERNETES_MASTER environment variable");
+        }
+
+        files[0]._merged = files;
+        return files[0];
     }
 
     private static Kubeconfig Read(Func<SettingsDocument> parse, string folder)
@@ -138,23 +164,71 @@ public sealed class Kubeconfig
         }
     }
 
-    private void RefuseUnsupported(JsonObject cluster, JsonObject user, string userName)
+    private void RefuseUnsupported(JsonObject user, string userName)
     {
-        if (Array.Find(["exec", "auth-provider"], user.Has) is { } plugin)
+        if (user.Has("auth-provider"))
         {
-            throw Wrong(user, plugin,
-                $"user \"{userName}\" uses the credential plugin \"{plugin}\", which is not supported: use a certificate or a token");
-        }
-
-        if (cluster.Text("proxy-url").Length > 0)
-        {
-            throw Wrong(cluster, "proxy-url", "a proxy is not supported: remove the field to connect directly");
+            throw Wrong(user, "auth-provider", $"user \"{userName}\" uses the credential plugin \"auth-provider\", which is not supported: "
+                + "use an exec plugin, a certificate or a token");
         }
 
         if (user.Text("token").Length > 0 && user.Text("username").Length + user.Text("password").Length > 0)
         {
             throw Wrong(user, "username", "more than one authentication method found: keep either the token or the user name");
         }
+    }
+
+    private Uri? Proxy(JsonObject cluster)
+    {
+        if (cluster.Text("proxy-url").Length == 0)
+        {
+            return null;
+        }
+
+        return Uri.TryCreate(cluster.Text("proxy-url"), UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https" or "socks5" ? url
+            : throw Wrong(cluster, "proxy-url", "must be a URL that begins with http://, https:// or socks5://");
+    }
+
+    private ExecPlugin? Exec(JsonObject user, JsonObject cluster, X509Certificate2Collection? authorities)
+    {
+        if (user.Object("exec") is not { } exec)
+        {
+            return null;
+        }
+
+        string command = exec.Text("command");
+        if (command.Length == 0)
+        {
+            throw Wrong(exec, "command", "must name the program of the exec plugin");
+        }
+
+        if (exec.Text("apiVersion") is not (ExecPlugin.V1 or ExecPlugin.V1Beta1))
+        {
+            throw Wrong(exec, "apiVersion", $"must be {ExecPlugin.V1} or {ExecPlugin.V1Beta1}");
+        }
+
+        if (exec.Text("interactiveMode") == "Always")
+        {
+            throw Wrong(exec, "interactiveMode", "this client gives a plugin no terminal: log in with kubectl, and write IfAvailable");
+        }
+
+        return new ExecPlugin(Path.GetFileName(command) == command ? command : FileName(exec, "command"))
+        {
+            ApiVersion = exec.Text("apiVersion"), Arguments = [.. exec.Texts("args")], InstallHint = exec.Text("installHint"),
+            Environment = [.. exec.Items("env").Select(static e => KeyValuePair.Create(e.Text("name"), e.Text("value")))],
+            Cluster = exec.Bool("provideClusterInfo") ? KubeObject.From(ClusterInfo(cluster, authorities)) : null,
+        };
+    }
+
+    private static JsonObject ClusterInfo(JsonObject cluster, X509Certificate2Collection? authorities)
+    {
+        JsonObject info = new(cluster.Where(static f => f.Key is "server" or "tls-server-name" or "insecure-skip-tls-verify" or "proxy-url")
+            .Select(static f => KeyValuePair.Create(f.Key, f.Value?.DeepClone())));
+        info["certificate-authority-data"] =
+            authorities is null ? null : Convert.ToBase64String(Encoding.ASCII.GetBytes(authorities.ExportCertificatePems()));
+        info["config"] = cluster.Items("extensions")
+            .FirstOrDefault(static e => e.Text("name") == "client.authentication.k8s.io/exec")?["extension"]?.DeepClone();
+        return info;
     }
 
     private ImpersonationConfig? Impersonation(JsonObject user)
@@ -266,8 +340,18 @@ public sealed class Kubeconfig
         return path.Length == 0 ? "" : Path.Combine(_folder, path);
     }
 
-    private JsonObject? Named(string list, string name, string body) =>
-        _root.Items(list).FirstOrDefault(item => Name(item, "name") == name) is { } found ? found.Object(body) ?? [] : null;
+    private (Kubeconfig File, JsonObject Body)? Named(string list, string name, string body)
+    {
+        foreach (Kubeconfig file in _merged)
+        {
+            if (file._root.Items(list).FirstOrDefault(item => Name(item, "name") == name) is { } found)
+            {
+                return (file, found.Object(body) ?? []);
+            }
+        }
+
+        return null;
+    }
 
     private KubeconfigException Wrong(JsonObject node, string field, string problem) =>
         new($"invalid configuration: {_file.Where(PathOf(node, field))}: {problem}");

@@ -31,6 +31,15 @@ public sealed record RestConfig
     /// <summary>The password of <see cref="Username"/>.</summary>
     public string Password { get; init; } = "";
 
+    /// <summary>
+    /// The program that supplies credentials if the configuration has no others; null for none. A client with the caller's handler runs it
+    /// only if that handler is from <see cref="KubeClient.OpenTransport"/>.
+    /// </summary>
+    public ExecPlugin? Exec { get; init; }
+
+    /// <summary>An <c>http</c>, <c>https</c> or <c>socks5</c> proxy, with its user and password if it has any; null for none.</summary>
+    public Uri? Proxy { get; init; }
+
     /// <summary>The identity to act as on every request; null for that of the credentials.</summary>
     public ImpersonationConfig? Impersonate { get; init; }
 

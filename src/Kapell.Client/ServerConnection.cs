@@ -30,14 +30,14 @@ internal static class ServerConnection
         while (true)
         {
             IPAddress[] addresses = IPAddress.TryParse(server.Host.Trim('[', ']'), out IPAddress? literal) ? [literal]
-                : await Dns.GetHostAddressesAsync(server.Host, cancellation);
+                : await Dns.GetHostAddressesAsync(server.Host, cancellation).OffContext();
             SocketException? refusal = addresses.Length == 0 ? new SocketException((int)SocketError.HostNotFound) : null;
             bool isSilent = false;
             foreach (IPAddress address in addresses)
             {
                 try
                 {
-                    if (await TryAsync(new IPEndPoint(address, server.Port), cancellation) is { } stream)
+                    if (await TryAsync(new IPEndPoint(address, server.Port), cancellation).OffContext() is { } stream)
                     {
                         return stream;
                     }
@@ -66,7 +66,7 @@ internal static class ServerConnection
             using CancellationTokenSource attempt = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             attempt.CancelAfter(AttemptMax);
             LimitSilence(socket);
-            await socket.ConnectAsync(server, attempt.Token);
+            await socket.ConnectAsync(server, attempt.Token).OffContext();
             return new NetworkStream(socket, ownsSocket: true);
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)

@@ -12,10 +12,20 @@ internal static class Transport
     // The HTTP/2 stream window is large so that flow control does not stall a watch: large clusters send 1000 events a second.
     private const int WatchWindow = 1 << 20;
 
+    /// <summary>Creates the handler of a configuration. As in client-go, its own credentials come before an exec plugin.</summary>
+    public static HttpMessageHandler Open(RestConfig config, TimeProvider time)
+    {
+        ArgumentNullException.ThrowIfNull(config);
+        return config is { Exec: { } plugin, ClientCertificate: null,
+            BearerToken: "", BearerTokenFile: "", BearerTokenSource: null, Username: "" }
+            ? new ExecHandler(plugin, certificate => Connect(config with { ClientCertificate = certificate }), time)
+            : Connect(config);
+    }
+
     /// <summary>
     /// Creates a handler that uses HTTP/2 if ALPN offers it, opens more connections at the stream limit, and pings the server.
     /// </summary>
-    public static HttpMessageHandler Open(RestConfig config)
+    private static SocketsHttpHandler Connect(RestConfig config)
     {
         SslClientAuthenticationOptions tls = new() { ApplicationProtocols = [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11] };
         if (config.Authorities is { } authorities)
@@ -49,12 +59,23 @@ internal static class Transport
 
         return new SocketsHttpHandler
         {
-            SslOptions = tls, EnableMultipleHttp2Connections = true, UseProxy = false, AllowAutoRedirect = false, UseCookies = false,
+            SslOptions = tls, EnableMultipleHttp2Connections = true, AllowAutoRedirect = false, UseCookies = false,
+            UseProxy = config.Proxy is not null, Proxy = config.Proxy is null ? null : ProxyAt(config.Proxy),
             AutomaticDecompression = DecompressionMethods.None, KeepAlivePingDelay = TimeSpan.FromSeconds(30),
             KeepAlivePingTimeout = TimeSpan.FromSeconds(15), KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
             ConnectTimeout = TimeSpan.FromSeconds(30), ConnectCallback = ServerConnection.OpenAsync,
             InitialHttp2StreamWindowSize = WatchWindow, PooledConnectionIdleTimeout = TimeSpan.FromSeconds(90),
             RequestHeaderEncodingSelector = ImpersonationConfig.SelectHeaderEncoding,
+        };
+    }
+
+    // Error messages name the proxy's address, so the password is taken out of it.
+    private static WebProxy ProxyAt(Uri url)
+    {
+        string[] login = [.. url.UserInfo.Split(':', 2).Select(Uri.UnescapeDataString), ""];
+        return new WebProxy(url.GetComponents(UriComponents.SchemeAndServer, UriFormat.UriEscaped))
+        {
+            Credentials = url.UserInfo.Length == 0 ? null : new NetworkCredential(login[0], login[1]),
         };
     }
 }

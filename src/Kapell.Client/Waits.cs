@@ -1,3 +1,6 @@
+using System.Security.Cryptography;
+using Kapell.Base;
+
 namespace Kapell.Client;
 
 /// <summary>Delays of any length. .NET timers throw for durations that are negative or longer than 49.7 days.</summary>
@@ -9,11 +12,12 @@ public static class Waits
     /// <summary>Waits for a duration of any length. A zero or negative duration returns at once.</summary>
     public static async Task DelayAsync(this TimeProvider time, TimeSpan wait, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(time);
         long began = time.GetTimestamp();
         TimeSpan left = wait;
         while (left > TimeSpan.Zero)
         {
-            await Task.Delay(ForTimer(left), time, cancellation);
+            await Task.Delay(ForTimer(left), time, cancellation).OffContext();
             left = wait - time.GetElapsedTime(began);
         }
 
@@ -22,4 +26,7 @@ public static class Waits
 
     /// <summary>Clamps a duration to between 1 ms and one day, for a timer whose owner checks the due time again when it fires.</summary>
     public static TimeSpan ForTimer(TimeSpan wait) => wait > TimerMax ? TimerMax : wait < TimerMin ? TimerMin : wait;
+
+    /// <summary>A generator for jitter with a random seed, so that different processes do not retry together.</summary>
+    internal static Prng Jitter() => new(BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))));
 }

@@ -32,7 +32,7 @@ internal sealed class WatchLines(Stream stream) : IDisposable
 
             scanned = _end - _start;
             MakeRoom();
-            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellation);
+            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellation).OffContext();
             if (read == 0)
             {
                 // Discard a truncated last line: the watcher resumes from the last complete event.
@@ -48,7 +48,7 @@ internal sealed class WatchLines(Stream stream) : IDisposable
         using MemoryStream all = new();
         byte[] chunk = new byte[8192];
         int read;
-        while (all.Length < bytesMax && (read = await body.ReadAsync(chunk, cancellation)) > 0)
+        while (all.Length < bytesMax && (read = await body.ReadAsync(chunk, cancellation).OffContext()) > 0)
         {
             all.Write(chunk, 0, (int)Math.Min(read, bytesMax - all.Length));
         }

@@ -60,7 +60,13 @@ internal sealed class RemoteServer
     {
         try
         {
-            return new RemoteServer(Kubeconfig.LoadRestConfig(path), network, time);
+            RestConfig config = Kubeconfig.LoadRestConfig(path);
+            if (config.Exec is not null || config.Proxy is not null)
+            {
+                throw new KubeconfigException("a webhook's kubeconfig supports neither exec nor proxy-url: use a certificate or a token");
+            }
+
+            return new RemoteServer(config, network, time);
         }
         catch (KubeconfigException e)
         {

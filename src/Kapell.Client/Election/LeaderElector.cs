@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Client.Election;
 
@@ -18,11 +19,18 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
 {
     private const double JitterFactor = 1.2;
     private static readonly TimeSpan StuckAfter = TimeSpan.FromSeconds(20);
-    private readonly ObjectKey _key = new(options.Namespace, options.Name);
+    private readonly ObjectKey _key = new((options ?? throw new ArgumentNullException(nameof(options))).Namespace, options.Name);
     private KubeObject? _observed;
     private string _observedSpec = "";
     private long _observedAt;
     private string _reportedLeader = "";
+
+    /// <summary>Creates a candidate that seeds the jitter of its attempts itself.</summary>
+    public LeaderElector(KubeClient client, LeaderElectionOptions options, TimeProvider time, ILogger? log = null)
+        : this(client ?? throw new ArgumentNullException(nameof(client)), options, time ?? throw new ArgumentNullException(nameof(time)),
+            Waits.Jitter(), log ?? NullLogger.Instance)
+    {
+    }
 
     /// <summary>The identity of the lease holder as last observed; empty if the lease is free.</summary>
     public string Leader => _observed?.Spec.Text("holderIdentity") ?? "";
@@ -41,10 +49,11 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     /// </summary>
     public async Task<bool> RunAsync(Func<CancellationToken, Task> lead, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(lead);
         ClientMeters.Lease(options.Name, isLeader: false);
         try
         {
-            await AcquireAsync(cancellation);
+            await AcquireAsync(cancellation).OffContext();
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -56,27 +65,27 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
         using CancellationTokenSource leading = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Task work = Task.Run(() => lead(leading.Token), CancellationToken.None);
         Task<bool> renew = RenewAsync(leading.Token);
-        await Task.WhenAny(work, renew);
-        bool lost = renew.IsCompleted && !cancellation.IsCancellationRequested && !await renew;
-        await leading.CancelAsync();
+        await Task.WhenAny(work, renew).OffContext();
+        bool lost = renew.IsCompleted && !cancellation.IsCancellationRequested && !await renew.OffContext();
+        await leading.CancelAsync().OffContext();
         ClientMeters.Lease(options.Name, isLeader: false);
         try
         {
-            await work;
+            await work.OffContext();
         }
         catch (OperationCanceledException) when (leading.IsCancellationRequested)
         {
         }
         finally
         {
-            await renew;
+            await renew.OffContext();
             if (lost)
             {
                 Log.LeaseLost(log, _key.ToString());
             }
             else if (options.ReleaseOnCancel)
             {
-                await ReleaseAsync();
+                await ReleaseAsync().OffContext();
             }
         }
 
@@ -85,9 +94,9 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
 
     private async Task AcquireAsync(CancellationToken cancellation)
     {
-        while (!await TryAcquireOrRenewAsync(cancellation))
+        while (!await TryAcquireOrRenewAsync(cancellation).OffContext())
         {
-            await time.DelayAsync(options.RetryPeriod * (1 + (JitterFactor * random.NextDouble())), cancellation);
+            await time.DelayAsync(options.RetryPeriod * (1 + (JitterFactor * random.NextDouble())), cancellation).OffContext();
         }
     }
 
@@ -99,14 +108,14 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
         {
             while (true)
             {
-                await time.DelayAsync(options.RetryPeriod, cancellation);
+                await time.DelayAsync(options.RetryPeriod, cancellation).OffContext();
                 using CancellationTokenSource deadline = new(Positive(options.RenewDeadline - time.GetElapsedTime(renewedAt)), time);
                 using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, deadline.Token);
                 long started = time.GetTimestamp();
                 bool renewed;
                 try
                 {
-                    renewed = await TryAcquireOrRenewAsync(both.Token);
+                    renewed = await TryAcquireOrRenewAsync(both.Token).OffContext();
                 }
                 catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
                 {
@@ -135,10 +144,10 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     {
         try
         {
-            KubeObject? lease = await GetOrNullAsync(cancellation);
+            KubeObject? lease = await GetOrNullAsync(cancellation).OffContext();
             if (lease is null)
             {
-                Observe(await client.CreateAsync(Resources.Leases, options.Namespace, Record(null, out _), cancellation));
+                Observe(await client.CreateAsync(Resources.Leases, options.Namespace, Record(null, out _), cancellation).OffContext());
                 return true;
             }
 
@@ -149,7 +158,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
             }
 
             JsonObject record = Record(lease, out _);
-            Observe(await client.UpdateAsync(Resources.Leases, _key, record, cancellation));
+            Observe(await client.UpdateAsync(Resources.Leases, _key, record, cancellation).OffContext());
             return true;
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
@@ -167,7 +176,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     {
         try
         {
-            return await client.GetAsync(Resources.Leases, _key, cancellation);
+            return await client.GetAsync(Resources.Leases, _key, cancellation).OffContext();
         }
         catch (StatusException e) when (e.IsNotFound)
         {
@@ -233,7 +242,7 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
         using CancellationTokenSource limit = new(TimeSpan.FromSeconds(2), time);
         try
         {
-            _observed = await client.UpdateAsync(Resources.Leases, _key, json, limit.Token);
+            _observed = await client.UpdateAsync(Resources.Leases, _key, json, limit.Token).OffContext();
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException
             or OperationCanceledException)

@@ -32,9 +32,13 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
         Record(ObjectReference.To(about), type, reason, message);
 
     /// <summary>Queues an event about a referenced object, or about one of its containers. <see cref="RunAsync"/> sends it.</summary>
-    public void Record(ObjectReference about, string type, string reason, string message) =>
+    public void Record(ObjectReference about, string type, string reason, string message)
+    {
+        ArgumentNullException.ThrowIfNull(about);
+        ArgumentNullException.ThrowIfNull(message);
         _notes.Writer.TryWrite(new EventNote(about, type, reason, message.Length > MessageCharsMax ? message[..MessageCharsMax] : message,
             time.GetUtcNow()));
+    }
 
     /// <summary>Sends the queued events to the API server until cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellation)
@@ -43,11 +47,11 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
         {
             while (true)
             {
-                // ReadAllAsync would leave the caller's SynchronizationContext.
-                EventNote note = await _notes.Reader.ReadAsync(cancellation);
+                // ReadAllAsync would leave an ISimulationContext.
+                EventNote note = await _notes.Reader.ReadAsync(cancellation).OffContext();
                 if (_correlator.Plan(note) is { } plan)
                 {
-                    await SendAsync(plan, cancellation);
+                    await SendAsync(plan, cancellation).OffContext();
                 }
             }
         }
@@ -62,7 +66,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
         {
             try
             {
-                await SendOnceAsync(plan, cancellation);
+                await SendOnceAsync(plan, cancellation).OffContext();
                 return;
             }
             catch (StatusException e) when (e.Code < 500 && e.Code != 429)
@@ -80,7 +84,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
                     return;
                 }
 
-                await time.DelayAsync(RetryPause, cancellation);
+                await time.DelayAsync(RetryPause, cancellation).OffContext();
             }
         }
     }
@@ -97,7 +101,8 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
             };
             try
             {
-                await client.PatchAsync(Resources.Events, new ObjectKey(ns, plan.Name), PatchKind.Strategic, patch, cancellation);
+                await client.PatchAsync(Resources.Events, new ObjectKey(ns, plan.Name), PatchKind.Strategic, patch, cancellation)
+                    .OffContext();
                 return;
             }
             catch (StatusException e) when (e.IsNotFound)
@@ -106,7 +111,7 @@ public sealed class EventRecorder(KubeClient client, string component, string ho
             }
         }
 
-        await client.CreateAsync(Resources.Events, ns, Event(plan, ns), cancellation);
+        await client.CreateAsync(Resources.Events, ns, Event(plan, ns), cancellation).OffContext();
     }
 
     private JsonObject Event(EventPlan plan, string ns) => new()

@@ -13,8 +13,11 @@ public sealed record ObjectReference(string ApiVersion, string Kind, string Name
     public string FieldPath { get; init; } = "";
 
     /// <summary>Creates a reference to an object, or to a part of it.</summary>
-    public static ObjectReference To(KubeObject o, string fieldPath = "") =>
-        new(o.ApiVersion, o.Kind, o.Namespace, o.Name, o.Uid) { ResourceVersion = o.ResourceVersion, FieldPath = fieldPath };
+    public static ObjectReference To(KubeObject o, string fieldPath = "")
+    {
+        ArgumentNullException.ThrowIfNull(o);
+        return new(o.ApiVersion, o.Kind, o.Namespace, o.Name, o.Uid) { ResourceVersion = o.ResourceVersion, FieldPath = fieldPath };
+    }
 
     /// <summary>The reference as the API's JSON, without empty fields.</summary>
     public JsonObject ToJson()

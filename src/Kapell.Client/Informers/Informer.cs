@@ -82,11 +82,11 @@ public sealed class Informer
         Task reflect = ReflectAsync(either.Token);
         Task dispatch = DispatchAsync(either.Token);
         // When either loop ends, stop the other too: neither is useful alone.
-        await Task.WhenAny(reflect, dispatch);
-        await either.CancelAsync();
+        await Task.WhenAny(reflect, dispatch).OffContext();
+        await either.CancelAsync().OffContext();
         try
         {
-            await Task.WhenAll(reflect, dispatch);
+            await Task.WhenAll(reflect, dispatch).OffContext();
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -110,13 +110,13 @@ public sealed class Informer
             {
                 if (!listed)
                 {
-                    await ListAsync(expired, cancellation);
+                    await ListAsync(expired, cancellation).OffContext();
                     listed = true;
                     expired = false;
                 }
 
                 long started = _time.GetTimestamp();
-                await WatchAsync(cancellation);
+                await WatchAsync(cancellation).OffContext();
                 if (_time.GetElapsedTime(started) >= TimeSpan.FromSeconds(1))
                 {
                     backoff.Reset();
@@ -125,14 +125,14 @@ public sealed class Informer
                 }
 
                 // A watch that ends within a second suggests a server shutdown: back off instead of spinning.
-                await _time.DelayAsync(backoff.Next(), cancellation);
+                await _time.DelayAsync(backoff.Next(), cancellation).OffContext();
             }
             catch (StatusException e) when (e.IsGone || e.Status.Reason is "Expired" or "Gone")
             {
                 Log.ReflectorExpired(_log, _resource.ToString(), LastResourceVersion);
                 listed = false;
                 expired = true;
-                await _time.DelayAsync(backoff.Next(), cancellation);
+                await _time.DelayAsync(backoff.Next(), cancellation).OffContext();
             }
             catch (Exception e) when (!cancellation.IsCancellationRequested)
             {
@@ -148,7 +148,7 @@ public sealed class Informer
                     (said, saidAt) = (e.Message, _time.GetTimestamp());
                 }
 
-                await _time.DelayAsync(wait, cancellation);
+                await _time.DelayAsync(wait, cancellation).OffContext();
             }
         }
 
@@ -161,8 +161,8 @@ public sealed class Informer
         // certain to be newer than this cache.
         ListOptions options = Selection() with { ResourceVersion = expired ? "" : LastResourceVersion.Length > 0 ? LastResourceVersion
             : "0", Limit = expired ? 500 : 0 };
-        KubeList list = await _client.ListAsync(_resource, _options.Namespace, options, cancellation);
-        await _changes.Writer.WriteAsync(new Change(ChangeKind.Replace, null, list.Items), cancellation);
+        KubeList list = await _client.ListAsync(_resource, _options.Namespace, options, cancellation).OffContext();
+        await _changes.Writer.WriteAsync(new Change(ChangeKind.Replace, null, list.Items), cancellation).OffContext();
         LastResourceVersion = list.ResourceVersion;
     }
 
@@ -174,12 +174,13 @@ public sealed class Informer
             ResourceVersion = LastResourceVersion, Bookmarks = true,
             Timeout = TimeSpan.FromSeconds(_random.NextInt(WatchSecondsMin, 2 * WatchSecondsMin)),
         };
-        await foreach (WatchEvent e in _client.WatchAsync(_resource, _options.Namespace, options, cancellation))
+        await foreach (WatchEvent e in _client.WatchAsync(_resource, _options.Namespace, options, cancellation).OffContext())
         {
             if (e.Type != WatchEventType.Bookmark)
             {
                 await _changes.Writer.WriteAsync(
-                    new Change(e.Type == WatchEventType.Deleted ? ChangeKind.Remove : ChangeKind.Put, e.Object, []), cancellation);
+                    new Change(e.Type == WatchEventType.Deleted ? ChangeKind.Remove : ChangeKind.Put, e.Object, []), cancellation)
+                    .OffContext();
             }
 
             LastResourceVersion = e.Object.ResourceVersion;
@@ -195,8 +196,8 @@ public sealed class Informer
     {
         while (true)
         {
-            // ReadAllAsync would leave the caller's SynchronizationContext.
-            Change change = await _changes.Reader.ReadAsync(cancellation);
+            // ReadAllAsync would leave an ISimulationContext.
+            Change change = await _changes.Reader.ReadAsync(cancellation).OffContext();
             AcceptHandlers();
             switch (change.Kind)
             {

@@ -12,9 +12,15 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
 {
     private readonly Lock _gate = new(); // guards the fields below
     private readonly Dictionary<(GroupVersionResource, InformerOptions), Entry> _informers = [];
-    private readonly ILogger _log = logs.CreateLogger("Kapell.Client.Informers");
+    private readonly ILogger _log = (logs ?? throw new ArgumentNullException(nameof(logs))).CreateLogger("Kapell.Client.Informers");
     private CancellationTokenSource? _running;
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Creates a factory that seeds its back-off jitter itself.</summary>
+    public InformerFactory(KubeClient client, TimeProvider time, ILoggerFactory logs)
+        : this(client, time, Waits.Jitter(), logs)
+    {
+    }
 
     /// <summary>Returns the shared informer for all objects of a resource, and creates it at the first call.</summary>
     public Informer For(GroupVersionResource resource) => For(resource, InformerOptions.Everything);
@@ -67,12 +73,12 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
 
         try
         {
-            await WatchTasksAsync(cancellation);
+            await WatchTasksAsync(cancellation).OffContext();
         }
         finally
         {
-            await stop.CancelAsync();
-            await Task.WhenAll(Tasks());
+            await stop.CancelAsync().OffContext();
+            await Task.WhenAll(Tasks()).OffContext();
             lock (_gate)
             {
                 _running = null;
@@ -91,7 +97,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
 
         foreach (Informer informer in all)
         {
-            await informer.WaitForSyncAsync(cancellation);
+            await informer.WaitForSyncAsync(cancellation).OffContext();
         }
     }
 
@@ -111,7 +117,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
 
             try
             {
-                await Task.WhenAny([changed, .. tasks]).WaitAsync(cancellation);
+                await Task.WhenAny([changed, .. tasks]).WaitAsync(cancellation).OffContext();
             }
             catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
             {
@@ -120,7 +126,7 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
 
             foreach (Task failed in tasks.Where(t => t.IsFaulted))
             {
-                await failed;
+                await failed.OffContext();
             }
         }
     }
@@ -140,11 +146,11 @@ public sealed class InformerFactory(KubeClient client, TimeProvider time, Prng r
         entry.Task = RunLaterAsync(entry.Informer, token);
     }
 
-    // Task.Yield starts the informer outside the caller's lock, and keeps the caller's SynchronizationContext if there is one.
+    // Yielding starts the informer outside the caller's lock.
     private static async Task RunLaterAsync(Informer informer, CancellationToken cancellation)
     {
-        await Task.Yield();
-        await informer.RunAsync(cancellation);
+        await Contexts.Yield();
+        await informer.RunAsync(cancellation).OffContext();
     }
 
     private sealed class Entry(Informer informer)

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Kapell.Base;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
@@ -40,14 +39,19 @@ public sealed class KubeController(KubeClient client, TimeProvider time, ILogger
     /// <summary>How many objects are reconciled at once. The default is 1.</summary>
     public int Workers { get; init; } = 1;
 
+    /// <summary>True while the caches are filled and the workers run.</summary>
+    public bool IsWorking { get; private set; }
+
+    /// <summary>Decides whether an object is reconciled at all. One that is not gets no finalizer either.</summary>
+    internal Func<KubeObject, bool>? Accepts { get; init; }
+
     /// <summary>Runs until the token is cancelled, and then returns without an exception.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
+        ArgumentNullException.ThrowIfNull(client);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Workers);
         using WorkQueue<ObjectKey> queue = new(time);
-
-        // The seed is only for back-off jitter, so that different processes do not retry together.
-        InformerFactory informers = new(client, time, new Prng((ulong)time.GetTimestamp()), logs);
+        InformerFactory informers = new(client, time, logs);
         Informer objects = informers.For(Resource, new InformerOptions { Namespace = Namespace });
         objects.AddHandler(InformerHandler.ForAll(o => queue.Add(o.Key)));
         foreach (GroupVersionResource owned in Owns)
@@ -66,9 +70,9 @@ public sealed class KubeController(KubeClient client, TimeProvider time, ILogger
 
         using CancellationTokenSource running = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         Task[] parts = [informers.RunAsync(running.Token), WorkAsync(informers, new Reconciler(this, objects), queue, running.Token)];
-        await Task.WhenAny(parts);
-        await running.CancelAsync();
-        await Task.WhenAll(parts);
+        await Task.WhenAny(parts).OffContext();
+        await running.CancelAsync().OffContext();
+        await Task.WhenAll(parts).OffContext();
     }
 
     private static void EnqueueOwner(KubeObject child, Informer objects, WorkQueue<ObjectKey> queue)
@@ -89,31 +93,42 @@ public sealed class KubeController(KubeClient client, TimeProvider time, ILogger
     {
         try
         {
-            await informers.WaitForSyncAsync(running);
+            await informers.WaitForSyncAsync(running).OffContext();
         }
         catch (OperationCanceledException) when (running.IsCancellationRequested)
         {
             return;
         }
 
-        await new ReconcilerHost<ObjectKey>(reconciler, queue, logs.CreateLogger(Name)).RunAsync(Workers, running);
+        IsWorking = true;
+        try
+        {
+            await new ReconcilerHost<ObjectKey>(reconciler, queue, logs.CreateLogger(Name)).RunAsync(Workers, running).OffContext();
+        }
+        finally
+        {
+            IsWorking = false;
+        }
     }
 
     private async Task<ReconcileResult> StepAsync(KubeObject current, CancellationToken cancellation)
     {
-        if (!current.IsDeleting)
+        if (!current.IsDeleting && Accepts?.Invoke(current) != false)
         {
-            return await Reconcile(
-                Finalizer is null ? current : await client.AddFinalizerAsync(Resource, current, Finalizer.Name, cancellation),
-                cancellation);
+            if (Finalizer is not null)
+            {
+                current = await client.AddFinalizerAsync(Resource, current, Finalizer.Name, cancellation).OffContext();
+            }
+
+            return await Reconcile(current, cancellation).OffContext();
         }
 
-        if (Finalizer is not null && current.HasFinalizer(Finalizer.Name))
+        if (current.IsDeleting && Finalizer is not null && current.HasFinalizer(Finalizer.Name))
         {
-            await Finalizer.CleanUp(current, cancellation);
+            await Finalizer.CleanUp(current, cancellation).OffContext();
             try
             {
-                await client.RemoveFinalizerAsync(Resource, current, Finalizer.Name, cancellation);
+                await client.RemoveFinalizerAsync(Resource, current, Finalizer.Name, cancellation).OffContext();
             }
             catch (StatusException e) when (e.IsNotFound)
             {

@@ -16,6 +16,8 @@ public static class OperatorCalls
     public static Task<KubeObject> ApplyAsync(this KubeClient client, GroupVersionResource resource, JsonObject desired,
         string fieldManager, CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(client);
+        ArgumentNullException.ThrowIfNull(desired);
         string name = (string?)desired["metadata"]?["name"]
             ?? throw new ArgumentException("server-side apply needs metadata.name", nameof(desired));
         return client.PatchAsync(resource, new ObjectKey((string?)desired["metadata"]!["namespace"] ?? "", name), PatchKind.Apply, desired,
@@ -31,6 +33,9 @@ public static class OperatorCalls
     public static Task<KubeObject> ApplyStatusAsync(this KubeClient client, GroupVersionResource resource, KubeObject of, JsonObject status,
         string fieldManager, CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(client);
+        ArgumentNullException.ThrowIfNull(of);
+        ArgumentNullException.ThrowIfNull(status);
         JsonObject body = new()
         {
             ["apiVersion"] = resource.ApiVersion, ["kind"] = of.Kind,
@@ -41,7 +46,11 @@ public static class OperatorCalls
     }
 
     /// <summary>True if the object has this finalizer.</summary>
-    public static bool HasFinalizer(this KubeObject of, string finalizer) => FinalizersOf(of).Contains(finalizer);
+    public static bool HasFinalizer(this KubeObject of, string finalizer)
+    {
+        ArgumentNullException.ThrowIfNull(of);
+        return FinalizersOf(of).Contains(finalizer);
+    }
 
     /// <summary>Adds a finalizer, which keeps a deleted object until it is removed again. Returns the object with it.</summary>
     /// <exception cref="StatusException">A conflict, if the object has changed since it was read.</exception>
@@ -59,9 +68,10 @@ public static class OperatorCalls
     public static async Task<bool> DeleteIfExistsAsync(this KubeClient client, GroupVersionResource resource, ObjectKey key,
         CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(client);
         try
         {
-            await client.DeleteAsync(resource, key, DeleteOptions.None, cancellation);
+            await client.DeleteAsync(resource, key, DeleteOptions.None, cancellation).OffContext();
             return true;
         }
         catch (StatusException e) when (e.IsNotFound)
@@ -70,7 +80,11 @@ public static class OperatorCalls
         }
     }
 
-    private static RequestOptions Forced(string manager) => new() { FieldManager = manager, Force = true, FieldValidation = "Strict" };
+    private static RequestOptions Forced(string fieldManager)
+    {
+        ArgumentNullException.ThrowIfNull(fieldManager);
+        return new() { FieldManager = fieldManager, Force = true, FieldValidation = "Strict" };
+    }
 
     private static IEnumerable<string> FinalizersOf(KubeObject of) => of.Metadata.Items("finalizers").Select(static f => f.ToString());
 
@@ -78,6 +92,7 @@ public static class OperatorCalls
     private static Task<KubeObject> SetFinalizersAsync(KubeClient client, GroupVersionResource resource, KubeObject of,
         IEnumerable<string> finalizers, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(client);
         JsonObject metadata = new()
         {
             ["resourceVersion"] = of.ResourceVersion, ["finalizers"] = new JsonArray([.. finalizers.Select(static f => (JsonNode)f)]),

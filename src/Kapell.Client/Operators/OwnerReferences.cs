@@ -13,6 +13,8 @@ public static class OwnerReferences
     /// <exception cref="ArgumentException">The child is in another namespace than its owner, or has another controller.</exception>
     public static JsonObject OwnedBy(this JsonObject child, KubeObject owner)
     {
+        ArgumentNullException.ThrowIfNull(child);
+        ArgumentNullException.ThrowIfNull(owner);
         JsonNode metadata = child["metadata"] ??= new JsonObject();
         if (owner.Namespace.Length > 0 && (string?)(metadata["namespace"] ??= owner.Namespace) != owner.Namespace)
         {

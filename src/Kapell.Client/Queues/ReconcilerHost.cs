@@ -42,19 +42,19 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
             all[i] = WorkAsync(cancellation);
         }
 
-        await Task.WhenAll(all);
+        await Task.WhenAll(all).OffContext();
     }
 
     private async Task WorkAsync(CancellationToken cancellation)
     {
-        await Task.Yield();
+        await Contexts.Yield();
         while (!cancellation.IsCancellationRequested)
         {
             bool ok;
             TKey key;
             try
             {
-                (ok, key) = await queue.GetAsync(cancellation);
+                (ok, key) = await queue.GetAsync(cancellation).OffContext();
             }
             catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
             {
@@ -66,7 +66,7 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
                 return;
             }
 
-            await OneAsync(key, cancellation);
+            await OneAsync(key, cancellation).OffContext();
         }
     }
 
@@ -76,7 +76,7 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
         bool again = true;
         try
         {
-            ReconcileResult result = await reconciler.ReconcileAsync(key, cancellation);
+            ReconcileResult result = await reconciler.ReconcileAsync(key, cancellation).OffContext();
             queue.Forget(key);
             again = false;
             if (result.RequeueAfter is { } wait)

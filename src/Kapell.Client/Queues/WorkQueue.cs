@@ -36,6 +36,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     /// <summary>Creates an empty queue whose delays run on this clock.</summary>
     public WorkQueue(TimeProvider time)
     {
+        ArgumentNullException.ThrowIfNull(time);
         _time = time;
         _timer = time.CreateTimer(_ => ReleaseDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
@@ -162,7 +163,7 @@ public sealed class WorkQueue<TKey> : IDisposable
 
             try
             {
-                await waiter.Task.WaitAsync(cancellation);
+                await waiter.Task.WaitAsync(cancellation).OffContext();
             }
             catch (OperationCanceledException)
             {

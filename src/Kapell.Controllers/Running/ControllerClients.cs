@@ -21,7 +21,8 @@ internal sealed class ControllerClients(
     private const int TokenSeconds = 3600;
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
     private readonly HttpMessageHandler _rootTransport = (connect ?? KubeClient.OpenTransport)(config);
-    private readonly HttpMessageHandler _accountTransport = (connect ?? KubeClient.OpenTransport)(config with { ClientCertificate = null });
+    private readonly HttpMessageHandler _accountTransport =
+        (connect ?? KubeClient.OpenTransport)(config with { ClientCertificate = null, Exec = null });
     private readonly ConcurrentDictionary<string, string> _tokens = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, KubeClient> _clients = new(StringComparer.Ordinal);
     private readonly ILogger _log = logs.CreateLogger("Kapell.Controllers.Clients");
@@ -45,7 +46,7 @@ internal sealed class ControllerClients(
             RestConfig own = config.WithUserAgent($"{config.UserAgent}/system:serviceaccount:{AccountNamespace}:{name}") with
             {
                 ClientCertificate = null, Username = "", Password = "", BearerTokenFile = "", BearerToken = "",
-                BearerTokenSource = () => _tokens[name], Impersonate = null,
+                BearerTokenSource = () => _tokens[name], Impersonate = null, Exec = null,
             };
             return new KubeClient(own, _accountTransport, time, logs);
         });

@@ -44,7 +44,7 @@ internal sealed class ApiConnection : IDisposable
         RestConfig any = _own ?? Kubeconfig.LoadRestConfig(access.BootstrapKubeconfig);
         _anonymous = new RestConfig
         {
-            Server = any.Server, Authorities = any.Authorities, TlsServerName = any.TlsServerName,
+            Server = any.Server, Authorities = any.Authorities, TlsServerName = any.TlsServerName, Proxy = any.Proxy,
             InsecureSkipTlsVerify = any.InsecureSkipTlsVerify, UserAgent = UserAgent, Impersonate = _own?.Impersonate,
         };
         _rotation = access.RotatesCertificate || _own is null ? new CertificateRotation(_store, time, random, log) : null;
@@ -132,6 +132,7 @@ internal sealed class ApiConnection : IDisposable
         string trust = _anonymous.Authorities is { } authorities
             ? "certificate-authority-data: " + Convert.ToBase64String(Encoding.ASCII.GetBytes(authorities.ExportCertificatePems() + "\n"))
             : "insecure-skip-tls-verify: " + (_anonymous.InsecureSkipTlsVerify ? "true" : "false");
+        string proxy = _anonymous.Proxy is { } url ? "\n    proxy-url: " + Quoted(url.OriginalString) : "";
         return $"""
             apiVersion: v1
             kind: Config
@@ -141,7 +142,7 @@ internal sealed class ApiConnection : IDisposable
               cluster:
                 server: {_anonymous.Server.AbsoluteUri.TrimEnd('/')}
                 tls-server-name: {Quoted(_anonymous.TlsServerName)}
-                {trust}
+                {trust}{proxy}
             contexts:
             - name: default-context
               context:

@@ -5,7 +5,7 @@ namespace Kapell.Control.Tests.Bench;
 /// Some awaits (<c>Task.WaitAsync</c>, <c>ConfigureAwait(false)</c>) briefly continue on the thread pool. The tasks are therefore idle only
 /// when the queue is empty and the pool is idle too. For that reason the tests of this project run serially.
 /// </remarks>
-internal sealed class OneThread : SynchronizationContext
+internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulationContext
 {
     private const int StepsMax = 2_000_000; // an endless loop fails the test instead of hanging it
     private static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(20); // a thread busy for longer counts as the test runner's

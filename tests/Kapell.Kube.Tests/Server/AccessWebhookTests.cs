@@ -177,6 +177,17 @@ public sealed class AccessWebhookTests : IDisposable
     }
 
     [Theory]
+    [InlineData("token: secret", "exec: {apiVersion: client.authentication.k8s.io/v1, command: plugin}")]
+    [InlineData("tls-server-name: hook.default.svc", "proxy-url: 'http://127.0.0.1:3128'")]
+    public void A_kubeconfig_with_a_plugin_or_a_proxy_is_refused(string field, string instead)
+    {
+        string file = TestKubeconfig.Write(_folder);
+        File.WriteAllText(file, File.ReadAllText(file).Replace(field, instead, StringComparison.Ordinal));
+        Assert.Contains("neither exec nor proxy-url",
+            Assert.Throws<FormatException>(() => RemoteServer.FromKubeconfig("f", file, new FakeBackends(), TimeProvider.System)).Message);
+    }
+
+    [Theory]
     [InlineData("[]", "authorizers: Required value")]
     [InlineData("[{type: ABAC, name: a}]", "authorizers[0].type: Unsupported value: \"ABAC\"")]
     [InlineData("[{type: RBAC, name: a}, {type: RBAC, name: a}]",
