@@ -1,7 +1,7 @@
 using Kapell.Aspire.Hosting;
 
 var builder = DistributedApplication.CreateBuilder(args);
-var cluster = builder.AddKapell("cluster", new() { Manifests = ["../Operator/websites.yaml"] });
+var cluster = builder.AddKapell("cluster");
 var store = builder.AddEtcd("store");
 
 builder.AddProject<Projects.Operator>("operator").WithKubeconfig(cluster).WaitFor(cluster);

@@ -1,0 +1,243 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using k8s;
+using k8s.Models;
+using Kapell.Client.Operators;
+using Kapell.Machinery;
+using Kapell.Machinery.Patches;
+
+namespace Kapell.Client.Models;
+
+/// <summary>Implements <see cref="IKubeApi"/> on a <see cref="KubeClient"/>.</summary>
+internal sealed record TypedApi : IKubeApi
+{
+    private const int AttemptsMax = 5;
+    private const int PageSize = 500;
+    private readonly KubeClient _client;
+    private readonly ModelJson _json;
+    private readonly RequestOptions _writing;
+    private readonly ConcurrentDictionary<GroupVersionResource, bool> _namespaced = [];
+
+    public TypedApi(KubeClient client, string fieldManager, ModelJson json)
+    {
+        ArgumentNullException.ThrowIfNull(client);
+        ArgumentException.ThrowIfNullOrEmpty(fieldManager);
+        (_client, _json, Namespace) = (client, json, client.Config.Namespace);
+
+        // Strict validation reports a property that the server's schema lacks, instead of dropping it.
+        _writing = new RequestOptions { FieldManager = fieldManager, FieldValidation = "Strict" };
+    }
+
+    private string Namespace { get; init; }
+
+    public IKubeApi In(string ns) => this with { Namespace = ns ?? throw new ArgumentNullException(nameof(ns)) };
+
+    public async Task<T?> GetAsync<T>(string name, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        ObjectKey key = await KeyAsync<T>(null, name, cancellation).ConfigureAwait(false);
+        try
+        {
+            return Read<T>(await _client.GetAsync(Resource<T>(), key, cancellation).ConfigureAwait(false));
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return null;
+        }
+    }
+
+    public async Task<IReadOnlyList<T>> ListAsync<T>(string labelSelector, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        (_, KubeList list) = await ListRawAsync<T>(labelSelector, cancellation).ConfigureAwait(false);
+        return [.. list.Items.Select(Read<T>)];
+    }
+
+    public async IAsyncEnumerable<KubeChange<T>> WatchAsync<T>(string labelSelector,
+        [EnumeratorCancellation] CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        (string ns, KubeList list) = await ListRawAsync<T>(labelSelector, cancellation).ConfigureAwait(false);
+        foreach (KubeObject item in list.Items)
+        {
+            yield return new(WatchEventType.Added, item.Key, () => Read<T>(item));
+        }
+
+        // The server ends each watch after some minutes. Bookmarks keep the version of the next one from expiring.
+        ListOptions options = new() { LabelSelector = labelSelector, ResourceVersion = list.ResourceVersion, Bookmarks = true };
+        while (true)
+        {
+            await foreach (WatchEvent e in _client.WatchAsync(Resource<T>(), ns, options, cancellation).ConfigureAwait(false))
+            {
+                options = options with { ResourceVersion = e.Object.ResourceVersion };
+                if (e.Type != WatchEventType.Bookmark)
+                {
+                    yield return new(e.Type, e.Object.Key, () => Read<T>(e.Object));
+                }
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation).ConfigureAwait(false);
+        }
+    }
+
+    public async Task<T> CreateAsync<T>(T model, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        JsonObject body = _json.Write(model);
+        ObjectKey collection = await KeyAsync<T>(model.Namespace(), "", cancellation).ConfigureAwait(false);
+        return Read<T>(await _client.CreateAsync(Resource<T>(), collection, body, _writing, cancellation).ConfigureAwait(false));
+    }
+
+    public async Task<T> UpdateAsync<T>(T model, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        ObjectKey key = await KeyOfStoredAsync(model, cancellation).ConfigureAwait(false);
+        return Read<T>(await _client.UpdateAsync(Resource<T>(), key, _json.Write(model), _writing, cancellation).ConfigureAwait(false));
+    }
+
+    public Task<T> PatchAsync<T>(T current, Action<T> change, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta> => PatchAsync(current, change, _writing, cancellation);
+
+    public Task<T> PatchStatusAsync<T>(T current, Action<T> change, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta> =>
+        PatchAsync(current, change, _writing with { Subresource = "status" }, cancellation);
+
+    public async Task<T> ApplyAsync<T>(T desired, IKubernetesObject<V1ObjectMeta>? owner, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        JsonObject body = owner is null ? _json.Write(desired) : _json.Write(desired).OwnedBy(ModelJson.Identify(owner));
+        ArgumentException.ThrowIfNullOrEmpty(desired.Name());
+        ObjectKey key = await KeyAsync<T>(body["metadata"].Text("namespace"), desired.Name(), cancellation).ConfigureAwait(false);
+        if (key.Namespace.Length == 0 && !string.IsNullOrEmpty(owner?.Namespace()))
+        {
+            throw new ArgumentException(
+                $"an object in a namespace cannot own the cluster-scoped {typeof(T).Name} {key}; delete it in a finalizer", nameof(owner));
+        }
+
+        return Read<T>(await _client.PatchAsync(Resource<T>(), key, PatchKind.Apply, body, _writing with { Force = true }, cancellation)
+            .ConfigureAwait(false));
+    }
+
+    public async Task<bool> DeleteAsync<T>(string name, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name); // without a name, the request would delete the whole collection
+        ObjectKey key = await KeyAsync<T>(null, name, cancellation).ConfigureAwait(false);
+        try
+        {
+            await _client.DeleteAsync(Resource<T>(), key, new DeleteOptions { PropagationPolicy = "Background" }, cancellation)
+                .ConfigureAwait(false);
+            return true;
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return false;
+        }
+    }
+
+    private static GroupVersionResource Resource<T>() => ModelJson.ResourceOf(typeof(T));
+
+    private T Read<T>(KubeObject stored) => _json.Read<T>(stored.WithoutManagedFields());
+
+    private async Task<T> PatchAsync<T>(T current, Action<T> change, RequestOptions options, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        ArgumentNullException.ThrowIfNull(change);
+        ObjectKey key = await KeyOfStoredAsync(current, cancellation).ConfigureAwait(false);
+        for (int attempt = 1; ; attempt++)
+        {
+            JsonObject before = _json.Write(current);
+            T changed = _json.Read<T>(KubeObject.From(before));
+            change(changed);
+            JsonObject patch = MergePatch.Diff(before, _json.Write(changed));
+            if (patch.Count == 0)
+            {
+                return changed;
+            }
+
+            // A merge patch replaces whole lists, so it needs the version as a precondition.
+            patch.ObjectOrNew("metadata")["resourceVersion"] = current.ResourceVersion();
+            try
+            {
+                return Read<T>(await _client.PatchAsync(Resource<T>(), key, PatchKind.Merge, patch, options, cancellation)
+                    .ConfigureAwait(false));
+            }
+            catch (StatusException e) when (e.IsConflict && attempt < AttemptsMax)
+            {
+                KubeObject newest = await _client.GetAsync(Resource<T>(), key, cancellation).ConfigureAwait(false);
+                if (newest.Uid != current.Uid())
+                {
+                    throw; // another object has taken the name
+                }
+
+                current = Read<T>(newest);
+            }
+        }
+    }
+
+    private async Task<(string Namespace, KubeList List)> ListRawAsync<T>(string labelSelector, CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(labelSelector);
+        string ns = await IsNamespacedAsync(Resource<T>(), cancellation).ConfigureAwait(false) ? Namespace : "";
+        ListOptions options = new() { LabelSelector = labelSelector, Limit = PageSize };
+        return (ns, await _client.ListAsync(Resource<T>(), ns, options, cancellation).ConfigureAwait(false));
+    }
+
+    private Task<ObjectKey> KeyOfStoredAsync<T>(T model, CancellationToken cancellation)
+        where T : class, IKubernetesObject<V1ObjectMeta>
+    {
+        ArgumentNullException.ThrowIfNull(model);
+        if (model.Metadata is not { Name.Length: > 0, ResourceVersion.Length: > 0 })
+        {
+            throw new ArgumentException($"the {typeof(T).Name} has no name or no resourceVersion; read it first, or use ApplyAsync");
+        }
+
+        return KeyAsync<T>(model.Namespace(), model.Name(), cancellation);
+    }
+
+    private async Task<ObjectKey> KeyAsync<T>(string? ns, string name, CancellationToken cancellation)
+    {
+        if (!await IsNamespacedAsync(Resource<T>(), cancellation).ConfigureAwait(false))
+        {
+            return new ObjectKey("", name);
+        }
+
+        ns = string.IsNullOrEmpty(ns) ? Namespace : ns;
+        return ns.Length > 0 ? new ObjectKey(ns, name)
+            : throw new InvalidOperationException($"the {typeof(T).Name} {name} needs a namespace; name it with In(NAMESPACE)");
+    }
+
+    // KubernetesClient's classes do not say whether their resource is namespaced; the server's discovery does.
+    private async Task<bool> IsNamespacedAsync(GroupVersionResource resource, CancellationToken cancellation)
+    {
+        if (_namespaced.TryGetValue(resource, out bool known))
+        {
+            return known;
+        }
+
+        JsonElement served = default;
+        try
+        {
+            KubeObject group = await _client.GetPathAsync(resource.BasePath, cancellation).ConfigureAwait(false);
+            served = group.Root.Items("resources").FirstOrDefault(r => r.Text("name") == resource.Resource);
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            // A missing group is reported below, like a missing resource.
+        }
+
+        if (served.ValueKind == JsonValueKind.Undefined)
+        {
+            throw new StatusException(new Status
+            {
+                Code = 404, Reason = "NotFound",
+                Message = $"the API server does not serve {resource.GroupResource} in version {resource.Version}; install its definition",
+            });
+        }
+
+        return _namespaced[resource] = served.Bool("namespaced");
+    }
+}
