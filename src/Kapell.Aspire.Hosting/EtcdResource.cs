@@ -14,7 +14,7 @@ public sealed class EtcdResource : InProcessResource
 
     internal override async Task<StartedResource> StartAsync(ILoggerFactory logs, CancellationToken cancellation)
     {
-        TestStore store = await TestStore.StartAsync(new TestStoreOptions { Logs = logs }, cancellation);
+        TestStore store = await TestStore.StartAsync(new TestStoreOptions { Logs = logs }, cancellation).ConfigureAwait(false);
         return new StartedResource(store.ConnectionString, store.Endpoint, new EtcdHealthCheck(store.Client), store);
     }
 }

@@ -25,7 +25,7 @@ public abstract class InProcessResource : Resource, IResourceWithConnectionStrin
         public string ValueExpression => $"{{{resource}.connectionString}}";
 
         public async ValueTask<string?> GetValueAsync(CancellationToken cancellationToken = default) =>
-            await Source.Task.WaitAsync(cancellationToken);
+            await Source.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 }
 

@@ -18,7 +18,7 @@ public sealed class KapellResource : InProcessResource
 
     internal override async Task<StartedResource> StartAsync(ILoggerFactory logs, CancellationToken cancellation)
     {
-        TestCluster cluster = await TestCluster.StartAsync(_options with { Logs = logs }, cancellation);
+        TestCluster cluster = await TestCluster.StartAsync(_options with { Logs = logs }, cancellation).ConfigureAwait(false);
         return new StartedResource(cluster.KubeconfigPath, cluster.Server.ToString(), new Readiness(cluster.CreateClient()), cluster);
     }
 
@@ -27,9 +27,9 @@ public sealed class KapellResource : InProcessResource
         public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken)
         {
             using HttpRequestMessage request = new(HttpMethod.Get, "/readyz");
-            using HttpResponseMessage answer = await client.SendAsync(request, cancellationToken);
+            using HttpResponseMessage answer = await client.SendAsync(request, cancellationToken).ConfigureAwait(false);
             return new HealthCheckResult(answer.IsSuccessStatusCode ? HealthStatus.Healthy : HealthStatus.Unhealthy,
-                await answer.Content.ReadAsStringAsync(cancellationToken));
+                await answer.Content.ReadAsStringAsync(cancellationToken).ConfigureAwait(false));
         }
     }
 }

@@ -42,11 +42,11 @@ internal sealed class ResourceRunner : IHealthCheck, IHostedLifecycleService, IA
 
     private async Task EndAsync()
     {
-        await _stop.CancelAsync();
-        await _starting;
+        await _stop.CancelAsync().ConfigureAwait(false);
+        await _starting.ConfigureAwait(false);
         if (Interlocked.Exchange(ref _started, null) is { } started)
         {
-            await started.Instance.DisposeAsync();
+            await started.Instance.DisposeAsync().ConfigureAwait(false);
         }
     }
 
@@ -55,18 +55,22 @@ internal sealed class ResourceRunner : IHealthCheck, IHostedLifecycleService, IA
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _stop.Token);
         try
         {
-            await start.Notifications.PublishUpdateAsync(_resource, static s => s with { State = KnownResourceStates.Starting });
+            await start.Notifications.PublishUpdateAsync(_resource, static s => s with { State = KnownResourceStates.Starting })
+                .ConfigureAwait(false);
 
             // Aspire implements this resource's WaitFor dependencies in a handler of this event.
-            await start.Eventing.PublishAsync(new BeforeResourceStartedEvent(_resource, start.Services), either.Token);
-            StartedResource started = _started = await _resource.StartAsync(new ResourceLogs(start.Logger), either.Token);
+            await start.Eventing.PublishAsync(new BeforeResourceStartedEvent(_resource, start.Services), either.Token)
+                .ConfigureAwait(false);
+            StartedResource started = _started = await _resource.StartAsync(new ResourceLogs(start.Logger), either.Token)
+                .ConfigureAwait(false);
             _resource.ConnectionString.Source.SetResult(started.ConnectionString);
-            await start.Eventing.PublishAsync(new ConnectionStringAvailableEvent(_resource, start.Services), either.Token);
+            await start.Eventing.PublishAsync(new ConnectionStringAvailableEvent(_resource, start.Services), either.Token)
+                .ConfigureAwait(false);
             await start.Notifications.PublishUpdateAsync(_resource, s => s with
             {
                 State = KnownResourceStates.Running, StartTimeStamp = DateTime.UtcNow,
                 Urls = [.. s.Urls, new UrlSnapshot("api", started.Url, IsInternal: false)],
-            });
+            }).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (either.IsCancellationRequested)
         {
@@ -76,7 +80,8 @@ internal sealed class ResourceRunner : IHealthCheck, IHostedLifecycleService, IA
         {
             start.Logger.LogError("{Resource} did not start: {Reason}", _resource.Name, e.Message);
             _resource.ConnectionString.Source.TrySetException(e);
-            await start.Notifications.PublishUpdateAsync(_resource, static s => s with { State = KnownResourceStates.FailedToStart });
+            await start.Notifications.PublishUpdateAsync(_resource, static s => s with { State = KnownResourceStates.FailedToStart })
+                .ConfigureAwait(false);
         }
     }
 }

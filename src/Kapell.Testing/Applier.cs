@@ -23,14 +23,16 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
         foreach (JsonObject json in objects.OrderBy(Rank))
         {
             (GroupVersionResource resource,
-                bool namespaced) = await FindAsync((string)json["apiVersion"]!, (string)json["kind"]!, TimeSpan.Zero, cancellation);
+                bool namespaced) = await FindAsync((string)json["apiVersion"]!, (string)json["kind"]!, TimeSpan.Zero, cancellation)
+                    .ConfigureAwait(false);
             string name = (string?)json["metadata"]?["name"]
                 ?? throw new StatusException(Status.BadRequest($"a {json["kind"]} has no metadata.name"));
             ObjectKey key = new(!namespaced ? "" : (string?)json["metadata"]!["namespace"] ?? ns, name);
-            await client.PatchAsync(resource, key, PatchKind.Apply, json, Apply, cancellation);
+            await client.PatchAsync(resource, key, PatchKind.Apply, json, Apply, cancellation).ConfigureAwait(false);
             if (resource.Resource == "customresourcedefinitions")
             {
-                await FindAsync(GroupVersionOf(json), (string)json["spec"]!["names"]!["kind"]!, ServedIn, cancellation);
+                await FindAsync(GroupVersionOf(json), (string)json["spec"]!["names"]!["kind"]!, ServedIn, cancellation)
+                    .ConfigureAwait(false);
             }
         }
     }
@@ -53,7 +55,7 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
                 return found;
             }
 
-            bool served = await LearnAsync(groupVersion, cancellation);
+            bool served = await LearnAsync(groupVersion, cancellation).ConfigureAwait(false);
             if (!_known.ContainsKey((groupVersion, kind)))
             {
                 if (time.GetElapsedTime(began) >= patience)
@@ -63,7 +65,7 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
                             + $"{groupVersion}{(served ? "" : ", and nothing else of it")}"));
                 }
 
-                await Task.Delay(Pause, time, cancellation);
+                await Task.Delay(Pause, time, cancellation).ConfigureAwait(false);
             }
         }
     }
@@ -73,7 +75,8 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
         KubeObject list;
         try
         {
-            list = await client.GetPathAsync((groupVersion.Contains('/') ? "/apis/" : "/api/") + groupVersion, cancellation);
+            list = await client.GetPathAsync((groupVersion.Contains('/') ? "/apis/" : "/api/") + groupVersion, cancellation)
+                .ConfigureAwait(false);
         }
         catch (StatusException e) when (e.IsNotFound)
         {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
 
 namespace Kapell.Testing;
@@ -14,6 +15,9 @@ internal sealed class KeptLogs(string source, string parent, string name)
     private string? _target;
 
     public static string DefaultParent => Environment.GetEnvironmentVariable(Variable) ?? "";
+
+    /// <summary>The message of a component's failure without its next step, which names a log file that is about to be deleted.</summary>
+    public static string? Reason(Exception? failure) => (failure as UpException)?.Why ?? failure?.Message;
 
     /// <summary>Copies the logs as they are now, and returns the folder.</summary>
     public string Keep()

@@ -21,7 +21,7 @@ internal static class TemporaryFolder
             catch (Exception e) when (e is IOException or UnauthorizedAccessException
                 && OperatingSystem.IsWindows() && attempt < AttemptsMax)
             {
-                await Task.Delay(Pause);
+                await Task.Delay(Pause).ConfigureAwait(false);
             }
         }
     }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Client;
@@ -19,7 +20,7 @@ namespace Kapell.Testing;
 /// using var client = new Kubernetes(KubernetesClientConfiguration.BuildConfigFromConfigFile(cluster.KubeconfigPath));
 /// </code>
 /// </example>
-public sealed class TestCluster : IAsyncDisposable
+public sealed class TestCluster : IAsyncDisposable, IDisposable
 {
     private const int StartsMax = 5;
     private const int PortsOfControlPlane = 3;
@@ -78,6 +79,7 @@ public sealed class TestCluster : IAsyncDisposable
     {
         get
         {
+            ObjectDisposedException.ThrowIf(_disposed != 0, this);
             DateTime written = File.GetLastWriteTimeUtc(KubeconfigPath);
             if (_client is null || written != _read)
             {
@@ -89,6 +91,10 @@ public sealed class TestCluster : IAsyncDisposable
             return _client;
         }
     }
+
+    /// <summary>Starts a cluster with one node, scheduler and controllers.</summary>
+    [OverloadResolutionPriority(-1)]
+    public static Task<TestCluster> StartAsync(CancellationToken cancellation) => StartAsync(null, cancellation);
 
     /// <summary>
     /// Starts a cluster. The first one in a process takes some seconds for JIT compilation; later ones take less than a second.
@@ -104,14 +110,15 @@ public sealed class TestCluster : IAsyncDisposable
             TestCluster cluster = new(options);
             try
             {
-                await cluster.StartPartsAsync(cancellation);
-                await cluster.ApplyAsync(options.Manifests.SelectMany(ManifestFiles.Read), "default", cancellation);
+                // Task.Run keeps the cluster's own loops off the test's SynchronizationContext.
+                await Task.Run(() => cluster.StartPartsAsync(cancellation), cancellation).ConfigureAwait(false);
+                await cluster.ApplyAsync(options.Manifests.SelectMany(ManifestFiles.Read), "default", cancellation).ConfigureAwait(false);
                 return cluster;
             }
             catch (Exception e)
             {
                 string report = cluster.Report() + (e is OperationCanceledException ? "" : cluster._logs.AfterFailure());
-                await cluster.DisposeAsync();
+                await cluster.DisposeAsync().ConfigureAwait(false);
                 if (e is UpException && start < StartsMax && !cluster._ports.AreFree())
                 {
                     continue; // another program took a port: retry with new ones
@@ -122,7 +129,7 @@ public sealed class TestCluster : IAsyncDisposable
                     throw;
                 }
 
-                throw new TestClusterException($"the test's cluster did not start: {e.Message}\n{report}", e);
+                throw new TestClusterException($"the test's cluster did not start: {KeptLogs.Reason(e)}\n{report}", e);
             }
         }
     }
@@ -142,41 +149,65 @@ public sealed class TestCluster : IAsyncDisposable
     /// </summary>
     public string KeepLogs() => _logs.Keep();
 
+    /// <inheritdoc cref="CreateNamespaceAsync(string, CancellationToken)"/>
+    [OverloadResolutionPriority(-1)]
+    public Task<string> CreateNamespaceAsync(CancellationToken cancellation) => CreateNamespaceAsync("test", cancellation);
+
     /// <summary>Creates a namespace with a unique name, so that tests can share a cluster without affecting each other.</summary>
     /// <param name="prefix">The prefix of the name.</param>
     /// <returns>The namespace's name.</returns>
     public async Task<string> CreateNamespaceAsync(string prefix = "test", CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(prefix);
         string name = $"{prefix}-{Interlocked.Increment(ref _namespaces)}";
         await Client.CreateAsync(Resources.Namespaces, "", new JsonObject { ["metadata"] = new JsonObject { ["name"] = name } },
-            cancellation);
+            cancellation).ConfigureAwait(false);
         if (!_options.ApiServerOnly)
         {
             // Pods need the default service account, which a controller creates asynchronously.
             await UntilAsync(() => Client.GetAsync(Resources.ServiceAccounts, new ObjectKey(name, "default"), cancellation),
-                static _ => true, cancellation: cancellation);
+                static _ => true, cancellation: cancellation).ConfigureAwait(false);
         }
 
         return name;
     }
 
+    /// <inheritdoc cref="ApplyFileAsync(string, string, CancellationToken)"/>
+    [OverloadResolutionPriority(-1)]
+    public Task ApplyFileAsync(string path, CancellationToken cancellation) => ApplyFileAsync(path, "default", cancellation);
+
     /// <summary>Applies the objects of a file, or of all files of a folder, with server-side apply.</summary>
     /// <param name="path">A YAML or JSON file, or a folder of them.</param>
     /// <param name="ns">The namespace of objects that name none.</param>
     /// <exception cref="TestClusterException">The API server refuses an object.</exception>
-    public Task ApplyFileAsync(string path, string ns = "default", CancellationToken cancellation = default) =>
-        ApplyAsync(ManifestFiles.Read(path), ns, cancellation);
+    public Task ApplyFileAsync(string path, string ns = "default", CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(path);
+        return ApplyAsync(ManifestFiles.Read(path), ns, cancellation);
+    }
+
+    /// <inheritdoc cref="ApplyAsync(string, string, CancellationToken)"/>
+    [OverloadResolutionPriority(-1)]
+    public Task ApplyAsync(string yaml, CancellationToken cancellation) => ApplyAsync(yaml, "default", cancellation);
 
     /// <summary>Applies the objects of a YAML or JSON text with server-side apply.</summary>
     /// <param name="yaml">One or more documents of YAML or JSON.</param>
     /// <param name="ns">The namespace of objects that name none.</param>
     /// <exception cref="TestClusterException">The API server refuses an object.</exception>
-    public Task ApplyAsync(string yaml, string ns = "default", CancellationToken cancellation = default) =>
-        ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(yaml), "the text"), ns, cancellation);
+    public Task ApplyAsync(string yaml, string ns = "default", CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(yaml);
+        return ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(yaml), "the text"), ns, cancellation);
+    }
 
     /// <summary>Creates a kubeconfig for another user, who has only the permissions that RBAC bindings grant.</summary>
     /// <returns>The text of the kubeconfig.</returns>
-    public string KubeconfigFor(string user, params IReadOnlyList<string> groups) => _host!.KubeconfigOf(user, groups);
+    public string KubeconfigFor(string user, params IReadOnlyList<string> groups)
+    {
+        ArgumentNullException.ThrowIfNull(user);
+        ArgumentNullException.ThrowIfNull(groups);
+        return _host!.KubeconfigOf(user, groups);
+    }
 
     /// <summary>
     /// Advances the cluster's clock, by minutes or years, and waits until the API server answers again. Overdue timers fire once. After a
@@ -186,8 +217,13 @@ public sealed class TestCluster : IAsyncDisposable
     {
         _clock.Jump(by);
         await UntilAsync(() => Client.GetAsync(Resources.Namespaces, new ObjectKey("", "default"), cancellation), static _ => true,
-            cancellation: cancellation);
+            cancellation: cancellation).ConfigureAwait(false);
     }
+
+    /// <summary>Polls for up to a minute until what <paramref name="read"/> returns satisfies <paramref name="holds"/>.</summary>
+    [OverloadResolutionPriority(-1)]
+    public Task<T> UntilAsync<T>(Func<Task<T>> read, Func<T, bool> holds, CancellationToken cancellation) =>
+        UntilAsync(read, holds, null, cancellation);
 
     /// <summary>Polls, by the real clock, until what <paramref name="read"/> returns satisfies <paramref name="holds"/>.</summary>
     /// <param name="read">Reads the value. If it throws, such as for an object that does not exist yet, it is retried.</param>
@@ -199,6 +235,8 @@ public sealed class TestCluster : IAsyncDisposable
     public async Task<T> UntilAsync<T>(Func<Task<T>> read, Func<T, bool> holds, TimeSpan? timeout = null,
         CancellationToken cancellation = default)
     {
+        ArgumentNullException.ThrowIfNull(read);
+        ArgumentNullException.ThrowIfNull(holds);
         long began = TimeProvider.System.GetTimestamp();
         while (true)
         {
@@ -206,7 +244,7 @@ public sealed class TestCluster : IAsyncDisposable
             string last = "";
             try
             {
-                T value = await read();
+                T value = await read().ConfigureAwait(false);
                 if (holds(value))
                 {
                     return value;
@@ -225,10 +263,10 @@ public sealed class TestCluster : IAsyncDisposable
             {
                 throw new TimeoutException(
                     $"after {(timeout ?? PatienceMax).TotalSeconds:0.#} s the cluster is not as the test wants it; last: "
-                        + $"{last}\n{await DescribeAsync(cancellation)}{_logs.AfterFailure()}", trouble);
+                        + $"{last}\n{await DescribeAsync(cancellation).ConfigureAwait(false)}{_logs.AfterFailure()}", trouble);
             }
 
-            await Task.Delay(LookEvery, cancellation);
+            await Task.Delay(LookEvery, cancellation).ConfigureAwait(false);
         }
     }
 
@@ -239,8 +277,8 @@ public sealed class TestCluster : IAsyncDisposable
     {
         try
         {
-            KubeList pods = await Client.ListAsync(Resources.Pods, "", cancellation),
-                events = await Client.ListAsync(Resources.Events, "", cancellation);
+            KubeList pods = await Client.ListAsync(Resources.Pods, "", cancellation).ConfigureAwait(false),
+                events = await Client.ListAsync(Resources.Events, "", cancellation).ConfigureAwait(false);
             IEnumerable<string> waiting = pods.Items.Where(static p => p.Status.Text("phase") is not ("Running" or "Succeeded"))
                 .Select(static p => $"pod {p.Key}: {p.Status.Text("phase")}");
             IEnumerable<string> warnings = events.Items.Where(static e => e.Root.Text("type") == "Warning")
@@ -266,6 +304,9 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Stops all components and removes their files.</summary>
+    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
+
+    /// <inheritdoc cref="Dispose"/>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -273,7 +314,7 @@ public sealed class TestCluster : IAsyncDisposable
             return;
         }
 
-        await _stop.CancelAsync();
+        await _stop.CancelAsync().ConfigureAwait(false);
         await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // a failure has already reached the test
         _client?.Dispose();
         foreach (KubeClient client in _given)
@@ -283,14 +324,14 @@ public sealed class TestCluster : IAsyncDisposable
 
         if (_host is not null)
         {
-            await _host.DisposeAsync();
+            await Task.Run(() => _host.DisposeAsync().AsTask()).ConfigureAwait(false);
         }
 
         _ports.Dispose();
         _stop.Dispose();
         _said.Dispose();
         _logs.Complete();
-        await TemporaryFolder.DeleteAsync(_folder);
+        await TemporaryFolder.DeleteAsync(_folder).ConfigureAwait(false);
     }
 
     private async Task StartPartsAsync(CancellationToken cancellation)
@@ -299,7 +340,7 @@ public sealed class TestCluster : IAsyncDisposable
         ClusterOptions cluster = new()
         {
             DataDir = _folder.FullName, NodeName = SimulatedNodes.NameOf(0), BindAddress = "127.0.0.1", Durable = false,
-            ReadyTimeout = _options.StartTimeout, Disabled = ["history"], LogCopies = _options.Logs,
+            ReadyTimeout = _options.StartTimeout, Disabled = ["history"], LogCopies = _options.Logs, LeaderElection = false,
             SecurePort = _ports.Numbers[0], EtcdPort = _ports.Numbers[1], EtcdPeerPort = _ports.Numbers[2],
             KubeletPort = nodePorts.FirstOrDefault(),
             ApiServerOnly = _options.ApiServerOnly, AdmissionPlugins = _options.AdmissionPlugins, RuntimeConfig = _options.RuntimeConfig,
@@ -308,7 +349,7 @@ public sealed class TestCluster : IAsyncDisposable
         SharedCertificates.CopyTo(Layout);
         using (CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _stop.Token))
         {
-            await _host.StartAsync(either.Token);
+            await _host.StartAsync(either.Token).ConfigureAwait(false);
         }
 
         SharedCertificates.Keep(Layout);
@@ -318,9 +359,10 @@ public sealed class TestCluster : IAsyncDisposable
 
     private async Task ApplyAsync(IEnumerable<JsonObject> objects, string ns, CancellationToken cancellation)
     {
+        ArgumentNullException.ThrowIfNull(ns);
         try
         {
-            await new Applier(Client, TimeProvider.System).ApplyAsync(objects, ns, cancellation);
+            await new Applier(Client, TimeProvider.System).ApplyAsync(objects, ns, cancellation).ConfigureAwait(false);
         }
         catch (StatusException e)
         {
@@ -330,10 +372,12 @@ public sealed class TestCluster : IAsyncDisposable
 
     private void ThrowIfEnded()
     {
+        ObjectDisposedException.ThrowIf(_disposed != 0, this);
         if (_running.IsCompleted)
         {
             throw new TestClusterException(
-                $"the test's cluster has ended: {_running.Exception?.GetBaseException().Message}\n{Report()}{_logs.AfterFailure()}",
+                $"the test's cluster has ended: {KeptLogs.Reason(_running.Exception?.GetBaseException())}\n{Report()}"
+                    + _logs.AfterFailure(),
                 _running.Exception);
         }
     }

@@ -18,7 +18,7 @@ public sealed record TestClusterOptions
 
     /// <summary>
     /// Files or folders of YAML and JSON that are applied at the start. CustomResourceDefinitions are applied first, and are served when
-    /// <see cref="TestCluster.StartAsync"/> returns.
+    /// <c>StartAsync</c> returns.
     /// </summary>
     public IReadOnlyList<string> Manifests { get; init; } = [];
 
@@ -38,7 +38,7 @@ public sealed record TestClusterOptions
     public ILoggerFactory? Logs { get; init; }
 
     /// <summary>
-    /// The folder below which all log files are kept after a failed start, a failed <see cref="TestCluster.UntilAsync"/> or
+    /// The folder below which all log files are kept after a failed start, a failed <c>UntilAsync</c> or
     /// <see cref="TestCluster.KeepLogs"/>. The default is the variable <c>KAPELL_TEST_LOGS</c>. Empty: failures keep no files.
     /// </summary>
     public string LogFolder { get; init; } = KeptLogs.DefaultParent;

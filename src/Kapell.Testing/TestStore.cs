@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Client;
@@ -15,7 +16,7 @@ namespace Kapell.Testing;
 /// await store.Client.PutAsync("greeting", "hello");
 /// </code>
 /// </example>
-public sealed class TestStore : IAsyncDisposable
+public sealed class TestStore : IAsyncDisposable, IDisposable
 {
     private const int StartsMax = 5;
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(10);
@@ -45,6 +46,10 @@ public sealed class TestStore : IAsyncDisposable
     /// <summary>A client of this store, which is disposed with it.</summary>
     public EtcdClient Client { get; }
 
+    /// <inheritdoc cref="StartAsync(TestStoreOptions, CancellationToken)"/>
+    [OverloadResolutionPriority(-1)]
+    public static Task<TestStore> StartAsync(CancellationToken cancellation) => StartAsync(null, cancellation);
+
     /// <summary>Starts an empty store, and returns when it serves.</summary>
     /// <exception cref="TestClusterException">The store did not start.</exception>
     public static async Task<TestStore> StartAsync(TestStoreOptions? options = null, CancellationToken cancellation = default)
@@ -54,12 +59,12 @@ public sealed class TestStore : IAsyncDisposable
             TestStore store = new(options ?? new TestStoreOptions());
             try
             {
-                await store.RestartAsync(cancellation);
+                await store.RestartAsync(cancellation).ConfigureAwait(false);
                 return store;
             }
             catch (Exception e)
             {
-                await store.DisposeAsync();
+                await store.DisposeAsync().ConfigureAwait(false);
                 if (e is not TestClusterException || start == StartsMax || store._ports.AreFree())
                 {
                     throw;
@@ -72,7 +77,7 @@ public sealed class TestStore : IAsyncDisposable
     public async Task StopAsync()
     {
         using Component? member = Interlocked.Exchange(ref _member, null);
-        await (member?.StopAsync() ?? Task.CompletedTask);
+        await Task.Run(() => member?.StopAsync() ?? Task.CompletedTask).ConfigureAwait(false);
     }
 
     /// <summary>Stops the member if it runs, starts it with the same data and port, and returns when it serves.</summary>
@@ -80,21 +85,21 @@ public sealed class TestStore : IAsyncDisposable
     public async Task RestartAsync(CancellationToken cancellation = default)
     {
         ObjectDisposedException.ThrowIf(_disposed != 0, this);
-        await StopAsync();
+        await StopAsync().ConfigureAwait(false);
         Component member = new("etcd", Components.Etcd, Flags, _layout, LogLevel.Information, TimeProvider.System, false, _options.Logs);
         _member = member;
         member.Start((ulong)Random.Shared.NextInt64());
         long began = TimeProvider.System.GetTimestamp();
         using HttpClient probe = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = TimeSpan.FromSeconds(5) };
-        while (!await IsHealthyAsync(probe, cancellation))
+        while (!await IsHealthyAsync(probe, cancellation).ConfigureAwait(false))
         {
             if (member.Completion.IsCompleted || TimeProvider.System.GetElapsedTime(began) > _options.StartTimeout)
             {
-                string reason = member.Completion.IsCompleted ? member.Failure().Message : $"not healthy after {_options.StartTimeout}";
+                string reason = member.Completion.IsCompleted ? member.Failure().Why : $"not healthy after {_options.StartTimeout}";
                 throw new TestClusterException($"the test's store did not start: {reason}{_logs.AfterFailure()}", null);
             }
 
-            await Task.Delay(LookEvery, cancellation);
+            await Task.Delay(LookEvery, cancellation).ConfigureAwait(false);
         }
     }
 
@@ -102,6 +107,9 @@ public sealed class TestStore : IAsyncDisposable
     public string KeepLogs() => _logs.Keep();
 
     /// <summary>Stops the store and removes its data.</summary>
+    public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
+
+    /// <inheritdoc cref="Dispose"/>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -109,11 +117,11 @@ public sealed class TestStore : IAsyncDisposable
             return;
         }
 
-        await Client.DisposeAsync();
-        await StopAsync();
+        await Client.DisposeAsync().ConfigureAwait(false);
+        await StopAsync().ConfigureAwait(false);
         _ports.Dispose();
         _logs.Complete();
-        await TemporaryFolder.DeleteAsync(_folder);
+        await TemporaryFolder.DeleteAsync(_folder).ConfigureAwait(false);
     }
 
     // /health needs no login, so it also answers after a test has switched authentication on.
@@ -121,7 +129,7 @@ public sealed class TestStore : IAsyncDisposable
     {
         try
         {
-            using HttpResponseMessage answer = await probe.GetAsync(new Uri(Endpoint + "/health"), cancellation);
+            using HttpResponseMessage answer = await probe.GetAsync(new Uri(Endpoint + "/health"), cancellation).ConfigureAwait(false);
             return answer.IsSuccessStatusCode;
         }
         catch (Exception e) when (e is HttpRequestException or OperationCanceledException && !cancellation.IsCancellationRequested)
