@@ -7,6 +7,7 @@ namespace Kapell.Base;
 /// Makes text safe for terminals and logs. C0 and C1 controls, DEL, Unicode's line separators and bidirectional controls become
 /// <c>\uXXXX</c>. JSON stays valid and keeps its meaning, because it has the same escape.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class VisibleText
 {
     /// <summary>Escapes the controls except tabs and line ends (LF and CRLF).</summary>
