@@ -37,7 +37,7 @@ internal static class ServiceValidation
 
         PodSpecValidation.Choice(errors, Spec.Child("type"), type, "ClusterIP", ExternalName, LoadBalancer, "NodePort");
         PortsTogether(errors, spec, type);
-        BalancerFields(errors, spec, type);
+        BalancerFields(errors, spec, service.Object("metadata", "annotations"), type);
         Policies(errors, spec, type);
         return errors;
     }
@@ -222,9 +222,10 @@ internal static class ServiceValidation
         }
     }
 
-    private static void BalancerFields(List<FieldError> errors, JsonObject spec, string type)
+    private static void BalancerFields(List<FieldError> errors, JsonObject spec, JsonObject? annotations, string type)
     {
         const string Only = "may only be used when `type` is 'LoadBalancer'";
+        const string Annotation = "service.beta.kubernetes.io/load-balancer-source-ranges";
         if (spec.HasItems("loadBalancerSourceRanges"))
         {
             FieldPath path = Spec.Child("LoadBalancerSourceRanges");
@@ -237,6 +238,19 @@ internal static class ServiceValidation
             foreach (string range in spec.Texts("loadBalancerSourceRanges"))
             {
                 Validating.Cidr(errors, path.Index(i++), range.Trim());
+            }
+        }
+        else if (annotations.Has(Annotation))
+        {
+            FieldPath path = FieldPath.New("metadata", "annotations").Key(Annotation);
+            if (type != LoadBalancer)
+            {
+                errors.Add(FieldError.Forbidden(path, Only));
+            }
+
+            foreach (string range in annotations.Text(Annotation).Trim() is { Length: > 0 } text ? text.Split(',') : [])
+            {
+                Validating.Cidr(errors, path, range.Trim());
             }
         }
 

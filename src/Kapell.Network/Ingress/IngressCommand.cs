@@ -62,10 +62,11 @@ public static class IngressCommand
         CancellationToken stopping)
     {
         await controller.Ready.WaitAsync(stopping);
+        using IngressGate gate = new(securePort);
         while (true)
         {
             await using WebApplication application = Build(certificates, ports, securePort);
-            using IngressForwarder forwarder = new(application.Services.GetRequiredService<IHttpForwarder>(), () => controller.Table);
+            using IngressForwarder forwarder = new(application.Services.GetRequiredService<IHttpForwarder>(), gate, () => controller.Table);
             application.Run(forwarder.HandleAsync);
             try
             {

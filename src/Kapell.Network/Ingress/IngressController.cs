@@ -28,7 +28,7 @@ internal sealed class IngressController : IReconciler<string>
     private readonly ILogger _log;
     private HashSet<(string Ingress, string Message)> _told = []; // used only by the single worker
     private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []));
+    private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []), static _ => null, static _ => null);
 
     /// <param name="address">The address to publish in the Ingresses' status.</param>
     /// <param name="isShared">True if the cluster's other servers also serve the Ingresses.</param>
@@ -75,9 +75,10 @@ internal sealed class IngressController : IReconciler<string>
                 i => classes.Contains(i.Spec.Text("ingressClassName") is { Length: > 0 } name ? name
                     : i.Annotations.GetValueOrDefault(OldClass, ""))));
         IReadOnlyList<(KubeObject, string)> refused = _certificates.Take(ours, _secrets.Get);
-        _table = new IngressTable(ours, BackendOf);
+        _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get);
         _ready.TrySetResult();
         Tell([.. _table.Unserved.Select(static u => (u.Ingress, "BackendNotServed", u.Message)),
+            .. _table.Closed.Select(static c => (c.Ingress, "RouteNotServed", "requests get 503: " + c.Message)),
             .. refused.Select(static r => (r.Item1, "CertificateNotServed", r.Item2))]);
         foreach (KubeObject ingress in ours)
         {

@@ -7,7 +7,7 @@ namespace Kapell.Network.Ingress;
 /// <summary>
 /// Forwards requests to their backend's endpoints round-robin. A request without a body is retried if an endpoint is unreachable.
 /// </summary>
-internal sealed class IngressForwarder(IHttpForwarder forwarder, Func<IngressTable> table) : IDisposable
+internal sealed class IngressForwarder(IHttpForwarder forwarder, IngressGate gate, Func<IngressTable> table) : IDisposable
 {
     private const int TriesMax = 3;
     private static readonly ForwarderRequestConfig Config = new() { ActivityTimeout = TimeSpan.FromMinutes(5) };
@@ -26,6 +26,12 @@ internal sealed class IngressForwarder(IHttpForwarder forwarder, Func<IngressTab
         if (table().Find(context.Request.Host.Host, context.Request.Path.Value ?? "/") is not { } backend)
         {
             await SayAsync(context, StatusCodes.Status404NotFound, "no ingress has a rule for this host and path");
+            return;
+        }
+
+        if (backend.Guards.Count > 0 && await gate.RefusalAsync(context, backend.Guards) is (int code, string text))
+        {
+            await SayAsync(context, code, text);
             return;
         }
 

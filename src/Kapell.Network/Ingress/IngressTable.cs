@@ -7,7 +7,11 @@ namespace Kapell.Network.Ingress;
 
 /// <summary>The target of an Ingress rule: the ready endpoints of a service port.</summary>
 /// <param name="WhyNone">The body of the 503 response that is sent if the endpoint list is empty.</param>
-internal sealed record IngressBackend(string WhyNone, IReadOnlyList<IPEndPoint> Endpoints);
+internal sealed record IngressBackend(string WhyNone, IReadOnlyList<IPEndPoint> Endpoints)
+{
+    /// <summary>The guards that the request must pass.</summary>
+    public IReadOnlyList<IngressGuard> Guards { get; init; } = [];
+}
 
 /// <summary>
 /// The routing table of all Ingresses of one class: it matches the host first, then the longest path. Immutable, and rebuilt after each
@@ -17,17 +21,50 @@ internal sealed class IngressTable
 {
     private readonly Dictionary<string, List<Rule>> _hosts = new(StringComparer.OrdinalIgnoreCase);
     private readonly List<(KubeObject Ingress, string Message)> _unserved = [];
-    private readonly IngressBackend? _default;
+    private readonly HashSet<(KubeObject Ingress, string Message)> _closed = [];
+    private readonly Dictionary<ObjectKey, List<GuardedRoute>> _guarded = []; // by backend service
+    private readonly Rule? _default;
 
     /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
     /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
-    public IngressTable(IEnumerable<KubeObject> ingresses, Func<string, JsonElement, IngressBackend> backend)
+    /// <param name="service">Finds a Service, for its annotations.</param>
+    /// <param name="secret">Finds a Secret, for basic authentication.</param>
+    public IngressTable(
+        IReadOnlyList<KubeObject> ingresses, Func<string, JsonElement, IngressBackend> backend, Func<ObjectKey, KubeObject?> service,
+        Func<ObjectKey, KubeObject?> secret)
     {
-        foreach (KubeObject ingress in ingresses)
+        (KubeObject Ingress, IngressGuard? Guard)[] all = [.. ingresses.Select(i => (i, IngressGuard.Of(i, secret)))];
+
+        // An Ingress closes a host only for its own namespace: it must not be able to close the routes of other tenants.
+        var closers = all.Where(static i => i.Guard is { ClosesHost: true })
+            .SelectMany(static i => i.Ingress.Spec.Items("rules").Select(r => (Host: r.Text("host"), Closer: i)))
+            .ToLookup(static c => (c.Closer.Ingress.Namespace, c.Host), static c => c.Closer);
+        foreach ((KubeObject ingress, IngressGuard? own) in all)
         {
-            if (ingress.Spec.Get("defaultBackend") is { ValueKind: JsonValueKind.Object } all)
+            Rule RuleOf(string host, string path, string pathType, JsonElement reference)
             {
-                _default ??= Backend(ingress, all, backend);
+                ObjectKey target = new(ingress.Namespace, reference.Get("service").Text("name"));
+                IngressGuard? ofService = service(target) is { } found ? IngressGuard.Of(found, secret) : null;
+                List<IngressGuard> guards = [.. new[] { own, ofService }.OfType<IngressGuard>()];
+                _closed.UnionWith(guards.SelectMany(static g => g.Faults).Select(fault => (ingress, fault)));
+                foreach ((KubeObject other, IngressGuard? guard) in closers[(ingress.Namespace, host)].Where(c => c.Guard != own))
+                {
+                    guards.Add(guard!);
+                    _closed.Add((ingress, $"ingress {other.Name} restricts all of the host \"{host}\" in a way that is not enforced"));
+                }
+
+                GuardedRoute route = new(host, path, pathType, guards);
+                if (guards.Count > 0)
+                {
+                    (_guarded.GetValueOrDefault(target) ?? (_guarded[target] = [])).Add(route);
+                }
+
+                return new Rule(path, pathType == "Exact", Backend(ingress, reference, backend), target, route);
+            }
+
+            if (ingress.Spec.Get("defaultBackend") is { ValueKind: JsonValueKind.Object } rest)
+            {
+                _default ??= RuleOf("", "/", "Prefix", rest);
             }
 
             foreach (JsonElement rule in ingress.Spec.Items("rules"))
@@ -41,7 +78,7 @@ internal sealed class IngressTable
                 foreach (JsonElement path in rule.Get("http").Items("paths"))
                 {
                     string text = path.Text("path") is { Length: > 0 } given ? given : "/";
-                    rules.Add(new Rule(text, path.Text("pathType") == "Exact", Backend(ingress, path.Get("backend"), backend)));
+                    rules.Add(RuleOf(host, text, path.Text("pathType"), path.Get("backend")));
                 }
             }
         }
@@ -58,20 +95,28 @@ internal sealed class IngressTable
     /// <summary>The Ingresses with a resource backend, each with an error message. Only service backends are supported.</summary>
     public IReadOnlyList<(KubeObject Ingress, string Message)> Unserved => _unserved;
 
+    /// <summary>The Ingresses with routes that are closed because a restriction cannot be enforced, each with the reason.</summary>
+    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Closed => _closed;
+
     /// <summary>Returns the backend of the matching rule, else the default backend, else null.</summary>
     public IngressBackend? Find(string host, string path)
     {
+        host = host.TrimEnd('.');
         int dot = host.IndexOf('.', StringComparison.Ordinal);
         string[] names = [host, dot < 0 ? "" : "*" + host[dot..], ""];
-        foreach (string name in names.Distinct())
+        Rule? rule = Match(names, path);
+        if (rule is null || !_guarded.TryGetValue(rule.Service, out List<GuardedRoute>? routes))
         {
-            if (_hosts.TryGetValue(name, out List<Rule>? rules) && rules.Find(r => r.Matches(path)) is { } rule)
-            {
-                return rule.Backend;
-            }
+            return rule?.Backend;
         }
 
-        return _default;
+        // A guard of the same service also applies if its rule covers the request, unless the rule that matched is more specific.
+        string normal = GuardedRoute.Normal(path);
+        int Rank(GuardedRoute route) => Array.FindIndex(names, n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));
+        bool Overrides(GuardedRoute other) => rule.Route.Covers(normal)
+            && (Rank(rule.Route) < Rank(other) || (Rank(rule.Route) == Rank(other) && rule.Route.Length > other.Length));
+        IEnumerable<GuardedRoute> others = routes.Where(r => Rank(r) >= 0 && r.Covers(normal) && !Overrides(r));
+        return rule.Backend with { Guards = [.. others.Prepend(rule.Route).SelectMany(static r => r.Guards).Distinct()] };
     }
 
     /// <summary>The ready endpoints of one port of a service.</summary>
@@ -102,6 +147,10 @@ internal sealed class IngressTable
         return new IngressBackend(whyNone, found);
     }
 
+    private Rule? Match(string[] hosts, string path) =>
+        hosts.Select(host => _hosts.GetValueOrDefault(host)?.Find(r => r.Matches(path))).FirstOrDefault(static r => r is not null)
+        ?? _default;
+
     private IngressBackend Backend(KubeObject ingress, JsonElement reference, Func<string, JsonElement, IngressBackend> ofService)
     {
         if (reference.Has("service"))
@@ -116,7 +165,7 @@ internal sealed class IngressTable
         return new IngressBackend($"ingress {ingress.Key}: {message}", []);
     }
 
-    private sealed record Rule(string Path, bool IsExact, IngressBackend Backend)
+    private sealed record Rule(string Path, bool IsExact, IngressBackend Backend, ObjectKey Service, GuardedRoute Route)
     {
         /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
         public bool Matches(string path)

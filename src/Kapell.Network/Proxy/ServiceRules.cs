@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using Kapell.Core.Services;
 using Kapell.Machinery;
+using Kapell.Network.Addresses;
 
 namespace Kapell.Network.Proxy;
 
@@ -11,6 +12,7 @@ namespace Kapell.Network.Proxy;
 internal sealed class ServiceRules
 {
     private const int AffinitySecondsDefault = 10800;
+    private const string SourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges";
     private readonly KubeObject _service;
     private readonly IReadOnlyList<KubeObject> _slices;
     private readonly NodeFacts _node;
@@ -58,6 +60,13 @@ internal sealed class ServiceRules
 
     private string[] Texts(string field) =>
         [.. _service.Spec.Items(field).Where(v => v.ValueKind == JsonValueKind.String).Select(v => v.GetString()!)];
+
+    // The field takes precedence over the annotation.
+    // Kubernetes: pkg/api/v1/service GetLoadBalancerSourceRanges
+    private string[] SourceRanges() => Texts("loadBalancerSourceRanges") is { Length: > 0 } field ? field
+        : _service.Annotations.GetValueOrDefault(SourceRangesAnnotation, "").Trim() is { Length: > 0 } text
+            ? text.Split(',')
+        : [];
 
     // Skip addresses with ipMode Proxy: their traffic must go through the external load balancer.
     private string[] BalancerIps() =>
@@ -186,19 +195,21 @@ internal sealed class ServiceRules
             return name;
         }
 
-        /// <summary>Restricts the load balancer's addresses to sources in <c>loadBalancerSourceRanges</c>.</summary>
+        /// <summary>
+        /// Restricts the load balancer's addresses to the source ranges. An invalid range, or one of the other family, admits nobody.
+        /// </summary>
         private void Guard(string[] balancers)
         {
-            string[] ranges = [.. of.Texts("loadBalancerSourceRanges").Select(r => r.Trim())
-                .Where(r => Ours(r) && !r.EndsWith("/0", StringComparison.Ordinal))];
-            if (ranges.Length == 0 || balancers.Length == 0
-                || of.Texts("loadBalancerSourceRanges").Any(r => r.Trim().EndsWith("/0", StringComparison.Ordinal)))
+            string[] given = of.SourceRanges();
+            string[] ranges = [.. given.Select(static r => AddressRange.Parse(r)?.ToString()).OfType<string>().Where(Ours)];
+            if (given.Length == 0 || balancers.Length == 0 || ranges.Any(static r => r.EndsWith("/0", StringComparison.Ordinal)))
             {
                 return;
             }
 
             string chain = "from_" + Hash(string.Join(' ', ranges));
-            of._chains.Add(new OwnChain(family, chain, [], [$"{family.Table} saddr {{ {string.Join(", ", ranges)} }} return", "drop"]));
+            string admit = $"{family.Table} saddr {{ {string.Join(", ", ranges)} }} return";
+            of._chains.Add(new OwnChain(family, chain, [], ranges.Length == 0 ? ["drop"] : [admit, "drop"]));
             foreach (string ip in balancers)
             {
                 of._elements.Add(new Element(new ElementKey(family, NftNames.GuardedIps, Lookup.Key(ip, _protocol, _number)),

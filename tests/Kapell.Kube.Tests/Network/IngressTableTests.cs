@@ -68,5 +68,6 @@ public sealed class IngressTableTests
     /// <summary>Builds a table in which each backend has one endpoint and is named after its service.</summary>
     private static IngressTable Table(string ingress) =>
         new([YamlObject.Of(ingress)],
-            static (_, reference) => new IngressBackend(reference.Text("name"), [new IPEndPoint(IPAddress.Loopback, 80)]));
+            static (_, reference) => new IngressBackend(reference.Text("name"), [new IPEndPoint(IPAddress.Loopback, 80)]),
+            static _ => null, static _ => null);
 }

@@ -156,6 +156,38 @@ public sealed class ServiceRulesTests
     private static string? Value(ServicePart part, string map, string key) =>
         part.Elements.Where(e => e.Key.Map == map && e.Key.Key == key).Select(e => e.Value).SingleOrDefault();
 
+    [Theory]
+    [InlineData("' 10.0.0.0/8, 192.0.2.7/24 '", "", "ip saddr { 10.0.0.0/8, 192.0.2.0/24 } return; drop")]
+    [InlineData("10.0.0.0/8", "192.0.2.0/24", "ip saddr { 192.0.2.0/24 } return; drop")]
+    [InlineData("'all/0, 10.0.0.0/8'", "", "ip saddr { 10.0.0.0/8 } return; drop")]
+    [InlineData("10.0.0.0/33", "", "drop")]
+    [InlineData("''", "'::/0'", "drop")]
+    [InlineData("0.0.0.0/0", "", "")]
+    [InlineData("' '", "", "")]
+    public void Source_ranges_come_from_the_field_or_else_the_annotation_and_a_bad_one_admits_nobody(
+        string annotation, string field, string rules)
+    {
+        KubeObject service = YamlObject.Of($$"""
+            metadata: {name: a, namespace: default, annotations: {service.beta.kubernetes.io/load-balancer-source-ranges: {{annotation}} } }
+            spec: {type: LoadBalancer, clusterIP: 10.96.0.10, ports: [{port: 80}], loadBalancerSourceRanges: [{{field}}]}
+            status: {loadBalancer: {ingress: [{ip: 192.0.2.9}] } }
+            """);
+        Assert.Equal(rules, string.Join("; ", ServiceRules.Of(service, [], Node).Chains.SelectMany(static c => c.Rules)));
+    }
+
+    [Theory]
+    [InlineData("LoadBalancer", "10.0.0.0/8, 192.0.2.0/24", "")]
+    [InlineData("LoadBalancer", "10.0.0.0/8 192.0.2.0/24", "must be a valid CIDR value")]
+    [InlineData("ClusterIP", "10.0.0.0/8", "may only be used when `type` is 'LoadBalancer'")]
+    public void The_annotation_of_source_ranges_is_validated(string type, string ranges, string fault)
+    {
+        KubeObject service = YamlObject.Of(
+            $"metadata:\n  annotations:\n    service.beta.kubernetes.io/load-balancer-source-ranges: {ranges}\nspec:\n  type: {type}");
+        Assert.Equal(fault, string.Concat(Kapell.Kinds.Resources.ServiceValidation.Service(service.ToNode())
+            .Where(static e => e.Path.ToString().StartsWith("metadata", StringComparison.Ordinal))
+            .Select(static e => e.Detail.Split(',')[0])));
+    }
+
     private static KubeObject Service(string spec = "type: ClusterIP") => Named("web", "10.96.0.10", 30080, spec);
 
     private static KubeObject Named(string name, string ip, int nodePort, string spec, string more = "status: {}") => YamlObject.Of($$$"""
