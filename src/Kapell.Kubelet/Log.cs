@@ -54,4 +54,7 @@ internal static partial class Log
 
     [LoggerMessage(34, LogLevel.Warning, "the device plugin of {Resource} disconnected; its devices are marked unhealthy: {Why}")]
     public static partial void DevicePluginGone(ILogger log, string resource, string why);
+
+    [LoggerMessage(39, LogLevel.Warning, "static pod manifest {Fault}")]
+    public static partial void StaticPodFault(ILogger log, string fault);
 }

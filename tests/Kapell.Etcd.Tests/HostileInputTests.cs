@@ -131,7 +131,7 @@ public sealed class HostileInputTests
         string path = Path.GetTempFileName();
         File.WriteAllText(path, "? [a, b]\n: c\n");
         FlagException refusal = Assert.Throws<FlagException>(() => new EtcdFlags().Parse(["--config-file", path], static _ => null));
-        Assert.Contains("whose name is not a string", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("line 1: invalid map key", refusal.Message, StringComparison.Ordinal);
         File.Delete(path);
     }
 

@@ -88,6 +88,18 @@ public sealed partial class SourceTests
             .Where(static f => f != "src/Kapell/Tour/ServerChapters.cs")
             .Where(static f => RecursiveRemove().IsMatch(File.ReadAllText(Path.Combine(Repository.Root, f)))));
 
+    /// <summary>Files of settings go through <c>SettingsDocument</c>, which checks their types. Only API objects may bypass it.</summary>
+    [Fact]
+    public void There_is_one_reader_of_YAML_and_one_of_settings()
+    {
+        IEnumerable<string> Using(string word) => Repository.Files("*.cs", "src").Concat(Repository.Files("*.csproj", "src"))
+            .Where(f => File.ReadAllText(f).Contains(word, StringComparison.Ordinal)).Select(Repository.Relative)
+            .Where(static f => !f.StartsWith("src/Kapell.Machinery/", StringComparison.Ordinal));
+        Assert.Empty(Using("YamlDotNet"));
+        Assert.Empty(Using("YamlToJson.").Select(Path.GetFileName)
+            .Except(["RequestBodies.cs", "PatchEngine.cs", "ClusterFinder.cs", "ManifestFiles.cs"]));
+    }
+
     [Fact]
     public void No_tests_sleep()
     {

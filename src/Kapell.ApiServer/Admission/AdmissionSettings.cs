@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -15,7 +15,13 @@ internal sealed class AdmissionSettings
         "ValidatingAdmissionWebhook",
     ];
 
-    private readonly Dictionary<string, (string Path, JsonObject Settings)> _plugins = new(StringComparer.Ordinal);
+    private static readonly SettingsShape Shape =
+        SettingsShape.Of("{apiVersion: string, kind: string, plugins: [{name: string, path: string, configuration: {'*': any}}]}");
+
+    private static readonly SettingsShape ExtensionShape =
+        SettingsShape.Of("{apiVersion: string, kind: string, kubeConfigFile: string, staticManifestsDir: string}");
+
+    private readonly Dictionary<string, SettingsDocument> _plugins = new(StringComparer.Ordinal);
 
     /// <param name="path">The configuration file. Empty: no plugin has settings.</param>
     /// <exception cref="FormatException">The file is invalid; the message names the field.</exception>
@@ -27,86 +33,54 @@ internal sealed class AdmissionSettings
             return all;
         }
 
-        JsonObject file = Document(path);
-        if (file.Text("kind") != "AdmissionConfiguration"
-            || !file.Text("apiVersion").StartsWith("apiserver.config.k8s.io/", StringComparison.Ordinal))
-        {
-            throw new FormatException($"{path}: must be an AdmissionConfiguration of apiserver.config.k8s.io/v1");
-        }
-
-        foreach (JsonObject plugin in (file.Array("plugins") ?? []).OfType<JsonObject>())
+        SettingsDocument file = SettingsDocument.Load(path, File.OpenRead)
+            .OfKind("AdmissionConfiguration", ConfigurationFile.V1, "apiserver.k8s.io/v1alpha1");
+        HashSet<string> names = new(StringComparer.Ordinal);
+        foreach ((FieldPath at, JsonObject plugin) in file.Read(Shape).ItemsAt(FieldPath.Root, "plugins"))
         {
             string name = plugin.Text("name"), other = plugin.Text("path");
             if (!Configurable.Contains(name))
             {
-                throw new FormatException(
-                    $"{path}: plugins: \"{name}\" has no settings in this server; only {string.Join(", ", Configurable)} have");
+                throw file.Wrong($"{at}.name", $"\"{name}\" has no settings in this server; only {string.Join(", ", Configurable)} have");
             }
 
-            string from = other.Length == 0 ? path : Path.Combine(Path.GetDirectoryName(Path.GetFullPath(path))!, other);
-            if ((plugin.Object("configuration") ?? (other.Length == 0 ? null : Document(from))) is { } settings)
+            if (!names.Add(name))
             {
-                all._plugins[name] = (from, settings);
+                throw file.Wrong($"{at}.name", $"{name} has settings twice; merge them");
+            }
+
+            if (plugin.Object("configuration") is { } embedded)
+            {
+                all._plugins[name] = file.Part($"{at}.configuration", embedded);
+            }
+            else if (other.Length > 0)
+            {
+                string beside = Path.Combine(Path.GetDirectoryName(Path.GetFullPath(path))!, other);
+                all._plugins[name] = SettingsDocument.Load(beside, File.OpenRead);
             }
         }
 
         return all;
     }
 
-    /// <summary>Returns a plugin's settings after checking their API group and kind, or null if the file has none for the plugin.</summary>
-    public JsonObject? Of(string plugin, string group, string kind)
-    {
-        if (!_plugins.TryGetValue(plugin, out (string Path, JsonObject Settings) found))
-        {
-            return null;
-        }
-
-        return found.Settings.Text("kind") == kind && found.Settings.Text("apiVersion").StartsWith(group + "/", StringComparison.Ordinal)
-            ? found.Settings
-            : throw new FormatException($"{found.Path}: the settings of {plugin} must be a {kind} of {group}");
-    }
+    /// <summary>Returns a plugin's settings, or null if the file has none for the plugin.</summary>
+    public SettingsDocument? Of(string plugin) => _plugins.GetValueOrDefault(plugin);
 
     /// <summary>Returns the <c>staticManifestsDir</c> of a webhook or policy plugin; empty if it has none.</summary>
     /// <exception cref="FormatException">The plugin's settings are invalid.</exception>
     public string ManifestFolderOf(string plugin, string kind)
     {
-        const string Credentials = "kubeConfigFile", Folder = "staticManifestsDir";
-        JsonObject? settings = Of(plugin, "apiserver.config.k8s.io", kind);
-        FieldPath path = FieldPath.New("configuration");
-        List<FieldError> errors = [];
-        errors.Only(path, settings, "apiVersion", "kind", Credentials, Folder);
-        if (settings.Text(Credentials).Length > 0)
+        if (Of(plugin) is not { } document)
         {
-            errors.Add(FieldError.Forbidden(path.Child(Credentials), "this server presents no credentials to admission webhooks"));
+            return "";
         }
 
-        if (settings?[Folder] is { } folder && folder.AsText() is null)
+        JsonObject settings = document.OfKind(kind, ConfigurationFile.V1, "apiserver.config.k8s.io/v1alpha1").Read(ExtensionShape);
+        if (settings.Text("kubeConfigFile").Length > 0)
         {
-            errors.Add(FieldError.InvalidWithoutValue(path.Child(Folder), "must be a path"));
+            throw document.Wrong("kubeConfigFile", "this server presents no credentials to admission webhooks");
         }
 
-        Demand(plugin, errors);
-        return settings.Text(Folder);
-    }
-
-    /// <exception cref="FormatException">There are errors in the plugin's settings; the message lists all of them.</exception>
-    public static void Demand(string plugin, IReadOnlyList<FieldError> errors)
-    {
-        if (errors.Count > 0)
-        {
-            throw new FormatException($"settings of the admission plugin {plugin}: {string.Join(", ", errors)}");
-        }
-    }
-
-    private static JsonObject Document(string path)
-    {
-        try
-        {
-            return YamlToJson.Convert(File.ReadAllBytes(path), out _) as JsonObject ?? throw new FormatException($"{path}: is empty");
-        }
-        catch (StatusException e)
-        {
-            throw new FormatException($"{path}: {e.Message}");
-        }
+        return settings.Text("staticManifestsDir");
     }
 }

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -11,15 +12,21 @@ internal sealed class EventRateLimit : IAdmission
     public const string Name = "EventRateLimit";
     private const int KeysDefault = 4096;
     private static readonly string[] Types = ["Server", "Namespace", "User", "SourceAndObject"];
+
+    private static readonly SettingsShape Shape =
+        SettingsShape.Of("{apiVersion: string, kind: string, limits: [{type: string, qps: int, burst: int, cacheSize: int}]}");
+
     private readonly (string Type, RateByKey Rate)[] _limits;
 
     /// <param name="settings">A Configuration of eventratelimit.admission.k8s.io.</param>
     /// <param name="time">The clock that refills the token buckets.</param>
     /// <exception cref="FormatException">The limits are missing or invalid.</exception>
-    public EventRateLimit(JsonObject? settings, TimeProvider time)
+    public EventRateLimit(SettingsDocument? settings, TimeProvider time)
     {
-        JsonObject[] limits = [.. (settings.Array("limits") ?? []).OfType<JsonObject>()];
-        AdmissionSettings.Demand(Name, [.. Faults(limits)]);
+        settings = settings?.OfKind("Configuration", "eventratelimit.admission.k8s.io/v1alpha1")
+            ?? SettingsDocument.Of($"settings of the admission plugin {Name}", []);
+        JsonObject[] limits = [.. settings.Read(Shape).Items("limits")];
+        settings.Demand(Faults(limits));
         _limits =
         [
             .. limits.Select(l => (l.Text("type"), new RateByKey(

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Core.PodSecurity;
 using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -9,19 +10,30 @@ namespace Kapell.ApiServer.Admission;
 internal sealed class PodSecuritySettings
 {
     public const string Name = "PodSecurity";
+    private const string Group = "pod-security.admission.config.k8s.io/";
+
+    private static readonly SettingsShape Shape = SettingsShape.Of("""
+        apiVersion: string
+        kind: string
+        defaults: {enforce: string, enforce-version: string, audit: string, audit-version: string, warn: string, warn-version: string}
+        exemptions: {usernames: [string], namespaces: [string], runtimeClasses: [string]}
+        """);
+
     private readonly string[] _users, _namespaces, _runtimeClasses;
 
-    /// <param name="settings">A PodSecurityConfiguration. Null: all defaults are privileged.</param>
-    /// <exception cref="FormatException">A level or version is invalid.</exception>
-    public PodSecuritySettings(JsonObject? settings)
+    /// <param name="document">A PodSecurityConfiguration. Null: all defaults are privileged.</param>
+    /// <exception cref="FormatException">A level, version or exemption is invalid.</exception>
+    public PodSecuritySettings(SettingsDocument? document)
     {
+        JsonObject? settings = document?.OfKind("PodSecurityConfiguration", Group + "v1", Group + "v1beta1", Group + "v1alpha1")
+            .Read(Shape);
         List<FieldError> errors = [];
-        JsonObject? defaults = settings.Object("defaults");
+        JsonObject? defaults = settings.Object("defaults"), exemptions = settings.Object("exemptions");
         Defaults = new NamespacePolicy(Mode(defaults, "enforce", errors), Mode(defaults, "audit", errors), Mode(defaults, "warn", errors));
-        AdmissionSettings.Demand(Name, errors);
-        string[] Texts(string field) =>
-            [.. (settings.Object("exemptions").Array(field) ?? []).Select(static t => t.AsText()).OfType<string>()];
-        (_users, _namespaces, _runtimeClasses) = (Texts("usernames"), Texts("namespaces"), Texts("runtimeClasses"));
+        _users = Exempt(exemptions, "usernames", static name => name.Length == 0 ? ["username must not be empty"] : [], errors);
+        _namespaces = Exempt(exemptions, "namespaces", Names.IsDns1123Label, errors);
+        _runtimeClasses = Exempt(exemptions, "runtimeClasses", Names.IsDns1123Subdomain, errors);
+        document?.Demand(errors);
     }
 
     public NamespacePolicy Defaults { get; }
@@ -30,6 +42,19 @@ internal sealed class PodSecuritySettings
     public string ExemptionOf(string space, string user, string runtimeClass) =>
         _namespaces.Contains(space) ? "namespace" : _users.Contains(user) ? "user" : _runtimeClasses.Contains(runtimeClass) ? "runtimeClass"
             : "";
+
+    private static string[] Exempt(JsonObject? exemptions, string field, Func<string, IEnumerable<string>> faults, List<FieldError> errors)
+    {
+        string[] names = [.. exemptions.Texts(field)];
+        foreach ((int i, string name) in names.Index())
+        {
+            FieldPath at = FieldPath.New("exemptions", field).Index(i);
+            errors.AddRange(Array.IndexOf(names, name) < i ? [FieldError.Duplicate(at, name)]
+                : faults(name).Select(fault => FieldError.Invalid(at, name, fault)));
+        }
+
+        return names;
+    }
 
     private static LevelVersion Mode(JsonObject? defaults, string mode, List<FieldError> errors)
     {

@@ -5,6 +5,7 @@ using System.Text.RegularExpressions;
 using Kapell.ApiServer.Http;
 using Kapell.Cel;
 using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 using Kapell.Machinery.Structural;
 
 namespace Kapell.ApiServer.Authentication;
@@ -21,6 +22,22 @@ internal sealed partial class AuthenticationFile
          "extra":{"type":"object","additionalProperties":{"type":"array","items":{"type":"string"}}}}}
         """)!.AsObject());
 
+    private static readonly SettingsShape Shape = SettingsShape.Of("""
+        apiVersion: string
+        kind: string
+        anonymous: {enabled: bool, conditions: [{path: string}]}
+        jwt:
+        - issuer: {url: string, discoveryURL: string, certificateAuthority: string, audiences: [string], audienceMatchPolicy: string,
+            egressSelectorType: string}
+          claimValidationRules: [{claim: string, requiredValue: string, expression: string, message: string}]
+          userValidationRules: [{expression: string, message: string}]
+          claimMappings:
+            username: {claim: string, prefix: string, expression: string}
+            groups: {claim: string, prefix: string, expression: string}
+            uid: {claim: string, expression: string}
+            extra: [{key: string, valueExpression: string}]
+        """);
+
     private static readonly Dictionary<string, CelDeclaration> Claims = new(StringComparer.Ordinal) { ["claims"] = CelDeclaration.Any };
     private static readonly Dictionary<string, CelDeclaration> Users = new(StringComparer.Ordinal) { ["user"] = new(User) };
     private readonly List<FieldError> _errors = [];
@@ -30,24 +47,22 @@ internal sealed partial class AuthenticationFile
     /// <param name="ownIssuers">The service account issuers, which the file must not name.</param>
     /// <exception cref="FormatException">The configuration is invalid; the message lists every invalid field.</exception>
     public static AuthenticationSettings Parse(string path, ReadOnlySpan<byte> content, IReadOnlyList<string> ownIssuers) =>
-        Read(path, ConfigurationFile.Parse(path, content, "AuthenticationConfiguration", "v1", "v1beta1", "v1alpha1"), ownIssuers);
+        Read(ConfigurationFile.Parse(path, content, "AuthenticationConfiguration"), ownIssuers);
 
-    /// <param name="source">The file or the flags, for messages.</param>
     /// <param name="file">The parsed configuration.</param>
     /// <param name="ownIssuers">The service account issuers, which the configuration must not name.</param>
     /// <exception cref="FormatException">The configuration is invalid; the message lists every invalid field.</exception>
-    public static AuthenticationSettings Read(string source, JsonObject file, IReadOnlyList<string> ownIssuers)
+    public static AuthenticationSettings Read(SettingsDocument file, IReadOnlyList<string> ownIssuers)
     {
         AuthenticationFile reading = new();
-        AuthenticationSettings settings = reading.All(file, ownIssuers);
-        ConfigurationFile.Demand(source, reading._errors);
+        AuthenticationSettings settings = reading.All(file.Read(Shape), ownIssuers);
+        file.Demand(reading._errors);
         return settings;
     }
 
     private AuthenticationSettings All(JsonObject file, IReadOnlyList<string> ownIssuers)
     {
-        _errors.Only(FieldPath.Root, file, "kind", "apiVersion", "jwt", "anonymous");
-        List<(FieldPath At, JsonObject Item)> issuers = _errors.Items(FieldPath.Root, file, "jwt");
+        List<(FieldPath At, JsonObject Item)> issuers = file.ItemsAt(FieldPath.Root, "jwt");
         if (issuers.Count > IssuersMax)
         {
             _errors.Add(FieldError.TooMany(FieldPath.New("jwt"), issuers.Count, IssuersMax));
@@ -69,11 +84,9 @@ internal sealed partial class AuthenticationFile
 
         FieldPath at = FieldPath.New("anonymous");
         JsonObject? anonymous = file.Object("anonymous");
-        _errors.Only(at, anonymous, "enabled", "conditions");
         List<string> paths = [];
-        foreach ((FieldPath place, JsonObject condition) in _errors.Items(at, anonymous, "conditions"))
+        foreach ((FieldPath place, JsonObject condition) in anonymous.ItemsAt(at, "conditions"))
         {
-            _errors.Only(place, condition, "path");
             paths.Add(Required(place.Child("path"), condition.Text("path")));
         }
 
@@ -89,11 +102,8 @@ internal sealed partial class AuthenticationFile
 
     private JwtSettings Issuer(FieldPath at, JsonObject json, IReadOnlyList<string> ownIssuers)
     {
-        _errors.Only(at, json, "issuer", "claimValidationRules", "claimMappings", "userValidationRules");
         FieldPath place = at.Child("issuer");
         JsonObject issuer = json.Object("issuer") ?? [];
-        _errors.Only(place, issuer, "url", "discoveryURL", "certificateAuthority", "audiences", "audienceMatchPolicy",
-            "egressSelectorType");
         string url = Required(place.Child("url"), issuer.Text("url")), discovery = issuer.Text("discoveryURL");
         Address(place.Child("url"), url);
         Address(place.Child("discoveryURL"), discovery);
@@ -151,9 +161,8 @@ internal sealed partial class AuthenticationFile
     private List<(string Claim, string Value)> RequiredClaims(FieldPath at, JsonObject json)
     {
         List<(string Claim, string Value)> required = [];
-        foreach ((FieldPath place, JsonObject rule) in _errors.Items(at, json, "claimValidationRules"))
+        foreach ((FieldPath place, JsonObject rule) in json.ItemsAt(at, "claimValidationRules"))
         {
-            _errors.Only(place, rule, "claim", "requiredValue", "expression", "message");
             string claim = rule.Text("claim"), expression = rule.Text("expression");
             if ((claim.Length == 0) == (expression.Length == 0))
             {
@@ -183,14 +192,9 @@ internal sealed partial class AuthenticationFile
     private List<TokenRule> Rules(FieldPath at, JsonObject json, string list, Dictionary<string, CelDeclaration> known)
     {
         List<TokenRule> rules = [];
-        foreach ((FieldPath place, JsonObject rule) in _errors.Items(at, json, list))
+        foreach ((FieldPath place, JsonObject rule) in json.ItemsAt(at, list))
         {
             bool isOfUser = known == Users;
-            if (isOfUser)
-            {
-                _errors.Only(place, rule, "expression", "message");
-            }
-
             string text = rule.Text("expression");
             if (text.Length == 0 && !isOfUser)
             {
@@ -212,7 +216,6 @@ internal sealed partial class AuthenticationFile
 
     private JwtSettings Mapped(FieldPath at, JsonObject json, JwtSettings settings, string rules)
     {
-        _errors.Only(at, json, "username", "groups", "uid", "extra");
         ClaimMapping? username = Mapping(at.Child("username"), json.Object("username"), hasPrefix: true);
         if (username is null)
         {
@@ -220,9 +223,8 @@ internal sealed partial class AuthenticationFile
         }
 
         List<(string Key, CelProgram Value)> extra = [];
-        foreach ((FieldPath place, JsonObject item) in _errors.Items(at, json, "extra"))
+        foreach ((FieldPath place, JsonObject item) in json.ItemsAt(at, "extra"))
         {
-            _errors.Only(place, item, "key", "valueExpression");
             string key = Required(place.Child("key"), item.Text("key"));
             ExtraKey(place.Child("key"), key, extra);
             if (Compile(place.Child("valueExpression"), item.Text("valueExpression"), Claims, "string") is { } value)
@@ -251,7 +253,6 @@ internal sealed partial class AuthenticationFile
 
     private ClaimMapping? Mapping(FieldPath at, JsonObject? json, bool hasPrefix)
     {
-        _errors.Only(at, json, hasPrefix ? ["claim", "prefix", "expression"] : ["claim", "expression"]);
         string claim = json.Text("claim"), text = json.Text("expression");
         if (claim.Length > 0 && text.Length > 0)
         {

@@ -74,30 +74,3 @@ internal sealed class BearerTokens(
         return bootstrap is null ? AuthenticationResult.Fail("unknown token") : await bootstrap.AuthenticateAsync(token, cancellation);
     }
 }
-
-/// <summary>The static tokens of --token-auth-file: lines of <c>token,user,uid,"group1,group2"</c>.</summary>
-internal sealed class StaticTokens
-{
-    private readonly Dictionary<string, UserInfo> _byDigest = new(StringComparer.Ordinal);
-
-    public StaticTokens(IEnumerable<string> lines)
-    {
-        foreach (string line in lines.Where(l => l.Trim().Length > 0 && l[0] != '#'))
-        {
-            string[] fields = line.Split(',', 4);
-            if (fields.Length < 3)
-            {
-                throw new FormatException($"token file must have at least 3 columns (token, user name, user uid), found {fields.Length}");
-            }
-
-            string[] groups = fields.Length == 4
-                ? fields[3].Trim().Trim('"').Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) : [];
-            _byDigest[Digest(fields[0].Trim())] = new UserInfo { Name = fields[1].Trim(), Uid = fields[2].Trim(), Groups = groups };
-        }
-    }
-
-    // Tokens are looked up by their SHA-256 digest, to prevent timing attacks.
-    public UserInfo? Find(string token) => _byDigest.GetValueOrDefault(Digest(token));
-
-    private static string Digest(string token) => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(token)));
-}

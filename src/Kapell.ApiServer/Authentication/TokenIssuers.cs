@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Client;
+using Kapell.Machinery.Settings;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;
@@ -83,7 +84,8 @@ internal sealed class TokenIssuers
             issuer["certificateAuthority"] = File.ReadAllText(flags.CaFile);
         }
 
-        AuthenticationSettings settings = AuthenticationFile.Read("--oidc-issuer-url and the flags beside it", new JsonObject
+        const string Source = "--oidc-issuer-url and the flags beside it";
+        AuthenticationSettings settings = AuthenticationFile.Read(SettingsDocument.Of(Source, new JsonObject
         {
             ["jwt"] = new JsonArray((JsonNode)new JsonObject
             {
@@ -92,7 +94,7 @@ internal sealed class TokenIssuers
                     [.. flags.RequiredClaims.Select(
                         static c => (JsonNode)new JsonObject { ["claim"] = c.Claim, ["requiredValue"] = c.Value })]),
             }),
-        }, ownIssuers);
+        }), ownIssuers);
         return settings with { Issuers = [.. settings.Issuers.Select(i => i with { Algorithms = flags.SigningAlgorithms })] };
     }
 

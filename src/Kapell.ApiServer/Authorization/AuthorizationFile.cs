@@ -3,6 +3,7 @@ using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Cel;
 using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.ApiServer.Authorization;
 
@@ -20,6 +21,18 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
     private static readonly TimeSpan TimeoutMax = TimeSpan.FromSeconds(30);
     private static readonly Dictionary<string, CelDeclaration> Known = new(
         StringComparer.Ordinal) { ["request"] = new(AccessReviewSpec.Schema) };
+
+    private static readonly SettingsShape Shape = SettingsShape.Of("""
+        apiVersion: string
+        kind: string
+        authorizers:
+        - type: string
+          name: string
+          webhook: {timeout: string, authorizedTTL: string, cacheAuthorizedRequests: bool, unauthorizedTTL: string,
+            cacheUnauthorizedRequests: bool, subjectAccessReviewVersion: string, matchConditionSubjectAccessReviewVersion: string,
+            failurePolicy: string, connectionInfo: {type: string, kubeConfigFile: string}, matchConditions: [{expression: string}]}
+        """);
+
     private readonly List<FieldError> _errors = [];
 
     /// <param name="path">The file, for messages.</param>
@@ -27,14 +40,13 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
     /// <exception cref="FormatException">The configuration is invalid; the message lists every invalid field.</exception>
     public IReadOnlyList<AuthorizerSettings> Parse(string path, ReadOnlySpan<byte> content)
     {
-        JsonObject file = ConfigurationFile.Parse(path, content, "AuthorizationConfiguration", "v1", "v1beta1", "v1alpha1");
+        SettingsDocument document = ConfigurationFile.Parse(path, content, "AuthorizationConfiguration");
+        JsonObject file = document.Read(Shape);
         _errors.Clear();
-        _errors.Only(FieldPath.Root, file, "kind", "apiVersion", "authorizers");
         List<AuthorizerSettings> all = [];
         HashSet<string> names = new(StringComparer.Ordinal), types = new(StringComparer.Ordinal);
-        foreach ((FieldPath at, JsonObject json) in _errors.Items(FieldPath.Root, file, "authorizers"))
+        foreach ((FieldPath at, JsonObject json) in file.ItemsAt(FieldPath.Root, "authorizers"))
         {
-            _errors.Only(at, json, "type", "name", "webhook");
             string type = json.Text("type"), name = json.Text("name");
             if (!Types.Contains(type))
             {
@@ -72,16 +84,12 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
             _errors.Add(FieldError.Required(FieldPath.New("authorizers"), "at least one authorization mode must be defined"));
         }
 
-        ConfigurationFile.Demand(path, _errors);
+        document.Demand(_errors);
         return all;
     }
 
     private WebhookRuleSettings? Read(FieldPath at, JsonObject json, string name)
     {
-        _errors.Only(
-            at, json, "timeout", "authorizedTTL", "cacheAuthorizedRequests", "unauthorizedTTL", "cacheUnauthorizedRequests",
-            "subjectAccessReviewVersion",
-            "matchConditionSubjectAccessReviewVersion", "failurePolicy", "connectionInfo", "matchConditions");
         TimeSpan timeout = Duration(at.Child("timeout"), json.Text("timeout"), null);
         if (timeout > TimeoutMax)
         {
@@ -112,7 +120,7 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
     private List<CelProgram> Conditions(FieldPath at, JsonObject json)
     {
         List<CelProgram> conditions = [];
-        List<(FieldPath At, JsonObject Item)> items = _errors.Items(at, json, "matchConditions");
+        List<(FieldPath At, JsonObject Item)> items = json.ItemsAt(at, "matchConditions");
         if (items.Count > ConditionsMax)
         {
             _errors.Add(FieldError.TooMany(at.Child("matchConditions"), items.Count, ConditionsMax));
@@ -121,7 +129,6 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
 
         foreach ((FieldPath place, JsonObject condition) in items)
         {
-            _errors.Only(place, condition, "expression");
             string text = condition.Text("expression");
             FieldPath expression = place.Child("expression");
             if (text.Trim().Length == 0 || conditions.Exists(c => c.Text == text))
@@ -150,7 +157,6 @@ internal sealed class AuthorizationFile(Func<string, RemoteServer> connect)
 
     private RemoteServer? Connect(FieldPath at, JsonObject? json)
     {
-        _errors.Only(at, json, "type", "kubeConfigFile");
         string type = OneOf(at, json, "type", "KubeConfigFile"), file = json.Text("kubeConfigFile");
         if (type.Length == 0)
         {

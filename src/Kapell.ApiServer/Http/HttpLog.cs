@@ -34,4 +34,7 @@ internal static partial class HttpLog
 
     [LoggerMessage(4008, LogLevel.Error, "{Part}: {Why}")]
     public static partial void RemoteFailed(ILogger log, string part, string why);
+
+    [LoggerMessage(4108, LogLevel.Warning, "ignored: {Fault}")]
+    public static partial void SettingIgnored(ILogger log, string fault);
 }

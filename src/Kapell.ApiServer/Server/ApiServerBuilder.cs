@@ -20,6 +20,7 @@ using Kapell.Base;
 using Kapell.Etcd.Client;
 using Kapell.Kinds.Resources;
 using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Server;
@@ -182,6 +183,8 @@ internal static class ApiServerBuilder
             return;
         }
 
+        AuditPolicy policy = AuditPolicy.Read(
+            SettingsDocument.Load(options.AuditPolicyFile, File.OpenRead), warning => HttpLog.SettingIgnored(log, warning));
         List<IAuditSink> sinks = [];
         if (options.AuditLogPath.Length > 0)
         {
@@ -203,7 +206,7 @@ internal static class ApiServerBuilder
 
         if (sinks.Count > 0)
         {
-            parts.Audit = (AuditPolicy.Parse(options.AuditPolicyFile, File.ReadAllBytes(options.AuditPolicyFile)), sinks);
+            parts.Audit = (policy, sinks);
         }
     }
 
@@ -267,7 +270,7 @@ internal static class ApiServerBuilder
         BearerTokens bearer = new(
             tokens,
             context.Options.EnableBootstrapTokenAuth ? new BootstrapTokens(objects, context.Time) : null,
-            context.Options.TokenAuthFile.Length > 0 ? new StaticTokens(File.ReadLines(context.Options.TokenAuthFile)) : null,
+            context.Options.TokenAuthFile is { Length: > 0 } tokenFile ? new StaticTokens(tokenFile, File.ReadAllBytes(tokenFile)) : null,
             issuers, WebhookOf(context, tokens), context.Time);
         parts.Authenticators.Add(new ImpersonatingAuthenticator(
             [new FrontProxyAuthenticator(context.Options, context.Time),
@@ -359,7 +362,7 @@ internal static class ApiServerBuilder
         IReadOnlyList<string> disabled = context.Options.DisableAdmissionPlugins;
         AdmissionSettings settings = AdmissionSettings.Read(context.Options.AdmissionControlConfigFile);
         PodSecuritySettings levels = new(
-            settings.Of(PodSecuritySettings.Name, "pod-security.admission.config.k8s.io", "PodSecurityConfiguration"));
+            settings.Of(PodSecuritySettings.Name));
         List<(string Name, IAdmission Plugin)> plugins =
         [
             ("NamespaceLifecycle", new NamespaceLifecycle(
@@ -385,7 +388,7 @@ internal static class ApiServerBuilder
             ("AlwaysPullImages", static () => new AlwaysPullImages()),
             ("DenyServiceExternalIPs", static () => new DenyServiceExternalIps()),
             (EventRateLimit.Name, () =>
-                new EventRateLimit(settings.Of(EventRateLimit.Name, "eventratelimit.admission.k8s.io", "Configuration"), context.Time)),
+                new EventRateLimit(settings.Of(EventRateLimit.Name), context.Time)),
         ];
         plugins.AddRange(onWish.Where(p => context.Options.EnableAdmissionPlugins.Contains(p.Name)).Select(static p => (p.Name, p.Make())));
         plugins.Add(("StorageObjectInUseProtection", new StorageInUseProtection()));

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.ApiServer.Tracing;
 
@@ -16,19 +17,19 @@ internal sealed record TracingSettings(Uri Collector, long SamplingPerMillion)
     /// <exception cref="FormatException">The file is invalid; the message names the field.</exception>
     public static TracingSettings Parse(string path, ReadOnlySpan<byte> content)
     {
-        JsonObject file = ConfigurationFile.Parse(path, content, "TracingConfiguration", "v1", "v1beta1", "v1alpha1");
-        if (file.Select(static f => f.Key).Except(["apiVersion", "kind", "endpoint", Rate]).FirstOrDefault() is { } unknown)
+        SettingsDocument document = ConfigurationFile.Parse(path, content, "TracingConfiguration");
+        JsonObject file = document.Read(SettingsShape.Of($"{{apiVersion: string, kind: string, endpoint: string, {Rate}: int}}"));
+        long rate = file.Long(Rate);
+        if (rate is < 0 or > Million)
         {
-            throw new FormatException($"{path}: {unknown}: unknown field; there are endpoint and {Rate}");
+            throw document.Wrong(Rate, $"must be a number from 0 to {Million}");
         }
 
-        long rate = file[Rate] is not { } given ? 0 : given.AsLong() is >= 0 and <= Million and long number ? number
-            : throw new FormatException($"{path}: {Rate}: must be a number from 0 to {Million}");
-        string endpoint = file["endpoint"]?.ToString() ?? "localhost:4317";
+        string endpoint = file["endpoint"].AsText() ?? "localhost:4317";
         string address = endpoint.StartsWith("dns:///", StringComparison.Ordinal) ? endpoint["dns:///".Length..] : endpoint;
         return ushort.TryParse(address.AsSpan(address.LastIndexOf(':') + 1), NumberStyles.None, CultureInfo.InvariantCulture, out _)
             && Uri.TryCreate("http://" + address, UriKind.Absolute, out Uri? collector) && collector.PathAndQuery == "/"
             ? new TracingSettings(collector, rate)
-            : throw new FormatException($"{path}: endpoint: \"{endpoint}\" is not HOST:PORT of a collector");
+            : throw document.Wrong("endpoint", $"\"{endpoint}\" is not HOST:PORT of a collector");
     }
 }

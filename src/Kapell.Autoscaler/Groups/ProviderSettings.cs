@@ -3,7 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Autoscaler.Groups;
 
@@ -16,18 +16,12 @@ internal sealed record ProviderSettings(string Address, X509Certificate2? Certif
     TimeSpan Timeout)
 {
     public const string UnixScheme = "unix://";
-    private static readonly string[] Known = ["address", "key", "cert", "cacert", "grpc_timeout"];
     private static readonly TimeSpan TimeoutUsual = TimeSpan.FromSeconds(5);
 
     /// <exception cref="FlagException">The file is unreadable or invalid.</exception>
     public static ProviderSettings Read(string path)
     {
         JsonObject file = Parse(path);
-        if (file.Select(static p => p.Key).FirstOrDefault(n => !Known.Contains(n)) is { } unknown)
-        {
-            throw Wrong(path, $"there is no setting \"{unknown}\"; it has {string.Join(", ", Known)}");
-        }
-
         string address = file.Text("address"), cert = file.Text("cert"), timeout = file.Text("grpc_timeout");
         if (!address.StartsWith(UnixScheme + "/", StringComparison.Ordinal) && !Uri.TryCreate("http://" + address, UriKind.Absolute, out _))
         {
@@ -57,11 +51,19 @@ internal sealed record ProviderSettings(string Address, X509Certificate2? Certif
     {
         try
         {
-            return YamlToJson.Convert(File.ReadAllBytes(path), out _) as JsonObject ?? throw Wrong(path, "it holds no settings");
+            SettingsDocument document = SettingsDocument.Load(path, File.OpenRead);
+            JsonObject file = document.Read(
+                SettingsShape.Of("{address: string, key: string, cert: string, cacert: string, grpc_timeout: duration}"));
+            if (file.Text("cert").Length == 0 && file.Text("key").Length + file.Text("cacert").Length > 0)
+            {
+                throw document.Wrong("cert", "is required with key or cacert: without it the connection has no TLS");
+            }
+
+            return file;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or StatusException)
+        catch (FormatException e)
         {
-            throw Wrong(path, e.Message);
+            throw new FlagException("--cloud-config " + e.Message);
         }
     }
 

@@ -1,8 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Component.Settings;
 
@@ -19,8 +18,6 @@ namespace Kapell.Component.Settings;
 public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictionary<string, string> fields,
     IReadOnlyDictionary<string, string> idle)
 {
-    private const int BytesMax = 1 << 20;
-
     /// <summary>The fields in which 0 is an explicit value rather than "unset", because upstream's type has a pointer there.</summary>
     public IReadOnlyCollection<string> ZeroCounts { get; init; } = [];
 
@@ -54,26 +51,29 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
     {
         try
         {
-            FileInfo info = new(file);
-            byte[] bytes = info.Length <= BytesMax ? File.ReadAllBytes(file)
-                : throw new FlagException($"--config {file}: larger than 1 MiB");
-            Take(file, YamlToJson.Convert(bytes, out _) as JsonObject ?? throw new FlagException($"--config {file}: holds no {kind}"),
-                flags);
+            Take(SettingsDocument.Load(file, File.OpenRead).OfKind(kind, apiVersion), flags);
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or StatusException)
+        catch (FormatException e)
         {
-            throw new FlagException($"--config {file}: {e.Message}");
+            throw new FlagException("--config " + e.Message);
         }
     }
 
-    private void Take(string file, JsonObject root, FlagSet flags)
+    private static string TypeOf(string flag, FlagSet flags) => flags.KindOf(flag) switch
     {
-        string found = $"{root["apiVersion"]} {root["kind"]}";
-        if (found != $"{apiVersion} {kind}")
-        {
-            throw new FlagException($"--config {file}: is \"{found.Trim()}\", not \"{apiVersion} {kind}\"");
-        }
+        _ when flag == "feature-gates" => "{'*': bool}",
+        _ when flags.EffectOf(flag) != FlagEffect.Acts => "any",
+        FlagKind.Bool => "bool",
+        FlagKind.Number => "number",
+        FlagKind.Duration => "duration",
+        FlagKind.List => "[string]",
+        _ => "string",
+    };
 
+    private void Take(SettingsDocument file, FlagSet flags)
+    {
+        // Like upstream, take the last of duplicate fields. Unknown fields are judged by their values below.
+        JsonObject root = file.Read(SettingsShape.OfPaths(fields.Select(f => (f.Key, TypeOf(f.Value, flags)))), warn: static _ => { });
         root.Remove("apiVersion");
         root.Remove("kind");
         HashSet<string> given = [.. flags.Names.Where(flags.WasSet)];
@@ -86,8 +86,7 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
 
             if (!fields.TryGetValue(path, out string? flag))
             {
-                throw new FlagException(
-                    $"--config {file}: {path}: not served by this version; next: take the field out, or see --help for what there is");
+                throw file.Wrong(path, "not served by this version; next: take the field out, or see --help for what there is");
             }
 
             // Two fields may map to one flag: a field with the default value does not override the other.
@@ -99,7 +98,7 @@ public sealed class SettingsFile(string apiVersion, string kind, IReadOnlyDictio
                 }
                 catch (FlagException e)
                 {
-                    throw new FlagException($"--config {file}: {path}: {e.Message}");
+                    throw file.Wrong(path, e.Message);
                 }
             }
         }

@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Kubelet.Devices;
 
@@ -14,6 +14,16 @@ namespace Kapell.Kubelet.Devices;
 /// <param name="folders">The folders with CDI spec files.</param>
 internal sealed class DeviceEdits(IReadOnlyList<string> folders)
 {
+    // The fields that Kapell reads. Other fields are not checked: the specification grows with each version.
+    private static readonly SettingsShape Shape = SettingsShape.Of("""
+        kind: string
+        containerEdits: &edits
+          env: [string]
+          deviceNodes: [{path: string, hostPath: string, permissions: string}]
+          mounts: [{hostPath: string, containerPath: string, options: [string]}]
+        devices: [{name: scalar, containerEdits: *edits}]
+        """);
+
     // CDI edits that the CRI cannot express: only the runtime can apply them.
     private static readonly string[] ForRuntimes = ["hooks", "intelRdt", "netDevices"];
 
@@ -77,11 +87,11 @@ internal sealed class DeviceEdits(IReadOnlyList<string> folders)
     {
         try
         {
-            return YamlToJson.Convert(File.ReadAllBytes(file), out _) as JsonObject;
+            return SettingsDocument.Load(file, File.OpenRead).Read(Shape, warn: static _ => { });
         }
-        catch (Exception e) when (e is StatusException or IOException or UnauthorizedAccessException)
+        catch (FormatException)
         {
-            return null;
+            return null; // One bad file must not hide the devices of the others. A container that needs its devices fails.
         }
     }
 

@@ -1,8 +1,6 @@
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Kubelet.Flags;
 
@@ -13,13 +11,10 @@ namespace Kapell.Kubelet.Flags;
 /// <param name="notes">Receives a log line for each field that is unknown or has no effect.</param>
 internal sealed class ConfigFiles(SettingTable table, List<string> notes)
 {
-    private const string Type = "kubelet.config.k8s.io/v1beta1 KubeletConfiguration";
-    private const int BytesMax = 1 << 20;
-
     private readonly Dictionary<string, Setting> _fields =
         table.All.Where(static s => s.Field.Length > 0).ToDictionary(static s => s.Field, StringComparer.Ordinal);
 
-    private readonly Dictionary<string, (JsonNode Value, string File)> _values = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (JsonNode Value, SettingsDocument File)> _values = new(StringComparer.Ordinal);
 
     /// <exception cref="FlagException">A file is invalid; the message names the file, the field and the problem.</exception>
     public void Read(string file, string folder)
@@ -33,10 +28,10 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
             : Directory.EnumerateFiles(folder, "*.conf", SearchOption.AllDirectories).Order(StringComparer.Ordinal);
         foreach (string one in file.Length > 0 ? dropIns.Prepend(file) : dropIns)
         {
-            Collect(one, "", Load(one));
+            Load(one);
         }
 
-        foreach ((string field, (JsonNode value, string source)) in _values)
+        foreach ((string field, (JsonNode value, SettingsDocument source)) in _values)
         {
             try
             {
@@ -44,34 +39,35 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
             }
             catch (Exception e) when (e is FormatException or FlagException)
             {
-                throw new FlagException($"{source}: {field}: {e.Message}");
+                throw new FlagException($"{source.Where(field)}: {e.Message}");
             }
         }
     }
 
-    private static JsonObject Load(string file)
+    private void Load(string path)
     {
-        JsonObject? root;
+        SettingsShape shape = SettingsShape.OfPaths(
+            [("apiVersion", "string"), ("kind", "string"), .. _fields.Values.Select(s => (s.Field, TypeOf(s)))]);
         try
         {
-            root = new FileInfo(file).Length <= BytesMax ? YamlToJson.Convert(File.ReadAllBytes(file), out _) as JsonObject
-                : throw new FlagException($"{file}: larger than 1 MiB");
+            // Like upstream, only warn about unknown and duplicate fields: one file may serve kubelets of several versions.
+            SettingsDocument file = SettingsDocument.Load(path, File.OpenRead);
+            Collect(file, "", file.OfKind("KubeletConfiguration", "kubelet.config.k8s.io/v1beta1").Read(shape, notes.Add));
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or StatusException or JsonException)
+        catch (FormatException e)
         {
-            throw new FlagException($"{file}: {e.Message}");
+            throw new FlagException(e.Message);
         }
-
-        string found = $"{root.Text("apiVersion")} {root.Text("kind")}";
-        if (root is null || found != Type)
-        {
-            throw new FlagException($"{file}: is \"{found.Trim()}\", not \"{Type}\"");
-        }
-
-        root.Remove("apiVersion");
-        root.Remove("kind");
-        return root;
     }
+
+    private string TypeOf(Setting setting) => setting.Current is null ? "any" : setting.Form.Type ?? table.Flags.KindOf(setting.Flag) switch
+    {
+        FlagKind.Bool => "bool",
+        FlagKind.Number => "number",
+        FlagKind.Duration => "duration",
+        FlagKind.List => "[string]",
+        _ => "string",
+    };
 
     // Go's zero value, which kubeadm writes for every field that it does not set.
     private static bool IsZero(JsonNode value) => value switch
@@ -82,9 +78,9 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
     };
 
     // The rules of a JSON merge patch: maps are merged by key, lists are replaced, and null removes.
-    private void Collect(string file, string path, JsonObject node)
+    private void Collect(SettingsDocument file, string path, JsonObject node)
     {
-        foreach ((string name, JsonNode? value) in node)
+        foreach ((string name, JsonNode? value) in node.Where(static f => !f.Key.Contains('.', StringComparison.Ordinal)))
         {
             string field = path + name;
             if (value is null)
@@ -95,15 +91,9 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
             {
                 _values[field] = (value is JsonObject map ? Merged(_values.GetValueOrDefault(field).Value, map) : value, file);
             }
-            else if (!_fields.Keys.Any(f => f.StartsWith(field + ".", StringComparison.Ordinal)))
+            else if (value is JsonObject inner)
             {
-                // Like upstream, only warn about an unknown field: one file may serve kubelets of several versions.
-                notes.Add($"{file}: {field} is unknown and ignored"
-                    + (Closest.To(field, _fields.Keys) is { } near ? $"; did you mean {near}?" : ""));
-            }
-            else
-            {
-                Collect(file, field + ".", value as JsonObject ?? throw new FlagException($"{file}: {field}: a map is expected"));
+                Collect(file, field + ".", inner);
             }
         }
     }
@@ -123,7 +113,7 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
         return merged;
     }
 
-    private void Apply(Setting setting, JsonNode value, string file)
+    private void Apply(Setting setting, JsonNode value, SettingsDocument file)
     {
         if ((IsZero(value) && !setting.Form.ZeroCounts) || table.Flags.WasSet(setting.Flag))
         {
@@ -135,7 +125,7 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
             SettingTable.Judge(setting, "the value", value.ToString());
             if (setting.Accepted is null)
             {
-                notes.Add($"{file}: {setting.Field} has no effect: {setting.Reason}");
+                notes.Add($"{file.Where(setting.Field)} has no effect: {setting.Reason}");
             }
 
             return;
@@ -143,6 +133,6 @@ internal sealed class ConfigFiles(SettingTable table, List<string> notes)
 
         string text = setting.Form.ToFlag(value);
         table.Flags.SetFromText(
-            setting.Flag, setting.Form.IsPath ? Path.GetFullPath(text, Path.GetDirectoryName(Path.GetFullPath(file))!) : text);
+            setting.Flag, setting.Form.IsPath ? Path.GetFullPath(text, Path.GetDirectoryName(Path.GetFullPath(file.Source))!) : text);
     }
 }

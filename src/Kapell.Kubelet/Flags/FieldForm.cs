@@ -1,12 +1,11 @@
 using System.Globalization;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Flags;
 
 /// <summary>Converts between the value of a field in KubeletConfiguration and the text of its flag.</summary>
-/// <param name="ToFlag">Throws <see cref="FormatException"/> for a value of the wrong shape.</param>
+/// <param name="ToFlag">Converts a value of the field's type.</param>
 /// <param name="ToField">Converts the items of a list flag to the field's value.</param>
 internal sealed record FieldForm(Func<JsonNode, string> ToFlag, Func<IReadOnlyList<string>, JsonNode> ToField)
 {
@@ -27,11 +26,13 @@ internal sealed record FieldForm(Func<JsonNode, string> ToFlag, Func<IReadOnlyLi
     public static FieldForm Thresholds { get; } = Map('<') with { ZeroCounts = true };
 
     public static FieldForm Taints { get; } = Objects(
+        "key: string, value: string, effect: string, timeAdded: any",
         static t => $"{t.Text("key")}={t.Text("value")}:{t.Text("effect")}",
         static text => text.Split(':')[0].Split('=', 2) is var pair
             ? new JsonObject { ["key"] = pair[0], ["value"] = pair.ElementAtOrDefault(1) ?? "", ["effect"] = text.Split(':')[^1] } : []);
 
     public static FieldForm GraceByPriority { get; } = Objects(
+        "priority: int, shutdownGracePeriodSeconds: int",
         static p => $"{p.Long("priority")}={p.Long("shutdownGracePeriodSeconds")}",
         static text => new JsonObject
         {
@@ -39,31 +40,32 @@ internal sealed record FieldForm(Func<JsonNode, string> ToFlag, Func<IReadOnlyLi
         });
 
     public static FieldForm NumaMemory { get; } = Objects(
+        "numaNode: int, limits: {'*': scalar}",
         static r => $"{r.Long("numaNode")}:{Pairs.ToFlag(r["limits"] ?? new JsonObject())}",
         static text => new JsonObject { ["numaNode"] = Number(text.Split(':')[0]), ["limits"] = Pairs.ToField([text.Split(':')[1]]) });
+
+    /// <summary>The field's type in the notation of <c>SettingsShape</c>; null if it follows from the flag.</summary>
+    public string? Type { get; init; }
 
     public bool ZeroCounts { get; init; }
 
     public bool IsPath { get; init; }
 
     private static FieldForm Map(char separator) => new(
-        value => value is JsonObject map ? string.Join(',', map.Select(p => $"{p.Key}{separator}{Scalar(p.Value)}"))
-            : throw new FormatException("a map is expected"),
+        value => string.Join(',', value.AsObject().Select(p => $"{p.Key}{separator}{Scalar(p.Value)}")),
         items => new JsonObject(items.Select(i => i.Split(separator, 2)).GroupBy(static p => p[0])
-            .Select(static g => KeyValuePair.Create(g.Key, (JsonNode?)(g.Last().ElementAtOrDefault(1) ?? "")))));
+            .Select(static g => KeyValuePair.Create(g.Key, (JsonNode?)(g.Last().ElementAtOrDefault(1) ?? "")))))
+    {
+        Type = "{'*': scalar}",
+    };
 
-    private static FieldForm Objects(Func<JsonObject, string> toFlag, Func<string, JsonObject> toField) => new(
-        value => value is JsonArray list && list.All(static i => i is JsonObject)
-            ? string.Join(',', list.OfType<JsonObject>().Select(toFlag)) : throw new FormatException("a list of objects is expected"),
-        items => new JsonArray([.. items.Select(toField)]));
+    private static FieldForm Objects(string fields, Func<JsonObject, string> toFlag, Func<string, JsonObject> toField) => new(
+        value => string.Join(',', value.AsArray().OfType<JsonObject>().Select(toFlag)), items => new JsonArray([.. items.Select(toField)]))
+    {
+        Type = $"[{{{fields}}}]",
+    };
 
     private static long Number(string text) => long.Parse(text, CultureInfo.InvariantCulture);
 
-    private static string Scalar(JsonNode? value) => value?.GetValueKind() switch
-    {
-        JsonValueKind.Object or JsonValueKind.Array => throw new FormatException("a single value is expected"),
-        JsonValueKind.True => "true",
-        JsonValueKind.False => "false",
-        _ => value?.ToString() ?? "",
-    };
+    private static string Scalar(JsonNode? value) => value?.ToString() ?? "";
 }

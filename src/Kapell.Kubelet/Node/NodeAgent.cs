@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
-using System.Globalization;
 using System.Runtime.Versioning;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Informers;
@@ -10,7 +8,6 @@ using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Volumes;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
 
 namespace Kapell.Kubelet.Node;
 
@@ -25,7 +22,8 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private static readonly TimeSpan LeftoversEvery = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan UsageEvery = TimeSpan.FromSeconds(10);
     private readonly ConcurrentDictionary<string, (PodWorker Worker, Task Task)> _workers = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, string> _static = new(StringComparer.Ordinal); // manifest path to pod UID; relist loop only
+    private readonly StaticPodFolder _manifests = new(services.Options, services.Logger);
+    private readonly HashSet<string> _static = new(StringComparer.Ordinal); // UIDs of static pods; relist loop only
     private readonly Lock _lock = new();
     private CancellationToken _stopping;
     private DateTimeOffset _leftoversAt;
@@ -62,7 +60,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
                 await RelistAsync(stopping);
                 if (mirrors is not null)
                 {
-                    await mirrors.SyncAsync([.. Pods.Where(p => p.IsStatic && _static.ContainsValue(p.Uid))], stopping);
+                    await mirrors.SyncAsync([.. Pods.Where(p => p.IsStatic && _static.Contains(p.Uid))], stopping);
                 }
 
                 await services.Time.DelayAsync(RelistEvery, stopping);
@@ -240,84 +238,27 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
     private void ReadStaticPods()
     {
-        string folder = services.Options.StaticPodDir;
-        if (folder.Length == 0 || !Path.Exists(folder))
+        if (services.Options.StaticPodDir.Length == 0)
         {
             return;
         }
 
-        // Skip dot files: editors and kubeadm write to one and then rename it.
-        HashSet<string> seen = [];
-        foreach (string file in File.Exists(folder) ? [folder] : Directory.EnumerateFiles(folder)
-            .Where(f => Path.GetExtension(f) is ".json" or ".yaml" or ".yml" && !Path.GetFileName(f).StartsWith('.')))
+        Dictionary<string, StaticPodManifest> wanted = _manifests.Read();
+        foreach (string uid in _static.Where(uid => !wanted.ContainsKey(uid)).ToArray())
         {
-            string uid = "";
-            try
-            {
-                byte[] bytes = File.ReadAllBytes(file);
-                uid = Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData(bytes))[..32];
-                seen.Add(file);
-                if (_static.TryGetValue(file, out string? before) && before == uid)
-                {
-                    continue;
-                }
-
-                if (before is not null)
-                {
-                    Remove(before);
-                }
-
-                JsonObject manifest = Path.GetExtension(file) == ".json"
-                    ? JsonBytes.ParseObject(bytes)
-                    : YamlToJson.Convert(bytes, out _) as JsonObject ?? throw new JsonException("a pod is expected");
-                Pod pod = StaticPod(manifest, uid);
-                if (_workers.Any(w => w.Value.Worker is { IsRemoved: true, Pod: var old } && old.Object.Key == pod.Object.Key))
-                {
-                    // The pod of the manifest's previous version must terminate first: it uses the same host ports and host paths.
-                    _static.Remove(file);
-                    continue;
-                }
-
-                _static[file] = uid;
-                Ensure(pod).Update(pod);
-            }
-            catch (Exception e)
-            {
-                if (uid.Length > 0)
-                {
-                    _static[file] = uid; // Log the error only once per version of the file.
-                }
-
-                Log.TaskFailed(services.Logger, "reading static pod " + file, Log.Text(e));
-            }
-        }
-
-        foreach ((string file, string uid) in _static.Where(s => !seen.Contains(s.Key)).ToArray())
-        {
-            _static.Remove(file);
+            _static.Remove(uid);
             Remove(uid);
         }
-    }
 
-    private Pod StaticPod(JsonObject json, string uid)
-    {
-        JsonObject metadata = json["metadata"] as JsonObject ?? throw new JsonException("metadata is missing");
-        metadata["uid"] = uid;
-        metadata["namespace"] ??= "default";
-        metadata["name"] = $"{metadata["name"]}-{services.Options.NodeName}";
-        JsonObject annotations = metadata["annotations"] as JsonObject ?? [];
-        annotations["kubernetes.io/config.source"] = Pod.StaticSource;
-        annotations["kubernetes.io/config.hash"] = uid;
-        annotations["kubernetes.io/config.seen"] = services.Time.GetUtcNow().UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fffffff'Z'",
-            CultureInfo.InvariantCulture);
-        metadata["annotations"] = annotations.Parent is null ? annotations : annotations.DeepClone();
-        // A static pod tolerates all NoExecute taints, because no controller would recreate it after an eviction.
-        // Kubernetes: pkg/kubelet/config/common.go applyDefaults
-        JsonObject spec = json["spec"] as JsonObject ?? throw new JsonException("spec is missing");
-        spec["nodeName"] = services.Options.NodeName;
-        JsonArray tolerations = spec["tolerations"] as JsonArray ?? [];
-        tolerations.Add((JsonNode)new JsonObject { ["operator"] = "Exists", ["effect"] = "NoExecute" });
-        spec["tolerations"] = tolerations.Parent is null ? tolerations : tolerations.DeepClone();
-        return new Pod(KubeObject.From(json));
+        foreach ((string uid, StaticPodManifest manifest) in wanted.Where(w => !_static.Contains(w.Key)))
+        {
+            // The pod of the manifest's previous version must terminate first: it uses the same host ports and host paths.
+            if (!_workers.Any(w => w.Value.Worker is { IsRemoved: true, Pod: var old } && old.Object.Key == manifest.Key))
+            {
+                _static.Add(uid);
+                Pod pod = manifest.ToPod(uid, services.Time.GetUtcNow());
+                Ensure(pod).Update(pod);
+            }
+        }
     }
 }

@@ -1,8 +1,7 @@
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Kubelet.Runtime;
 
@@ -16,6 +15,14 @@ internal static class CredentialProviderConfig
 {
     private const string Group = "credentialprovider.kubelet.k8s.io/";
 
+    private static readonly SettingsShape Shape = SettingsShape.Of("""
+        apiVersion: string
+        kind: string
+        providers:
+        - {name: string, apiVersion: string, matchImages: [string], defaultCacheDuration: duration, args: [string],
+          env: [{name: string, value: string}], tokenAttributes: any}
+        """);
+
     /// <param name="path">A file or folder; empty to use no providers.</param>
     /// <exception cref="KubeletStartException">The configuration is invalid; the message names the file and the problem.</exception>
     public static IReadOnlyList<CredentialProvider> Read(string path, string programFolder)
@@ -28,44 +35,47 @@ internal static class CredentialProviderConfig
         {
             try
             {
-                JsonNode? root = YamlToJson.Convert(File.ReadAllBytes(file), out _);
-                Require(root.Text("kind") == "CredentialProviderConfig" && root.HasItems("providers"),
-                    "a CredentialProviderConfig with providers is expected");
-                foreach (CredentialProvider provider in root.Items("providers").Select(p => Provider(p, programFolder)))
+                SettingsDocument document = SettingsDocument.Load(file, File.OpenRead).OfKind("CredentialProviderConfig",
+                    "kubelet.config.k8s.io/v1", "kubelet.config.k8s.io/v1beta1", "kubelet.config.k8s.io/v1alpha1");
+                JsonObject root = document.Read(Shape);
+                Require(root.HasItems("providers"), document, "providers", "at least one is required");
+                foreach ((int i, JsonObject json) in root.Items("providers").Index())
                 {
-                    Require(!all.Exists(p => p.Name == provider.Name), $"the provider {provider.Name} is named twice");
+                    CredentialProvider provider = Provider(document.Part($"providers[{i}]", json), json, programFolder);
+                    Require(!all.Exists(p => p.Name == provider.Name), document, $"providers[{i}].name", $"{provider.Name} is named twice");
                     all.Add(provider);
                 }
             }
-            catch (Exception e) when (e is FormatException or IOException or UnauthorizedAccessException or StatusException
-                or JsonException)
+            catch (FormatException e)
             {
-                throw new KubeletStartException($"--image-credential-provider-config {file}: {e.Message}");
+                throw new KubeletStartException("--image-credential-provider-config " + e.Message);
             }
         }
 
         return all;
     }
 
-    private static CredentialProvider Provider(JsonObject json, string programFolder)
+    private static CredentialProvider Provider(SettingsDocument at, JsonObject json, string programFolder)
     {
         string name = json.Text("name"), version = json.Text("apiVersion");
         Require(!name.Contains('/', StringComparison.Ordinal) && File.Exists(Path.Combine(programFolder, name)),
-            $"there is no program \"{name}\" in {programFolder}");
-        Require(version is Group + "v1" or Group + "v1beta1" or Group + "v1alpha1", $"{name}: apiVersion must be {Group}v1");
+            at, "name", $"there is no program \"{name}\" in {programFolder}");
+        Require(version is Group + "v1" or Group + "v1beta1" or Group + "v1alpha1", at, "apiVersion", $"must be {Group}v1");
         Require(json.HasItems("matchImages") && json.Has("defaultCacheDuration"),
-            $"{name}: matchImages and defaultCacheDuration are needed");
-        Require(!json.Has("tokenAttributes"), $"{name}: tokenAttributes is refused: providers get no tokens of service accounts here");
+            at, "", "matchImages and defaultCacheDuration are needed");
+        Require(!json.Has("tokenAttributes"), at, "tokenAttributes", "is refused: providers get no tokens of service accounts here");
+        TimeSpan cacheFor = GoDuration.Parse(json.Text("defaultCacheDuration"));
+        Require(cacheFor >= TimeSpan.Zero, at, "defaultCacheDuration", "must not be negative");
         return new CredentialProvider(
-            name, version, [.. json.Texts("matchImages")], GoDuration.Parse(json.Text("defaultCacheDuration")), [.. json.Texts("args")],
+            name, version, [.. json.Texts("matchImages")], cacheFor, [.. json.Texts("args")],
             [.. json.Items("env").Select(static v => KeyValuePair.Create(v.Text("name"), v.Text("value")))]);
     }
 
-    private static void Require(bool holds, string message)
+    private static void Require(bool holds, SettingsDocument document, string field, string message)
     {
         if (!holds)
         {
-            throw new FormatException(message);
+            throw document.Wrong(field, message);
         }
     }
 }

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Scheduler.Configuration;
 
@@ -10,7 +10,7 @@ internal static class SchedulerDocument
     /// <param name="file">The configuration file, or empty. Its profiles and extenders are copied unchanged.</param>
     public static JsonObject Of(SchedulerSettings settings, string file)
     {
-        JsonObject document = (file.Length > 0 ? YamlToJson.Convert(File.ReadAllBytes(file), out _) as JsonObject : null) ?? [];
+        JsonObject document = file.Length > 0 ? SettingsDocument.Load(file, File.OpenRead).Read(SettingsShape.Of("any")) : [];
         document["apiVersion"] = SchedulerFile.ApiVersion;
         document["kind"] = "KubeSchedulerConfiguration";
         document["clientConnection"] = new JsonObject

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Client.Election;
 using Kapell.Machinery;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.Scheduler.Configuration;
 
@@ -22,34 +22,42 @@ internal static class SchedulerFile
     {
         try
         {
-            return Parse(File.ReadAllBytes(path));
+            return Parse(SettingsDocument.ReadBytes(path, File.OpenRead), path);
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        catch (FormatException e)
         {
-            throw new SettingsException(path, e.Message, "give --config the path of a KubeSchedulerConfiguration");
+            throw new SettingsException("", e.Message, "give --config the path of a KubeSchedulerConfiguration");
         }
     }
 
     /// <summary>Reads YAML or JSON.</summary>
-    public static SchedulerSettings Parse(ReadOnlySpan<byte> text)
+    public static SchedulerSettings Parse(ReadOnlySpan<byte> text, string source = "the file")
     {
-        JsonNode? document;
-        List<string> duplicates;
+        SettingsDocument document;
+        JsonObject root;
         try
         {
-            document = YamlToJson.Convert(text, out duplicates);
+            // The fields of a plugin's arguments depend on its name, so SettingsNode checks each field as it is read.
+            document = SettingsDocument.Parse(source, text);
+            root = document.Read(SettingsShape.Of("any"));
         }
-        catch (StatusException e)
+        catch (FormatException e)
         {
-            throw new SettingsException("the file", e.Message, "correct the YAML there");
+            throw new SettingsException("", e.Message, "correct the YAML there");
         }
 
-        if (duplicates.Count > 0)
+        try
         {
-            throw new SettingsException(duplicates[0], "appears twice in the file", "remove one of the two");
+            return Read(new SettingsNode(KubeObject.From(root).Root, ""));
         }
+        catch (SettingsException e)
+        {
+            throw new SettingsException(document.Where(e.Path), e.Problem, e.Next);
+        }
+    }
 
-        SettingsNode file = new(document is JsonObject whole ? new KubeObject(JsonBytes.Of(whole)).Root : default, "");
+    private static SchedulerSettings Read(SettingsNode file)
+    {
         file.Choice("apiVersion", "", ApiVersion);
         file.Choice("kind", "", "KubeSchedulerConfiguration");
         Fixed(file);

@@ -15,8 +15,7 @@ internal sealed class SettingsNode
     {
         if (value.ValueKind != JsonValueKind.Object)
         {
-            throw new SettingsException(path.Length == 0 ? "the file" : path, "an object with fields is expected here",
-                "write it as \"field: value\" lines");
+            throw new SettingsException(path, "an object with fields is expected here", "write it as \"field: value\" lines");
         }
 
         (_value, _path) = (value, path);

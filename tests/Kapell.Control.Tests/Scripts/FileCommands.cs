@@ -16,8 +16,15 @@ internal sealed partial class FileCommands(Stage stage)
     public void Register()
     {
         // write PATH TEXT: in TEXT, \n is a line break and TEXT{N} is repeated N times.
-        Add("write", static (path, text) => File.WriteAllText(path, Repeated().Replace(text.Replace("\\n", "\n", StringComparison.Ordinal),
-            static m => string.Concat(Enumerable.Repeat(m.Groups[1].Value, Convert.ToInt32(m.Groups[2].Value, 10))))));
+        Add("write", Write);
+
+        // inherit ROOT-DIR/static/FILE TEXT: a manifest whose pod an earlier release started. The kubelet runs it without validation.
+        Add("inherit", static (path, text) =>
+        {
+            Write(path, text);
+            string uid = Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(path)))[..32];
+            Directory.CreateDirectory(Path.GetFullPath($"../../pods/{uid}", path));
+        });
         Add("mkdir", static (path, _) => Directory.CreateDirectory(path));
         Add("link", static (path, target) => File.CreateSymbolicLink(path, target));
         Add("rm", static (path, _) => File.Delete(path));
@@ -50,6 +57,10 @@ internal sealed partial class FileCommands(Stage stage)
             stage.Notation.Macros[words[0]] = Convert.ToBase64String(Encoding.ASCII.GetBytes(request.CreateSigningRequestPem()));
         };
     }
+
+    private static void Write(string path, string text) => File.WriteAllText(path, Repeated().Replace(
+        text.Replace("\\n", "\n", StringComparison.Ordinal),
+        static m => string.Concat(Enumerable.Repeat(m.Groups[1].Value, Convert.ToInt32(m.Groups[2].Value, 10)))));
 
     private void Add(string command, Action<string, string> action) => stage.Commands[command] = line =>
     {

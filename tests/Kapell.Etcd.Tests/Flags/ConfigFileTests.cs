@@ -51,38 +51,44 @@ public sealed class ConfigFileTests
         Assert.Equal(value, Options($"quota-backend-bytes: {text}").Limits.QuotaBytes);
 
     [Theory]
-    [InlineData("snapshot-count: \"1000\"", "the setting \"snapshot-count\" must be a number, it is the string \"1000\"")]
+    [InlineData("snapshot-count: \"1000\"", "line 1: snapshot-count: must be a number, not a string")]
     [InlineData("snapshot-count: -1", "invalid value \"-1\" for the setting \"snapshot-count\": parse error")]
     [InlineData("max-request-bytes: -1", "invalid value \"-1\" for the setting \"max-request-bytes\": parse error")]
     [InlineData("heartbeat-interval: 9000.5", "invalid value \"9000.5\" for the setting \"heartbeat-interval\": parse error")]
     [InlineData("heartbeat-interval: 1e30", "for the setting \"heartbeat-interval\": parse error")]
-    [InlineData("heartbeat-interval: 1:30:30", "the setting \"heartbeat-interval\" must be a number")]
-    [InlineData("pre-vote: 1", "the setting \"pre-vote\" must be a boolean, it is the number 1")]
-    [InlineData("pre-vote: \"yes\"", "the setting \"pre-vote\" must be a boolean, it is the string \"yes\"")]
-    [InlineData("initial-cluster-token: 5", "the setting \"initial-cluster-token\" must be a string, it is the number 5")]
-    [InlineData("name: yes", "the setting \"name\" must be a string, it is the boolean yes")]
-    [InlineData("log-outputs: stderr", "the setting \"log-outputs\" must be a list, it is the string \"stderr\"")]
-    [InlineData("log-outputs: [5]", "the setting \"log-outputs\" must be a list of strings, it is the number 5")]
-    [InlineData("listen-metrics-urls: [\"http://127.0.0.1:1\"]", "the setting \"listen-metrics-urls\" must be a string, it is a list")]
-    [InlineData("auto-compaction-retention: 5", "the setting \"auto-compaction-retention\" must be a string, it is the number 5")]
+    [InlineData("heartbeat-interval: 1:30:30", "line 1: heartbeat-interval: must be a number")]
+    [InlineData("pre-vote: 1", "line 1: pre-vote: must be true or false, not a number")]
+    [InlineData("pre-vote: \"yes\"", "line 1: pre-vote: must be true or false, not a string")]
+    [InlineData("initial-cluster-token: 5", "line 1: initial-cluster-token: must be a string, not a number")]
+    [InlineData("name: yes", "line 1: name: must be a string, not a boolean")]
+    [InlineData("log-outputs: stderr", "line 1: log-outputs: must be a list, not a string")]
+    [InlineData("log-outputs: [5]", "line 1: log-outputs[0]: must be a string, not a number")]
+    [InlineData("listen-metrics-urls: [\"http://127.0.0.1:1\"]", "line 1: listen-metrics-urls: must be a string, not a list")]
+    [InlineData("auto-compaction-retention: 5", "line 1: auto-compaction-retention: must be a string, not a number")]
     [InlineData("corrupt-check-time: 5s",
-        "the setting \"corrupt-check-time\" must be a whole number of nanoseconds, it is the string \"5s\"")]
+        "line 1: corrupt-check-time: must be an integer, not a string")]
     [InlineData("peer-transport-security: 5",
-        "the setting \"peer-transport-security\" must be a section with settings of its own, it is the number 5")]
+        "line 1: peer-transport-security: must be an object, not a number")]
     [InlineData("client-transport-security: {cert-file: 5}",
-        "the setting \"client-transport-security/cert-file\" must be a string, it is the number 5")]
+        "line 1: client-transport-security.cert-file: must be a string, not a number")]
     [InlineData("client-transport-security: {name: x}",
-        "the configuration file has the unknown setting \"client-transport-security/name\"")]
-    [InlineData("discovery-config: {client: {endpoints: a}}", "the setting \"discovery-config/client/endpoints\" must be a list")]
+        "client-transport-security.name: unknown field")]
+    [InlineData("discovery-config: {client: {endpoints: a}}", "line 1: discovery-config.client.endpoints: must be a list")]
     [InlineData("discovery-config: {token: a}", "both --discovery-endpoints and --discovery-token must be set")]
     [InlineData("discovery-srv: a\ninitial-cluster: default=http://localhost:2380", "multiple discovery or bootstrap flags are set")]
-    [InlineData("[a]", "it is a list, not settings with their names")]
+    [InlineData("name: a\nclient-transport-security:\n\tauto-tls: false", "line 3: found a tab")]
+    [InlineData("name: a\nname: b", "line 2: key \"name\" already set")]
+    [InlineData("[a]", "must be an object, not a list")]
     [InlineData("experimental-initial-corrupt-check: true\nfeature-gates: InitialCorruptCheck=true",
         "cannot specify both flags: --experimental-initial-corrupt-check")]
     [InlineData("experimental-corrupt-check-time: 1\ncorrupt-check-time: 1", "please use --corrupt-check-time only")]
     [InlineData("corrupt-check-time: -5000000000", "--corrupt-check-time must not be negative (set to -5s)")]
     public void A_mistyped_or_conflicting_setting_is_refused_by_name(string yaml, string says) =>
         Assert.Contains(says, Assert.Throws<FlagException>(() => Options(yaml)).Message, StringComparison.Ordinal);
+
+    [Fact]
+    public void A_byte_order_mark_anchors_and_merge_keys_are_read() => Assert.True(Options(
+        "\uFEFF# mine\r\nsocket-options: {<<: &on {reuse-port: true}}\r\n").ReusesPorts);
 
     [Fact]
     public void The_discovery_config_section_is_read()

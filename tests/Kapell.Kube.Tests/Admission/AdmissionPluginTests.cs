@@ -149,7 +149,7 @@ public sealed class AdmissionPluginTests : IDisposable
     }
 
     [Theory]
-    [InlineData("kind: Nonsense", "must be an AdmissionConfiguration of apiserver.config.k8s.io/v1")]
+    [InlineData("kind: Nonsense", "kind: must be AdmissionConfiguration of apiserver.config.k8s.io/v1")]
     [InlineData("apiVersion: apiserver.config.k8s.io/v1\nkind: AdmissionConfiguration\nplugins: [{name: Priority}]",
         "\"Priority\" has no settings in this server")]
     public void Unused_admission_settings_are_refused(string text, string why) =>
@@ -161,8 +161,9 @@ public sealed class AdmissionPluginTests : IDisposable
         Assert.Contains("limits: Invalid value: \"\": must not be empty",
             Assert.Throws<FormatException>(() => new EventRateLimit(null, TimeProvider.System)).Message, StringComparison.Ordinal);
         string why = Assert.Throws<FormatException>(
-            () => new EventRateLimit(JsonNode.Parse("""{"limits":[{"type":"Pod","qps":-1,"burst":1}]}""")!.AsObject(),
-                TimeProvider.System)).Message;
+            () => new EventRateLimit(Kapell.Machinery.Settings.SettingsDocument.Parse("f", """
+                {apiVersion: eventratelimit.admission.k8s.io/v1alpha1, kind: Configuration, limits: [{type: Pod, qps: -1, burst: 1}]}
+                """u8), TimeProvider.System)).Message;
         Assert.Contains("limits[0].type: Unsupported value: \"Pod\"", why, StringComparison.Ordinal);
         Assert.Contains("limits[0].qps: Invalid value: -1: must be positive", why, StringComparison.Ordinal);
     }

@@ -42,15 +42,16 @@ public sealed class SettingsFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData("apiVersion: example.com/v1\nkind: Other", "is \"example.com/v1 Other\", not \"example.com/v1 Settings\"")]
+    [InlineData("apiVersion: example.com/v1\nkind: Other", "line 2: kind: must be Settings of example.com/v1")]
     [InlineData("apiVersion: example.com/v1\nkind: Settings\nnftables: {unknown: 3}",
-        "nftables.unknown: not served by this version; next: take the field out, or see --help for what there is")]
+        "line 3: nftables.unknown: not served by this version; next: take the field out, or see --help for what there is")]
     [InlineData("apiVersion: example.com/v1\nkind: Settings\nprofiling: true",
-        "profiling: not served by this version; next: take the field out, or see --help for what there is")]
+        "line 3: profiling: not served by this version; next: take the field out, or see --help for what there is")]
     [InlineData("apiVersion: example.com/v1\nkind: Settings\nnftables: {masqueradeAll: maybe}",
-        "nftables.masqueradeAll: invalid argument \"maybe\" for \"--masquerade-all\" flag")]
-    [InlineData("a: [", "error converting YAML to JSON")]
-    [InlineData("- a", "holds no Settings")]
+        "line 3: nftables.masqueradeAll: must be true or false")]
+    [InlineData("apiVersion: example.com/v1\nkind: Settings\nnodePortAddresses: {}", "line 3: nodePortAddresses: must be a list")]
+    [InlineData("a: [", "line ")]
+    [InlineData("- a", "must be an object, not a list")]
     public void Invalid_settings_are_refused_with_the_reason(string text, string message)
     {
         FlagException e = Assert.Throws<FlagException>(() => Read(text));

@@ -114,17 +114,20 @@ public sealed partial class KubeletConfigTests : IDisposable
         Read("maxPod: 3\nhairpinMode: none\ncgroupsPerQOS: true", "--max-open-files=9", "--runonce=false");
         Assert.Collection(_flags.Notes,
             static n => Assert.StartsWith("--max-open-files has no effect: ", n, StringComparison.Ordinal),
-            static n => Assert.EndsWith("maxPod is unknown and ignored; did you mean maxPods?", n, StringComparison.Ordinal),
+            static n => Assert.EndsWith("line 3: maxPod: unknown field; did you mean maxPods?", n, StringComparison.Ordinal),
             static n => Assert.Contains("hairpinMode has no effect: ", n, StringComparison.Ordinal));
     }
 
     [Theory]
     [InlineData("staticPodURL: http://a", "staticPodURL: the value is refused: static pods come only from")]
     [InlineData("cgroupsPerQOS: false", "cgroupsPerQOS: the value is refused")]
-    [InlineData("maxPods: many", "maxPods: invalid argument")]
-    [InlineData("maxPods: {a: 1}", "a single value is expected")]
-    [InlineData("evictionHard: [a]", "a map is expected")]
-    [InlineData("authentication: 1", "a map is expected")]
+    [InlineData("maxPods: many", "line 3: maxPods: must be a number, not a string")]
+    [InlineData("maxPods: {a: 1}", "must be a number, not an object")]
+    [InlineData("evictionHard: [a]", "must be an object")]
+    [InlineData("authentication: 1", "must be an object")]
+    [InlineData("authentication: {anonymous: {enabled: ''}}", "authentication.anonymous.enabled: must be true or false")]
+    [InlineData("authentication: {x509: {clientCAFile: []}}", "clientCAFile: must be a string")]
+    [InlineData("registerWithTaints: [{key: [a], effect: NoSchedule}]", "registerWithTaints[0].key: must be a string")]
     [InlineData("port: 70000", "is not a port")]
     [InlineData("evictionSoft: {memory.available: 1Gi}", "needs a duration")]
     [InlineData("imageGCLowThresholdPercent: 90", "must be below")]

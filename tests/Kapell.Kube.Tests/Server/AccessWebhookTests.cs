@@ -191,7 +191,7 @@ public sealed class AccessWebhookTests : IDisposable
     [InlineData("[]", "authorizers: Required value")]
     [InlineData("[{type: ABAC, name: a}]", "authorizers[0].type: Unsupported value: \"ABAC\"")]
     [InlineData("[{type: RBAC, name: a}, {type: RBAC, name: a}]",
-        "authorizers[1].type: Duplicate value: \"RBAC\"; authorizers[1].name: Duplicate value: \"a\"")]
+        "authorizers[1].type: Duplicate value: \"RBAC\"; line 3: authorizers[1].name: Duplicate value: \"a\"")]
     [InlineData("[{type: Webhook, name: a}]", "authorizers[0].webhook: Required value")]
     [InlineData("[{type: Webhook, name: a, webhook: {timeout: 31s}}]", "webhook.timeout: Invalid value: \"31s\": must be > 0s and <= 30s")]
     [InlineData("[{type: Webhook, name: a, webhook: {timeout: 3s}}]", "webhook.failurePolicy: Required value")]
@@ -201,7 +201,7 @@ public sealed class AccessWebhookTests : IDisposable
         "kubeConfigFile: Invalid value: \"/nowhere\"")]
     [InlineData("[{type: Webhook, name: a, webhook: {matchConditions: [{expression: request.usr == 'a'}]}}]",
         "webhook.matchConditions[0].expression: Invalid value: \"request.usr == 'a'\": compilation failed")]
-    [InlineData("[{type: RBAC, name: a, webhok: {}}]", "authorizers[0].webhok: Forbidden: unknown field")]
+    [InlineData("[{type: RBAC, name: a, webhok: {}}]", "authorizers[0].webhok: unknown field")]
     public void A_wrong_file_is_refused_with_the_field(string authorizers, string why)
     {
         AuthorizationFile reader = new(

@@ -141,7 +141,7 @@ public sealed class TokenIssuerTests : IDisposable
     [InlineData("{url: https://x, audiences: [a, b]}", "",
         "jwt[0].issuer.audienceMatchPolicy: Invalid value: \"\": audienceMatchPolicy must be MatchAny for multiple audiences")]
     [InlineData("{url: https://x, audiences: [a], egressSelectorType: cluster}", "", "jwt[0].issuer.egressSelectorType: Forbidden")]
-    [InlineData("{url: https://x, audience: [a]}", "", "jwt[0].issuer.audience: Forbidden: unknown field")]
+    [InlineData("{url: https://x, audience: [a]}", "", "jwt[0].issuer.audience: unknown field")]
     [InlineData("{url: https://x, audiences: [a], certificateAuthority: b}", "",
         "jwt[0].issuer.certificateAuthority: Invalid value: \"<omitted>\"")]
     [InlineData("{url: https://x, audiences: [a]}", "claimMappings: {username: {claim: sub}}",

@@ -43,9 +43,9 @@ public sealed class TracingTests
     [Theory]
     [InlineData("", "http://localhost:4317/ 0")]
     [InlineData("endpoint: dns:///a.example:1\nsamplingRatePerMillion: 100", "http://a.example:1/ 100")]
-    [InlineData("endpoint: http://a.example:1", "f: endpoint: \"http://a.example:1\" is not HOST:PORT of a collector")]
-    [InlineData("samplingRatePerMillion: 1000001", "f: samplingRatePerMillion: must be a number from 0 to 1000000")]
-    [InlineData("rate: 1", "f: rate: unknown field; there are endpoint and samplingRatePerMillion")]
+    [InlineData("endpoint: http://a.example:1", "f: line 3: endpoint: \"http://a.example:1\" is not HOST:PORT of a collector")]
+    [InlineData("samplingRatePerMillion: 1000001", "f: line 3: samplingRatePerMillion: must be a number from 0 to 1000000")]
+    [InlineData("rate: 1", "f: line 3: rate: unknown field; there are apiVersion, kind, endpoint, samplingRatePerMillion")]
     public void The_file_names_collector_and_rate(string fields, string expected)
     {
         TracingSettings? settings = null;

@@ -5,7 +5,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Resources;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
-using Kapell.Machinery.Yaml;
+using Kapell.Machinery.Settings;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
@@ -17,6 +17,11 @@ internal static class ManifestReader
 
     private const string NoReferences = "a manifest file cannot refer to objects in the API";
 
+    private static readonly SettingsShape AnyShape = SettingsShape.Of("any");
+
+    private static readonly SettingsShape ListShape =
+        SettingsShape.Of("{apiVersion: string, kind: string, metadata: any, items: [{'*': any}]}");
+
     /// <exception cref="FormatException">A file is invalid; the message names it and the field.</exception>
     public static ConfigurationSet Read(ExtensionPlugin plugin, IEnumerable<(string Path, byte[] Content)> files)
     {
@@ -25,12 +30,12 @@ internal static class ManifestReader
         Dictionary<(string Resource, string Name), (string Path, KubeObject Object)> found = [];
         foreach ((string path, byte[] content) in files)
         {
-            foreach (JsonObject raw in Documents(path, content).SelectMany(d => Items(path, d)))
+            foreach ((SettingsDocument document, JsonObject raw) in SettingsDocument.ParseAll(path, content).SelectMany(Items))
             {
                 ResourceDefinition kind = Array.Find(kinds, k => k.GroupVersionKind == KindOf(raw))
                     ?? throw new FormatException($"{path}: {raw.Text("apiVersion")} {raw.Text("kind")} does not belong to {plugin.Name}, "
                         + $"which reads {string.Join(" and ", kinds.Select(static k => k.Kind))} of {AdmissionResources.Group}/v1");
-                KubeObject o = Checked(path, kind, raw);
+                KubeObject o = Checked(document, kind, raw);
                 if (!found.TryAdd((kind.Plural, o.Name), (path, o)))
                 {
                     throw new FormatException($"{path}: {kind.Kind} {o.Name} is also defined in {found[(kind.Plural, o.Name)].Path}");
@@ -54,46 +59,27 @@ internal static class ManifestReader
 
     private static GroupVersionKind KindOf(JsonObject o) => GroupVersionKind.Of(o.Text("apiVersion"), o.Text("kind"));
 
-    private static List<JsonNode?> Documents(string path, byte[] content)
-    {
-        try
-        {
-            List<JsonNode?> documents = YamlToJson.ConvertAll(content, int.MaxValue, out List<string> duplicates);
-            return duplicates.Count == 0 ? documents : throw new FormatException($"{path}: {duplicates[0]}: duplicate key; remove one");
-        }
-        catch (StatusException e)
-        {
-            throw new FormatException($"{path}: {e.Message}");
-        }
-    }
-
     /// <summary>Returns the document itself, or the items of a list. The items of a typed list may omit their kind.</summary>
-    private static IEnumerable<JsonObject> Items(string path, JsonNode? document)
+    private static IEnumerable<(SettingsDocument, JsonObject)> Items(SettingsDocument document)
     {
-        JsonObject AsObject(JsonNode? node) => node as JsonObject ?? throw new FormatException($"{path}: a manifest must be an object");
-        JsonObject whole = AsObject(document);
-        string kind = whole.Text("kind");
-        if (!kind.EndsWith("List", StringComparison.Ordinal))
+        if (!document.Kind.EndsWith("List", StringComparison.Ordinal))
         {
-            yield return whole;
+            yield return (document, document.Read(AnyShape)); // The API's decoder checks the types.
             yield break;
         }
 
-        List<FieldError> errors = [];
-        errors.Only(FieldPath.New(kind), whole, "apiVersion", "kind", "metadata", "items");
-        List<(FieldPath At, JsonObject Item)> items = errors.Items(FieldPath.New(kind), whole, "items");
-        ConfigurationFile.Demand(path, errors);
-        foreach ((_, JsonObject item) in items)
+        JsonObject list = document.Read(ListShape);
+        foreach ((FieldPath at, JsonObject item) in list.ItemsAt(FieldPath.Root, "items"))
         {
-            item.TryAdd("apiVersion", whole.Text("apiVersion"));
-            item.TryAdd("kind", kind[..^"List".Length]);
-            yield return item;
+            item.TryAdd("apiVersion", list.Text("apiVersion"));
+            item.TryAdd("kind", document.Kind[..^"List".Length]);
+            yield return (document.Part(at.ToString(), item), item);
         }
     }
 
-    private static KubeObject Checked(string path, ResourceDefinition kind, JsonObject raw)
+    private static KubeObject Checked(SettingsDocument document, ResourceDefinition kind, JsonObject raw)
     {
-        string name = raw.Object("metadata").Text("name"), where = $"{path}: {kind.Kind} {name}";
+        string name = raw.Object("metadata").Text("name"), where = $"{document.Source}: {kind.Kind} {name}";
         JsonObject o;
         List<string> strict;
         try
@@ -121,7 +107,7 @@ internal static class ManifestReader
         errors.AddRange(kind.Validate?.Invoke(o) ?? []);
         errors.AddRange(kind.ValidateCreate?.Invoke(o) ?? []);
         errors.AddRange(References(o).Select(static field => FieldError.Forbidden(field, NoReferences)));
-        ConfigurationFile.Demand(where, errors);
+        document.Demand(errors);
         return KubeObject.From(o);
     }
 
