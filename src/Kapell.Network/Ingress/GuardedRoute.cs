@@ -1,3 +1,5 @@
+using System.Buffers;
+
 namespace Kapell.Network.Ingress;
 
 /// <summary>
@@ -6,14 +8,16 @@ namespace Kapell.Network.Ingress;
 /// </summary>
 internal sealed class GuardedRoute
 {
+    private static readonly SearchValues<char> Operators = SearchValues.Create(@"([{*?+|$\^");
+    private static readonly SearchValues<char> OperatorsAndDot = SearchValues.Create(@"([{*?+|$\^.");
     private readonly string _path, _pathType;
 
     /// <param name="host">The rule's host: a name, a wildcard, or empty for all.</param>
     public GuardedRoute(string host, string path, string pathType, IReadOnlyList<IngressGuard> guards)
     {
         // For other controllers such a path is a regular expression or a plain prefix: cover all that begins with its literal part.
-        int special = pathType == "Exact" ? -1 : path.AsSpan().IndexOfAny("([{*?+|$\\^.");
-        bool isPattern = special >= 0 && (pathType != "Prefix" || path.AsSpan().ContainsAny("([{*?+|$\\^"));
+        bool isPattern = guards.Count > 0 && pathType != "Exact" && path.AsSpan().ContainsAny(Operators);
+        int special = path.AsSpan().IndexOfAny(OperatorsAndDot);
         string literal = !isPattern ? path : path[..(path[special] is '*' or '?' or '{' ? Math.Max(0, special - 1) : special)];
         (Host, _path, _pathType, Guards) = (host, Normal(literal), isPattern ? "" : pathType, guards);
     }
@@ -22,8 +26,8 @@ internal sealed class GuardedRoute
 
     public IReadOnlyList<IngressGuard> Guards { get; }
 
-    /// <summary>The length of the covered path, to compare how specific two rules are.</summary>
-    public int Length => _path.Length;
+    /// <summary>Higher for the more specific of two rules that cover a path: the longer one, and of equal ones the exact one.</summary>
+    public int Precedence => (_path.Length * 2) + (_pathType == "Exact" ? 1 : 0);
 
     /// <summary>Returns a path without empty and dot segments, parameters (<c>;a=b</c>), escaped slashes and the final slash.</summary>
     public static string Normal(string path)

@@ -114,7 +114,7 @@ internal sealed class IngressTable
         string normal = GuardedRoute.Normal(path);
         int Rank(GuardedRoute route) => Array.FindIndex(names, n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));
         bool Overrides(GuardedRoute other) => rule.Route.Covers(normal)
-            && (Rank(rule.Route) < Rank(other) || (Rank(rule.Route) == Rank(other) && rule.Route.Length > other.Length));
+            && (Rank(rule.Route) < Rank(other) || (Rank(rule.Route) == Rank(other) && rule.Route.Precedence > other.Precedence));
         IEnumerable<GuardedRoute> others = routes.Where(r => Rank(r) >= 0 && r.Covers(normal) && !Overrides(r));
         return rule.Backend with { Guards = [.. others.Prepend(rule.Route).SelectMany(static r => r.Guards).Distinct()] };
     }

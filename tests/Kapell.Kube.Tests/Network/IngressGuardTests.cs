@@ -90,6 +90,7 @@ public sealed class IngressGuardTests
     [InlineData("/admin", "/admin/public/a", 200)]
     [InlineData("/admin", "/administration", 200)]
     [InlineData("/admin", "/", 200)]
+    [InlineData("/.git", "/a", 200)]
     public async Task A_guarded_path_does_not_fall_through_to_an_open_rule_of_its_backend(string guarded, string path, int code)
     {
         IngressTable table = Table(Ingress("all", ""), Ingress("public", "", "/admin/public"), Ingress("admin", Closed, guarded));
