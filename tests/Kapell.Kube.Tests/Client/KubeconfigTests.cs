@@ -1,6 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
 using Kapell.Client;
+using Kapell.Controllers.Running;
+using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Client;
@@ -21,6 +23,21 @@ public sealed class KubeconfigTests
         Assert.Equal(("anna", "p@ss", "https://a/prefix"), (config.Username, config.Password, config.Server.ToString()));
     }
 
+    [Fact]
+    public void The_service_accounts_of_controllers_never_use_the_plugin_of_the_kubeconfig()
+    {
+        RestConfig config = Read("exec: {apiVersion: client.authentication.k8s.io/v1, command: plugin}", "https://a");
+        List<string?> plugins = [];
+        using ControllerClients clients = new(config, serviceAccounts: true, TimeProvider.System, NullLoggerFactory.Instance, opened =>
+        {
+            plugins.Add(opened.Exec?.Command);
+            return new SocketsHttpHandler();
+        });
+
+        // A certificate from the plugin would give every controller the manager's own identity.
+        Assert.Equal(["plugin", null], plugins);
+    }
+
     [Theory]
     [InlineData("as-groups: one, as: a", "line 4: users[0].user.as-groups: must be a list")]
     [InlineData("as: [a]", "users[0].user.as: must be a string")]
@@ -29,6 +46,9 @@ public sealed class KubeconfigTests
     [InlineData("as: \"a\\nb\"", "control character")]
     [InlineData("As: a", "line 4: users[0].user.As: unknown field")]
     [InlineData("as: a, as-group: [g]", "as-group: unknown field")]
+    [InlineData("exec: {command: a}", "exec.apiVersion: must be client.authentication.k8s.io/v1")]
+    [InlineData("exec: {apiVersion: client.authentication.k8s.io/v1}", "exec.command: must name the program")]
+    [InlineData("exec: {apiVersion: client.authentication.k8s.io/v1, command: a, interactiveMode: Always}", "no terminal")]
     [InlineData("auth-provider: {name: oidc}", "credential plugin")]
     [InlineData("token: t, username: u", "more than one authentication method")]
     [InlineData("}}, {name: u, user: {as: a", "users[1].name: duplicate name")]
