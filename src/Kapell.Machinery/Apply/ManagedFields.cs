@@ -34,6 +34,7 @@ public static class ManagedFields
             return;
         }
 
+        WholeValueOwners.Expand(entries, old, new TypedPlace(schema.OpenValue, null));
         Update(entries, WithoutManagedFields(old), WithoutManagedFields(@new), ManagerId.Of(manager, false, apiVersion, subresource),
             apiVersion, now, schema);
         entries.WriteTo(@new);

@@ -46,6 +46,7 @@ public static class ServerSideApply
             ManagedFields.Update(entries, [], before, first, apiVersion, now, schema);
         }
 
+        WholeValueOwners.Expand(entries, before, root);
         Run run = new(entries, before, config, ManagerId.Of(manager, true, apiVersion, subresource), apiVersion, now, schema);
         JsonObject result = run.Merged();
         List<(ManagerId Manager, FieldSet Set)> conflicts = force ? [] : run.Conflicts(result);
@@ -71,7 +72,7 @@ public static class ServerSideApply
     // Each item of a keyed list needs complete and unique keys, because ownership is tracked by key.
     private static void Check(JsonNode? value, TypedPlace place, FieldPath path, JsonObject config, string apiVersion)
     {
-        if (place.Shape == TypedShape.Items)
+        if (place.ShapeOf(value) == TypedShape.Items)
         {
             HashSet<string> seen = new(StringComparer.Ordinal);
             int index = 0;
@@ -92,7 +93,7 @@ public static class ServerSideApply
                 Check(item, place.Item, path.Index(index++), config, apiVersion);
             }
         }
-        else if (place.Shape == TypedShape.Fields)
+        else if (place.ShapeOf(value) == TypedShape.Fields)
         {
             foreach ((string name, JsonNode? item) in value as JsonObject ?? [])
             {
@@ -179,10 +180,10 @@ public static class ServerSideApply
                 return merged;
             }
 
-            // Prune: remove the fields of this manager's last apply, then restore those that any applier still owns.
+            // Prune: remove the fields of this manager's last apply, then restore those that any manager still owns.
             // Kubernetes: sigs.k8s.io/structured-merge-diff/merge Updater.prune
             FieldSet last = TypedWalks.WithNamedFields(_last, _root);
-            FieldSet owned = entries.All.Where(e => e.Key.Applied && e.Key != self).Aggregate(_claimed, (all, e) => all.Union(e.Value.Set));
+            FieldSet owned = entries.All.Where(e => e.Key != self).Aggregate(_claimed, (all, e) => all.Union(e.Value.Set));
             owned = TypedWalks.WithNamedFields(owned, _root);
             FieldSet all = TypedWalks.WithNamedFields(TypedWalks.ToFieldSet(merged, _root), _root);
             JsonObject pruned = TypedWalks.Remove(merged, last, _root);

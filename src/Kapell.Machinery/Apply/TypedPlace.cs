@@ -12,13 +12,32 @@ internal enum TypedShape
 }
 
 /// <summary>A position in a typed object: the value's schema and the field that holds it, which declares list type and keys.</summary>
-internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field)
+/// <param name="Depth">The number of undeclared fields above the value.</param>
+internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field, int Depth = 0)
 {
-    public TypedShape Shape => Value.Kind switch
+    /// <summary>Free-form objects below this depth are atomic, which keeps managedFields within the depth that is read back.</summary>
+    private const int FreeFormDepthMax = 64;
+
+    /// <summary>True if the schema does not say what the value contains, or if the value is a keyed list in a map.</summary>
+    public bool IsFreeForm =>
+        Value == ValueSchema.FreeForm || Value.Type is { IsFreeForm: true } || (Field is { Name: "" } && Value.Kind == ValueKind.List);
+
+    /// <summary>True if null is a value here. Elsewhere it means the same as an absent field.</summary>
+    public bool AllowsNull => Value == ValueSchema.FreeForm || Field is { Nullable: true };
+
+    private TypedShape Shape => Value.Kind switch
     {
         ValueKind.Object => Value.Type!.Atomic || Field is { Atomic: true } && Field.Value == Value ? TypedShape.Leaf : TypedShape.Fields,
         ValueKind.Map => Field is { Atomic: true } ? TypedShape.Leaf : TypedShape.Fields,
         ValueKind.List => Field is { ListType: ListType.Set or ListType.Map } && Field.Value == Value ? TypedShape.Items : TypedShape.Leaf,
+        _ => Value == ValueSchema.FreeForm && Depth <= FreeFormDepthMax ? TypedShape.Fields : TypedShape.Leaf,
+    };
+
+    /// <summary>The shape of a value at this place. A free-form value may be a list or scalar, and is then a leaf.</summary>
+    public TypedShape ShapeOf(JsonNode? value) => (Shape, value) switch
+    {
+        (TypedShape.Fields, JsonObject or null) => TypedShape.Fields,
+        (TypedShape.Items, JsonArray or null) => TypedShape.Items,
         _ => TypedShape.Leaf,
     };
 
@@ -30,11 +49,11 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
     {
         if (Value.Kind == ValueKind.Map)
         {
-            return new TypedPlace(Value.Items!, null);
+            return new TypedPlace(Value.Items!, Value.Entry);
         }
 
-        FieldSchema? field = Value.Type?.Field(name);
-        return new TypedPlace(field?.Value ?? ValueSchema.AnyJson, field);
+        return Value.Type?.Field(name) is { } field ? new TypedPlace(field.Value, field)
+            : new TypedPlace(Value.Type is { IsCustom: false } ? ValueSchema.AnyJson : ValueSchema.FreeForm, null, Depth + 1);
     }
 
     public TypedPlace Item => new(Value.Items!, null);

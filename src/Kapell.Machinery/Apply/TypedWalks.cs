@@ -16,7 +16,7 @@ internal sealed record Comparison(FieldSet Added, FieldSet Modified, FieldSet Re
 internal static class TypedWalks
 {
     /// <summary>Returns the field paths that an applied configuration sets.</summary>
-    public static FieldSet ToFieldSet(JsonObject value, TypedPlace root)
+    public static FieldSet ToFieldSet(JsonNode? value, TypedPlace root)
     {
         FieldSet set = new();
         Claim(value, root, [], set);
@@ -61,11 +61,12 @@ internal static class TypedWalks
 
     private static void Claim(JsonNode? value, TypedPlace place, List<string> path, FieldSet set)
     {
-        if (place.Shape == TypedShape.Leaf)
+        TypedShape shape = place.ShapeOf(value);
+        if (shape == TypedShape.Leaf)
         {
             set.Insert(path);
         }
-        else if (place.Shape == TypedShape.Items)
+        else if (shape == TypedShape.Items)
         {
             foreach ((string element, JsonNode? item) in place.Items(value))
             {
@@ -105,7 +106,19 @@ internal static class TypedWalks
             return;
         }
 
-        if (place.Shape == TypedShape.Leaf || bothEmpty)
+        TypedShape shape = place.ShapeOf(after ?? before);
+        if (before is not null && place.ShapeOf(before) != shape)
+        {
+            // A free-form value changes its type: the fields of the old object are removed, or those of the new one added.
+            Comparison inside = new(new FieldSet(), new FieldSet(), new FieldSet());
+            Compare(before, null, place, path, inside);
+            Compare(null, after, place, path, inside);
+            inside.Removed.ForEach(p => (p.Count == path.Count ? result.Modified : result.Removed).Insert(p));
+            inside.Added.ForEach(p => (p.Count == path.Count ? result.Modified : result.Added).Insert(p));
+            return;
+        }
+
+        if (shape == TypedShape.Leaf || bothEmpty)
         {
             Mark(before, after, path, result);
             if (before is not null && after is not null && !JsonNode.DeepEquals(before, after))
@@ -116,7 +129,7 @@ internal static class TypedWalks
             return;
         }
 
-        if (place.Shape == TypedShape.Items)
+        if (shape == TypedShape.Items)
         {
             Dictionary<string, JsonNode?> old = place.Items(before).ToDictionary(i => i.Element, i => i.Item, StringComparer.Ordinal);
             foreach ((string element, JsonNode? item) in place.Items(after))
@@ -132,26 +145,41 @@ internal static class TypedWalks
         }
         else
         {
-            JsonObject old = before as JsonObject ?? [];
-            JsonObject now = after as JsonObject ?? [];
-            foreach ((string name, JsonNode? item) in now)
-            {
-                CompareChild(old[name], item, PathElements.Field(name), place.Child(name), path, result);
-            }
-
-            foreach ((string name, JsonNode? item) in old)
-            {
-                if (!now.ContainsKey(name))
-                {
-                    CompareChild(item, null, PathElements.Field(name), place.Child(name), path, result);
-                }
-            }
+            CompareFields(before as JsonObject ?? [], after as JsonObject ?? [], place, path, result);
         }
 
         // An added or removed list, map or object is recorded as a path itself, in addition to its contents.
         if (!place.AlwaysThere)
         {
             Mark(before, after, path, result);
+        }
+    }
+
+    private static void CompareFields(JsonObject old, JsonObject now, TypedPlace place, List<string> path, Comparison result)
+    {
+        foreach ((string name, JsonNode? item) in now)
+        {
+            (bool wasThere, TypedPlace child) = (old.TryGetPropertyValue(name, out JsonNode? twin), place.Child(name));
+            bool fillsNull = wasThere && twin is null && child.AllowsNull && item is JsonObject { Count: > 0 };
+            CompareChild(fillsNull ? new JsonObject() : twin, item, PathElements.Field(name), child, path, result);
+            if (item is null && child.AllowsNull && (!wasThere || twin is not null))
+            {
+                (wasThere ? result.Modified : result.Added).Insert([.. path, PathElements.Field(name)]);
+            }
+        }
+
+        foreach ((string name, JsonNode? item) in old)
+        {
+            if (now.ContainsKey(name))
+            {
+                continue;
+            }
+
+            CompareChild(item, null, PathElements.Field(name), place.Child(name), path, result);
+            if (item is null && place.Child(name).AllowsNull)
+            {
+                result.Removed.Insert([.. path, PathElements.Field(name)]);
+            }
         }
     }
 
@@ -177,12 +205,19 @@ internal static class TypedWalks
 
     private static JsonNode? MergeNode(JsonNode? live, JsonNode? config, TypedPlace place)
     {
-        if (config is null || live is null || place.Shape == TypedShape.Leaf)
+        TypedShape shape = place.ShapeOf(config ?? live);
+        if (config is null)
         {
-            return (config ?? live)?.DeepClone();
+            // An applied null replaces a leaf, but leaves the fields of an object to their owners.
+            return place.AllowsNull && (shape == TypedShape.Leaf || TypedPlace.IsEmpty(live)) ? null : live?.DeepClone();
         }
 
-        if (place.Shape == TypedShape.Items)
+        if (live is null || shape == TypedShape.Leaf || shape != place.ShapeOf(live))
+        {
+            return config.DeepClone();
+        }
+
+        if (shape == TypedShape.Items)
         {
             return MergeItems(live, config, place);
         }
@@ -252,12 +287,12 @@ internal static class TypedWalks
 
     private static JsonNode? RemoveNode(JsonNode? value, FieldSet gone, TypedPlace place)
     {
-        if (place.Shape == TypedShape.Leaf || value is null)
+        if (value is null || place.ShapeOf(value) == TypedShape.Leaf)
         {
             return value?.DeepClone();
         }
 
-        if (place.Shape == TypedShape.Items)
+        if (value is JsonArray)
         {
             JsonArray kept = [];
             foreach ((string element, JsonNode? item) in place.Items(value))
@@ -282,7 +317,7 @@ internal static class TypedWalks
             }
 
             JsonNode? left = child is null ? item?.DeepClone() : RemoveNode(item, child, place.Child(name));
-            if (left is not null || child is null)
+            if (left is not null || child is null || item is null || place.Child(name).AllowsNull)
             {
                 result[name] = left;
             }

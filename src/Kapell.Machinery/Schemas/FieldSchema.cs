@@ -53,6 +53,9 @@ public sealed record FieldSchema
     /// <summary>True for a non-pointer struct in Go, which upstream never sees as absent (<c>spec</c>, <c>metadata</c>).</summary>
     public bool AlwaysThere { get; init; }
 
+    /// <summary>True for a field of a custom resource that may hold null.</summary>
+    internal bool Nullable { get; init; }
+
     /// <summary>The default value as JSON text, such as <c>"TCP"</c>; empty if absent.</summary>
     public string DefaultJson { get; init; } = "";
 

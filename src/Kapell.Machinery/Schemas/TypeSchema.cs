@@ -33,6 +33,12 @@ public sealed class TypeSchema
     /// <summary>True if server-side apply owns and replaces an object of this type as a whole (structType=atomic).</summary>
     public bool Atomic { get; }
 
+    /// <summary>True for a type in a custom resource, whose undeclared fields are <see cref="ValueSchema.FreeForm"/>.</summary>
+    internal bool IsCustom { get; init; }
+
+    /// <summary>True for a type in a custom resource that declares no fields, or preserves unknown ones.</summary>
+    internal bool IsFreeForm { get; init; }
+
     /// <summary>The group, version and kind of a top-level type; null for a type that only occurs nested.</summary>
     public GroupVersionKind? Kind { get; }
 

@@ -70,6 +70,12 @@ public sealed class ValueSchema
     /// <summary>The schema that allows any JSON, used for schemaless custom resources and for fields inside a Raw value.</summary>
     public static ValueSchema AnyJson { get; } = new(ValueKind.Raw);
 
+    /// <summary>The schema of an undeclared field in a custom resource. Apply merges objects field by field and replaces all else.</summary>
+    internal static ValueSchema FreeForm { get; } = new(ValueKind.Raw);
+
+    /// <summary>The merge rules of a map's values in a custom resource, which may be keyed lists or atomic maps; otherwise null.</summary>
+    internal FieldSchema? Entry { get; init; }
+
     /// <summary>Whether the value is a scalar (and which), an object, a list or a map.</summary>
     public ValueKind Kind { get; }
 

@@ -11,30 +11,33 @@ public static class TypedSchemas
     /// <summary>Builds the type of a custom resource, including apiVersion, kind and metadata.</summary>
     /// <param name="name">The type's name in OpenAPI documents: <c>com.example.stable.v1.CronTab</c>.</param>
     /// <param name="metadata">The type of every object's metadata.</param>
-    public static TypeSchema Of(string name, GroupVersionKind kind, StructuralSchema schema, TypeSchema metadata)
+    public static TypeSchema Of(string name, GroupVersionKind kind, StructuralSchema schema, TypeSchema metadata) =>
+        new(name, schema.Json.Text("description"), atomic: false, kind, Fields(name, schema, metadata, isRoot: true)) { IsCustom = true };
+
+    private static FieldSchema[] Fields(string owner, StructuralSchema schema, TypeSchema metadata, bool isRoot = false)
     {
-        List<FieldSchema> fields =
+        FieldSchema[] standard = !isRoot && !schema.IsEmbedded ? [] :
         [
             new() { Name = "apiVersion", Value = Text }, new() { Name = "kind", Value = Text },
-            new() { Name = "metadata", Value = metadata.OpenValue, AlwaysThere = true },
-            .. schema.Properties.Where(p => p.Key is not ("apiVersion" or "kind" or "metadata")).Select(p => Field(name, p.Key, p.Value)),
+            new() { Name = "metadata", Value = metadata.OpenValue, AlwaysThere = isRoot },
         ];
-        return new TypeSchema(name, schema.Json.Text("description"), atomic: false, kind,
-            [.. fields.OrderBy(f => f.Name, StringComparer.Ordinal)]);
+        IEnumerable<FieldSchema> declared = schema.Properties.Where(p => !standard.Any(s => s.Name == p.Key))
+            .Select(p => Field(owner + "." + p.Key, p.Key, p.Value, metadata));
+        return [.. standard.Concat(declared).OrderBy(f => f.Name, StringComparer.Ordinal)];
     }
 
-    private static FieldSchema Field(string owner, string name, StructuralSchema schema)
+    private static FieldSchema Field(string path, string name, StructuralSchema schema, TypeSchema metadata)
     {
         ListType list = schema.ListType switch { "set" => ListType.Set, "map" => ListType.Map, _ => ListType.Atomic };
         return new FieldSchema
         {
-            Name = name, Value = Value(owner + "." + name, schema), Description = schema.Json.Text("description"), ListType = list,
-            HasListType = schema.ListType.Length > 0,
+            Name = name, Value = Value(path, schema, metadata), Description = schema.Json.Text("description"), ListType = list,
+            HasListType = schema.ListType.Length > 0, Nullable = schema.Nullable,
             ListMapKeys = schema.ListMapKeys, Atomic = schema.MapType == "atomic", DefaultJson = schema.Default?.ToJsonString() ?? "",
         };
     }
 
-    private static ValueSchema Value(string name, StructuralSchema schema)
+    private static ValueSchema Value(string name, StructuralSchema schema, TypeSchema metadata)
     {
         if (schema.IsIntOrString)
         {
@@ -43,14 +46,16 @@ public static class TypedSchemas
 
         switch (schema.Type)
         {
-            case "object" when schema.AdditionalProperties is { } items:
-                return new ValueSchema(ValueKind.Map, Value(name, items), null, "map[string]");
-            case "object" when schema.Properties.Count > 0 && !schema.PreservesUnknown:
-                TypeSchema type = new(name, "", schema.MapType == "atomic", null,
-                    [.. schema.Properties.Select(p => Field(name, p.Key, p.Value)).OrderBy(f => f.Name, StringComparer.Ordinal)]);
-                return type.OpenValue;
+            case "object" when schema.AdditionalProperties is { } values:
+                FieldSchema entry = Field(name, "", values, metadata);
+                return new ValueSchema(ValueKind.Map, entry.Value, null, "map[string]") { Entry = entry };
+            case "object" or "":
+                return new TypeSchema(name, "", schema.MapType == "atomic", null, Fields(name, schema, metadata))
+                {
+                    IsCustom = true, IsFreeForm = schema.Properties.Count == 0 || schema.PreservesUnknown,
+                }.OpenValue;
             case "array" when schema.Items is { } items:
-                return new ValueSchema(ValueKind.List, Value(name, items), null, "[]");
+                return new ValueSchema(ValueKind.List, Value(name, items, metadata), null, "[]");
             case "string":
                 return Text;
             case "integer":
