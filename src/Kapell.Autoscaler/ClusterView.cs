@@ -2,7 +2,6 @@ using Kapell.Autoscaler.ScaleDown;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Machinery;
-using Kapell.Scheduler.Framework;
 
 namespace Kapell.Autoscaler;
 
@@ -26,11 +25,9 @@ internal sealed class ClusterView
 
     public Informer DaemonSets { get; }
 
-    /// <summary>Returns the pending pods that a scheduler has marked Unschedulable.</summary>
-    public IReadOnlyList<PodInfo> Unschedulable() =>
-    [
-        .. Pods.Store.ByIndex("node", "").Where(static p => !p.IsDeleting && p.Status.Items("conditions").Any(static c =>
-            c.Text("type") == "PodScheduled" && c.Text("status") == "False" && c.Text("reason") == "Unschedulable"))
-            .Select(static p => new PodInfo(p)),
-    ];
+    /// <summary>
+    /// Takes the snapshot for one round. Pods are read before nodes, so that a pod never seems unschedulable for lack of a node that
+    /// already runs it.
+    /// </summary>
+    public ClusterSnapshot Snapshot() => new(Pods.List(), Nodes.List(), DaemonSets.List(), Budgets.List());
 }

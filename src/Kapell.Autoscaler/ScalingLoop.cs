@@ -53,10 +53,12 @@ internal sealed class ScalingLoop(
         try
         {
             DateTimeOffset now = time.GetUtcNow();
-            trial.Refresh(view.Nodes.List(), view.Pods.List());
-            List<GroupState> groups = await StatesAsync(now, stopping);
-            HashSet<string> grown = await GrowAsync(groups, now, stopping);
-            Dictionary<string, int> candidates = options.ScaleDown && grown.Count == 0 ? await ShrinkAsync(groups, now, stopping) : [];
+            ClusterSnapshot cluster = view.Snapshot();
+            trial.Refresh(cluster.Nodes, cluster.Pods);
+            List<GroupState> groups = await StatesAsync(cluster, now, stopping);
+            HashSet<string> grown = await GrowAsync(cluster, groups, now, stopping);
+            Dictionary<string, int> candidates =
+                options.ScaleDown && grown.Count == 0 ? await ShrinkAsync(cluster, groups, now, stopping) : [];
             await _status.WriteAsync(new RoundResult(groups, grown, candidates), now, stopping);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
@@ -66,11 +68,11 @@ internal sealed class ScalingLoop(
         }
     }
 
-    private async Task<List<GroupState>> StatesAsync(DateTimeOffset now, CancellationToken stopping)
+    private async Task<List<GroupState>> StatesAsync(ClusterSnapshot cluster, DateTimeOffset now, CancellationToken stopping)
     {
         IReadOnlyList<INodeGroup> groups = await provider.GroupsAsync(stopping);
         Dictionary<string, List<KubeObject>> nodes = groups.ToDictionary(static g => g.Id, static _ => new List<KubeObject>());
-        foreach (KubeObject node in view.Nodes.List())
+        foreach (KubeObject node in cluster.Nodes)
         {
             if (nodes.TryGetValue(await provider.GroupOfAsync(node, stopping), out List<KubeObject>? own))
             {
@@ -102,7 +104,8 @@ internal sealed class ScalingLoop(
     }
 
     /// <returns>The IDs of the groups that were scaled up.</returns>
-    private async Task<HashSet<string>> GrowAsync(List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
+    private async Task<HashSet<string>> GrowAsync(
+        ClusterSnapshot cluster, List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
     {
         HashSet<string> grown = new(StringComparer.Ordinal);
         foreach (GroupState group in options.EnforcesMinSize ? groups.Where(static g => g.Target < g.Group.MinSize && !g.IsBackedOff) : [])
@@ -115,7 +118,7 @@ internal sealed class ScalingLoop(
             return grown; // the added nodes may already fit the pending pods
         }
 
-        ScaleUpPlan plan = up.Plan(view.Unschedulable(), groups, view.DaemonSets.List());
+        ScaleUpPlan plan = up.Plan(cluster.Unschedulable, groups, cluster.DaemonSets);
         if (plan.Chosen is { } chosen)
         {
             await IncreaseAsync(chosen.Group, chosen.Nodes, grown, now, stopping);
@@ -156,9 +159,10 @@ internal sealed class ScalingLoop(
     }
 
     /// <returns>The number of unneeded nodes in each group.</returns>
-    private async Task<Dictionary<string, int>> ShrinkAsync(List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
+    private async Task<Dictionary<string, int>> ShrinkAsync(
+        ClusterSnapshot cluster, List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
     {
-        IReadOnlyList<UnneededNode> unneeded = down.Plan(groups, view.Unschedulable(), view.Budgets.List(), now, out _);
+        IReadOnlyList<UnneededNode> unneeded = down.Plan(groups, cluster.Unschedulable, cluster.Budgets, now, out _);
         _unneeded.Update(unneeded.Select(static u => u.Node.Name), now);
         await MarkAsync(groups, [.. unneeded.Select(static u => u.Node.Name)], stopping);
         if (now - _addedAt >= options.DelayAfterAdd)
