@@ -72,7 +72,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         }
 
         if (_objects.Get(key) is not { IsDeleting: true } o || !o.Metadata.Items("finalizers").Any(f => f.GetString() == _finalizer)
-            || IsUsed(o))
+            || IsUsed(o) || (_pods is not null && await IsUsedByUncachedPodAsync(o, cancellation)))
         {
             return ReconcileResult.Done;
         }
@@ -134,6 +134,22 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         PodReferences.Of(pod).Where(static r => r.Resource == "persistentvolumeclaims").Select(r => new ObjectKey(pod.Namespace, r.Name));
 
     private bool IsUsed(KubeObject o) => _pods is null ? o.Status.Text("phase") == "Bound"
-        : _pods.Store.ByIndex(PodIndex, o.Key.ToString())
-            .Any(static p => p.NodeName().Length > 0 && p.Status.Text("phase") is not ("Succeeded" or "Failed"));
+        : _pods.Store.ByIndex(PodIndex, o.Key.ToString()).Any(pod => Holds(pod, o));
+
+    /// <summary>Lists the pods from the API server, because the informer may not have a pod that was just scheduled.</summary>
+    private async Task<bool> IsUsedByUncachedPodAsync(KubeObject claim, CancellationToken cancellation) =>
+        (await _client.ListAsync(Resources.Pods, claim.Namespace, ListOptions.None, cancellation)).Items.Any(pod => Holds(pod, claim));
+
+    /// <summary>
+    /// True if a scheduled pod keeps the claim. Its phase does not matter: the kubelet unmounts volumes after the pod has failed. The claim
+    /// of an ephemeral volume is released once the kubelet is done with the pod, whose foreground deletion would otherwise wait for it.
+    /// </summary>
+    private static bool Holds(KubeObject pod, KubeObject claim)
+    {
+        bool isShutDown = pod.IsDeleting && pod.Metadata.Long("deletionGracePeriodSeconds", -1) == 0;
+        bool isOwner = claim.Metadata.Items("ownerReferences").Any(o => o.Bool("controller") && o.Text("uid") == pod.Uid);
+        return pod.NodeName().Length > 0 && pod.Spec.Items("volumes").Any(volume => volume.Has("ephemeral")
+            ? !isShutDown && isOwner && $"{pod.Name}-{volume.Text("name")}" == claim.Name
+            : volume.Get("persistentVolumeClaim").Text("claimName") == claim.Name);
+    }
 }

@@ -47,6 +47,7 @@ public sealed class StorageTests
             c.Delete("persistentvolumeclaims/plain");
         })
         .Then("the pod has ended", static c => c.SetStatus("pods/user", "{phase: Succeeded}"))
+        .Then("the pod is deleted", static c => c.Delete("pods/user"))
         .Then("the released volume is deleted; another is lost", static c =>
         {
             c.Delete("persistentvolumes/small");
