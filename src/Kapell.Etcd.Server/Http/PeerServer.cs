@@ -28,8 +28,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Etcd.Server.Http;
 
 /// <summary>
-/// The peer port: Raft message streams, checkpoint transfers, membership queries and calls that followers forward to the leader. On the
-/// Raft paths, callers must name this cluster and this member, and must not have been removed.
+/// The peer port: Raft message streams, checkpoint transfers, membership queries and calls that followers forward to the leader. On
+/// every path but the read-only queries, callers must name this cluster and this member, and must not have been removed.
 /// </summary>
 /// <remarks>etcd: server/etcdserver/api/etcdhttp/peer.go, server/etcdserver/api/rafthttp/http.go</remarks>
 internal sealed class PeerServer : IAsyncDisposable
@@ -125,9 +125,9 @@ internal sealed class PeerServer : IAsyncDisposable
         });
         _app.MapPost(PeerProtocol.SnapshotPath, context => GuardedAsync(context, SnapshotAsync));
         _app.MapPost(PeerProtocol.RenewalsPath, context => GuardedAsync(context, RenewalsAsync));
-        _app.MapPost(PeerProtocol.KeepAlivePath, KeepAliveAsync);
-        _app.MapPost(PeerProtocol.TimeToLivePath, TimeToLiveAsync);
-        _app.MapPost(PeerProtocol.PromotePath + "{id}", PromoteAsync);
+        _app.MapPost(PeerProtocol.KeepAlivePath, context => GuardedAsync(context, (c, _) => KeepAliveAsync(c)));
+        _app.MapPost(PeerProtocol.TimeToLivePath, context => GuardedAsync(context, (c, _) => TimeToLiveAsync(c)));
+        _app.MapPost(PeerProtocol.PromotePath + "{id}", context => GuardedAsync(context, (c, _) => PromoteAsync(c)));
         _app.MapPost(PeerProtocol.ComparePath,
             context => GuardedAsync(context, (c, _) => ComparisonEndpoints.CompareAsync(c, _host.Shared)));
         _app.Map(PeerProtocol.HashPath, context => ComparisonEndpoints.HashAsync(context, _host.Shared, _host.Hashes, _host.Times));

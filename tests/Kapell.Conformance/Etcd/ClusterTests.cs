@@ -190,8 +190,11 @@ public sealed class ClusterTests
         // A follower refuses the request, and so does the leader if the cluster ID is wrong.
         (code, body) = await AskPeerAsync(cluster, other, "/kapell/leases", two, from);
         Assert.Equal((HttpStatusCode.Conflict, "etcdserver: not leader"), (code, System.Text.Encoding.UTF8.GetString(body)));
-        (code, _) = await AskPeerAsync(cluster, leader, "/kapell/leases", two, from, clusterMore: 1);
-        Assert.Equal(HttpStatusCode.PreconditionFailed, code);
+        foreach (string path in (string[])["/kapell/leases", "/leases", "/leases/internal", $"/members/promote/{from:x}"])
+        {
+            (code, _) = await AskPeerAsync(cluster, leader, path, new LeaseKeepAliveRequest { ID = lease }, from, clusterMore: 1);
+            Assert.Equal((path, HttpStatusCode.PreconditionFailed), (path, code));
+        }
     }
 
     private static async Task<(HttpStatusCode Code, byte[] Body)> AskPeerAsync(

@@ -231,9 +231,9 @@ internal sealed class LiveFuzz(Runner runner, ulong seed, int port)
             0 => $"POST /kapell/raft/snapshot HTTP/1.1\r\nHost: a\r\n{headers}X-Kapell-Message: "
                 + $"{Convert.ToBase64String(mutator.Prng.Chance(0.5) ? body : mutator.Mutate(body, [body]))}\r\nContent-Length: "
                 + $"{framed.Length}\r\n\r\n",
-            1 => $"POST /leases HTTP/1.1\r\nHost: a\r\nContent-Length: {framed.Length}\r\n\r\n",
-            2 => $"POST /leases/internal HTTP/1.1\r\nHost: a\r\nContent-Length: {framed.Length}\r\n\r\n",
-            3 => $"POST /members/promote/{mutator.Prng.NextUInt64():x} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n",
+            1 => $"POST /leases HTTP/1.1\r\nHost: a\r\n{headers}Content-Length: {framed.Length}\r\n\r\n",
+            2 => $"POST /leases/internal HTTP/1.1\r\nHost: a\r\n{headers}Content-Length: {framed.Length}\r\n\r\n",
+            3 => $"POST /members/promote/{mutator.Prng.NextUInt64():x} HTTP/1.1\r\nHost: a\r\n{headers}Content-Length: 0\r\n\r\n",
             _ => $"GET /kapell/raft/stream/{(mutator.Prng.Chance(0.5) ? "Urgent" : "Bulk")} HTTP/1.1\r\nHost: a\r\n{headers}Connection: "
                 + $"Upgrade\r\nUpgrade: kapell-raft-1\r\n\r\n",
         };
