@@ -25,8 +25,15 @@ internal static class JoinCommand
             throw new UpException("kapell join runs containers and needs root for that", CalledAs.Again("sudo", "join", args));
         }
 
+        if (options.Request is { Token: var token })
+        {
+            TokenArgument.Hide(token);
+            args = TokenArgument.Masked(args, token);
+        }
+
         if (options.Detach)
         {
+            Environment.SetEnvironmentVariable(TokenArgument.Variable, options.Request?.Token);
             return await Detached.RunAsync("join", options.Cluster, args, time, output);
         }
 

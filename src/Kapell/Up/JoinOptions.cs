@@ -27,7 +27,9 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
         NodeFlags node = new(flags, "The node's data folder; the process id is in DIR/kapell.pid.");
         node.AddPorts(flags);
         flags.Group("Invitation");
-        FlagValue<string> token = flags.String("token", "", "The bootstrap token, ID.SECRET.");
+        FlagValue<string> token = flags.String("token", "",
+            $"The bootstrap token, ID.SECRET. The program hides it in the process list, but sudo shows its own copy while it waits: use "
+                + $"--detach, or the variable {TokenArgument.Variable}.");
         FlagValue<string> hash = flags.String("ca-hash", "", "The hash of the public key that the cluster's CA must have, sha256:HEX.");
         FlagValue<bool> server = flags.Bool("control-plane", false,
             "Become one more server, with a copy of the store. Needs an invitation from kapell invite --control-plane. From then on kapell "
@@ -47,7 +49,7 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
             throw new FlagException($"unknown argument \"{flags.Arguments[1]}\"");
         }
 
-        JoinRequest? request = RequestOf(flags.Arguments, token.Value, hash.Value);
+        JoinRequest? request = RequestOf(flags.Arguments, TokenArgument.Take(token.Value), hash.Value);
         JoinedFile before = new(new ClusterLayout(node.DataDir));
         // A new invitation resets the saved flags, except the node's name: the volumes belong to that node, even if the host name has
         // changed.

@@ -30,6 +30,11 @@ public sealed class JoinOptionsTests : IDisposable
         Assert.DoesNotContain("token", again.Flags.Keys);
     }
 
+    [Fact]
+    public void The_token_is_masked_in_both_spellings_of_its_flag() =>
+        Assert.Equal(["--token", "***", "--token=***", "--node-name=xa.b"],
+            TokenArgument.Masked(["--token", "a.b", "--token=a.b", "--node-name=xa.b"], "a.b"));
+
     [Theory]
     [InlineData("--token is missing", "https://192.0.2.10:6443")]
     [InlineData("\"192.0.2.10:6443\" is not the https URL of a cluster", "192.0.2.10:6443", "--token", "a.b")]
