@@ -21,9 +21,9 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
     private readonly StoreMembers _members = new(layout, options.EtcdPort, time);
 
-    /// <summary>Lists the unreachable servers. Throws if etcd still has a leader.</summary>
+    /// <summary>Finds the servers that a recovery would give up. Throws if etcd still has a leader.</summary>
     /// <exception cref="UpException">The cluster needs no recovery, or this is not a server's data folder.</exception>
-    public async Task<IReadOnlyList<string>> LostAsync(CancellationToken stopping)
+    public async Task<RecoveryChoice> LostAsync(CancellationToken stopping)
     {
         if (!Directory.Exists(layout.Etcd))
         {
@@ -39,7 +39,8 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         }
 
         string own = OwnUrl;
-        return [.. all.Where(m => m.Status is null && m.Url != own).Select(static m => m.Name.Length > 0 ? m.Name : m.Url)];
+        return RecoveryChoice.Of(
+            [.. all.Where(m => m.Url != own).Select(static m => (m.Name.Length > 0 ? m.Name : m.Url, m.Status is not null))]);
     }
 
     /// <summary>A sentence that says which writes a recovery on this server would lose.</summary>
@@ -71,7 +72,7 @@ internal sealed class Recovery(ClusterLayout layout, ClusterOptions options, str
         former += Directory.Exists(former) ? $".{time.GetUtcNow().UtcDateTime:yyyyMMdd'T'HHmmss}" : "";
         DurableFile.Rename(layout.Etcd, former);
         DurableFile.Rename(fresh, layout.Etcd);
-        ClusterEpoch next = StoreRestore.BeginEpoch(layout);
+        ClusterEpoch next = StoreRestore.BeginEpoch(layout, isRestore: false);
         new MemberFiles(layout).ForgetOthers();
         File.Delete(snapshot);
         return $"epoch {next} begins at revision {own.Revision}. {Missing(lastWrite)}. The former store is in {former}";

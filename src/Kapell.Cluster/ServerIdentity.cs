@@ -22,7 +22,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
 
     private ulong _claimedTerm;
 
-    private ReadOnlyMemory<byte> StartKey => Encoding.UTF8.GetBytes("kapell.io/starts/" + options.NodeName);
+    private ReadOnlyMemory<byte> StartKey => Encoding.UTF8.GetBytes(StartMarks.Prefix + options.NodeName);
 
     /// <summary>The <see cref="StartMarks"/> of this disk, the latest first.</summary>
     private string StartsFile => layout.ConfFile("starts");
@@ -39,6 +39,11 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
                     $"this machine was a server of a cluster ({was}), and {layout.DataDir} is empty",
                     "is its disk mounted? If it is lost: kapell invite --control-plane, on another server, prints the command that brings "
                         + $"this one back. For a new cluster: rm {mark.File}");
+        }
+
+        if (!File.Exists(StartsFile) && new EpochFile(layout).Read().IsRestored)
+        {
+            await new RestoreGuard(layout, time).BeforeFirstStartAsync(stopping);
         }
 
         if (_files.Known.Count < 2)
@@ -63,9 +68,22 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
         }
 
         string? stored = await _members.ReadFromOthersAsync(StartKey, plan.ClientUrl, stopping);
-        return !StartMarks.IsOlderCopy(stored, Starts()) ? null
-            : $"the disk is an older copy: this server was started since ({stored}). It joins again. Its former store is in "
+        if (StartMarks.IsOlderCopy(stored, Starts()))
+        {
+            return $"the disk is an older copy: this server was started since ({stored}). It joins again. Its former store is in "
                 + $"{await JoinAgainAsync(plan.PeerUrl, _files.Known, stopping)}";
+        }
+
+        return await _members.ApartAsync(stopping) is [var (name, epoch), ..] ? ApartNotice(layout, name, epoch) : null;
+    }
+
+    /// <summary>Says that another server runs a second cluster, and how to end that.</summary>
+    public static string ApartNotice(ClusterLayout layout, string name, ClusterEpoch there)
+    {
+        ClusterEpoch own = new EpochFile(layout).Read();
+        return $"{name} {(own.IsOfLine(there) ? "was recovered too, apart from this server" : "and this server are separated by a restore")}"
+            + $": two clusters go on (epoch {there} there, {own} here)\n  next: decide which one stays. On each server of the other one: "
+            + $"kapell down, move {layout.Etcd} away, and join with an invitation";
     }
 
     /// <summary>

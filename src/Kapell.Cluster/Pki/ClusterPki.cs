@@ -40,7 +40,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         string node = "system:node:" + nodeName;
         EnsureLeaf(store, "etcd-server", new("etcd", [], CertificateUse.Server, local), made);
         EnsureLeaf(store, "etcd-peer", new("etcd", [], CertificateUse.Peer, local), made);
-        EnsureLeaf(store, "apiserver-etcd-client", new("kube-apiserver-etcd-client", [], CertificateUse.Client, []), made);
+        EnsureStoreClient(store, made);
         string[] outside = VirtualIp.Length > 0 ? [VirtualIp] : [];
         EnsureLeaf(cluster, "apiserver", new("kube-apiserver", [], CertificateUse.Server, [.. local, .. service, .. outside]), made);
         EnsureLeaf(cluster, "apiserver-kubelet-client", new(ClusterUsers.KubeletClient, [], CertificateUse.Client, []), made);
@@ -77,6 +77,16 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
 
         return made;
     }
+
+    /// <summary>Issues only the client certificate for the store.</summary>
+    public void EnsureStoreClient()
+    {
+        using AuthorityFiles store = EnsureAuthority("etcd-ca", "kapell-etcd-ca", []);
+        EnsureStoreClient(store, []);
+    }
+
+    private void EnsureStoreClient(AuthorityFiles store, List<string> made) =>
+        EnsureLeaf(store, "apiserver-etcd-client", new("kube-apiserver-etcd-client", [], CertificateUse.Client, []), made);
 
     /// <summary>
     /// Creates the service account signing key. If the key was lost, its public key stays in <c>sa.pub</c>, so old tokens stay valid.

@@ -46,6 +46,9 @@ internal sealed class MemberFiles(ClusterLayout layout)
         }
     }
 
+    /// <summary>Forgets the former members, for a copy that is meant to run beside them.</summary>
+    public void ForgetFormer() => File.Delete(layout.ConfFile(FormerName));
+
     /// <summary>The content of the member file; null if it does not exist.</summary>
     public string? Text => ReadOrNull(FileName);
 

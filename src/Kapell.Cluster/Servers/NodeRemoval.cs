@@ -16,8 +16,9 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
 
     /// <param name="patience">The timeout of the drain.</param>
+    /// <param name="holdsKeys">True for a server, also a former one that has no Node and no member.</param>
     /// <exception cref="UpException">The cluster has no such machine, or the drain times out.</exception>
-    public async Task RunAsync(string name, TimeSpan patience, CancellationToken stopping)
+    public async Task RunAsync(string name, bool holdsKeys, TimeSpan patience, CancellationToken stopping)
     {
         KubeObject? node = await FindAsync(name, stopping);
         if (node is not null)
@@ -28,7 +29,7 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
         }
 
         bool wasServer = await members.RemoveAsync(name, stopping);
-        if (node is null && !wasServer && !await IsRemovedAsync(name, stopping))
+        if (node is null && !wasServer && !holdsKeys && !(await TimesAsync(client, stopping)).ContainsKey(name))
         {
             throw new UpException($"the cluster has no machine named {name}", "kubectl get nodes lists them");
         }
@@ -47,16 +48,16 @@ internal sealed class NodeRemoval(KubeClient client, StoreMembers members, TimeP
         output.WriteLine($"{name} is removed: its certificates are refused, and kapell there stops its pods");
     }
 
-    /// <summary>True if the node's certificates are already revoked, such as by an earlier, interrupted call.</summary>
-    private async Task<bool> IsRemovedAsync(string name, CancellationToken stopping)
+    /// <summary>The time of each removal, by the machine's name.</summary>
+    public static async Task<IReadOnlyDictionary<string, string>> TimesAsync(KubeClient client, CancellationToken stopping)
     {
         try
         {
-            return (await client.GetAsync(Resources.ConfigMaps, RemovedNodes, stopping)).Root.Get("data").Text(name).Length > 0;
+            return (await client.GetAsync(Resources.ConfigMaps, RemovedNodes, stopping)).Root.TextMap("data");
         }
         catch (StatusException e) when (e.IsNotFound)
         {
-            return false;
+            return new Dictionary<string, string>();
         }
     }
 

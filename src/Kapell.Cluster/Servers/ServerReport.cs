@@ -55,6 +55,14 @@ internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers)
             : $"without {name} {Living - 1} of {Voters} voting servers would be left, which is no majority: nobody could change the "
                 + $"cluster, and the other servers' API would stop";
 
+    /// <summary>An explanation if the voters that remain after the removal would have no living majority; otherwise null.</summary>
+    public string? WhyNotRemove(string name)
+    {
+        ServerReport rest = new([.. Servers.Where(s => s.Name != name)]);
+        return rest.Voters == Voters || rest.Living >= rest.Quorum ? null
+            : $"without {name} {rest.Living} of {rest.Voters} voting servers would answer, which is no majority";
+    }
+
     /// <param name="members">The etcd member list.</param>
     /// <param name="asked">The status of each member; null if it is unreachable.</param>
     public static ServerReport Of(IReadOnlyList<(string Name, bool IsLearner, string Url)> members,

@@ -243,29 +243,43 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     }
 
     /// <summary>
-    /// Reads a key from the other members without a quorum, and returns the newest value; null if no reachable member has it.
+    /// Reads a key from the other members without a quorum, and returns the newest value; null if no reachable member has it. A restored
+    /// server at a member's address is not asked, because its values are a backup's.
     /// </summary>
     public async Task<string?> ReadFromOthersAsync(ReadOnlyMemory<byte> key, string ownUrl, CancellationToken stopping)
     {
-        EtcdEntry?[] found = await Task.WhenAll(Known.Where(u => u != ownUrl).Select(u => FindAsync(key, u, stopping)));
+        ClusterEpoch own = new EpochFile(layout).Read();
+        EtcdEntry?[] found = await Task.WhenAll(Known.Where(u => u != ownUrl).Select(async u =>
+            await FindAsync(key, u, stopping) is { } entry && await EpochAsync(u, stopping) is { } epoch && own.IsOfLine(epoch) ? entry
+                : (EtcdEntry?)null));
         return found.OfType<EtcdEntry>().OrderByDescending(static e => e.ModRevision)
             .Select(static e => Encoding.UTF8.GetString(e.Value.Span)).FirstOrDefault();
     }
 
     /// <summary>The epoch in which the cluster was recovered without this server, and the client addresses of its members.</summary>
-    public async Task<(ClusterEpoch Epoch, string[] Servers)?> NewerEpochAsync(string ownUrl, CancellationToken stopping) =>
-        new EpochFile(layout).Read().Successor(
-            await Task.WhenAll(Known.Where(u => u != ownUrl).Select(async u => (u, await EpochAsync(u, stopping)))));
+    public async Task<(ClusterEpoch Epoch, string[] Servers)?> NewerEpochAsync(string ownUrl, CancellationToken stopping)
+    {
+        ClusterEpoch own = new EpochFile(layout).Read();
+        (string Url, ClusterEpoch? Epoch)[] others =
+            await Task.WhenAll(Known.Where(u => u != ownUrl).Select(async u => (u, await EpochAsync(u, stopping))));
+        // Only an epoch of an older release depends on the leader, so the members are asked for it only then.
+        return own.Successor(others, hasLeader: true) ?? (own.Successor(others, hasLeader: false) is { } newer
+            && !(await AskAllAsync(stopping)).Any(m => m.Status is { Leader: not 0 } && !newer.Servers.Contains(m.Url)) ? newer : null);
+    }
 
     /// <summary>
-    /// Finds former servers that were recovered independently (split brain), with their epochs. The user must choose which cluster stays.
+    /// Finds servers that were recovered independently or restored (split brain), with their epochs. The user must choose which cluster
+    /// stays.
     /// </summary>
     public async Task<IReadOnlyList<(string Name, ClusterEpoch Epoch)>> ApartAsync(CancellationToken stopping)
     {
         ClusterEpoch own = new EpochFile(layout).Read();
-        (string Name, ClusterEpoch? Epoch)[] former = await Task.WhenAll(_files.FormerServers.ExceptBy(Known, static f => f.Url)
-            .Select(async f => (f.Name, await EpochAsync(f.Url, stopping))));
-        return [.. former.Where(f => f.Epoch is { } e && own.IsApartFrom(e)).Select(static f => (f.Name, f.Epoch!))];
+        (string Name, bool IsMember, ClusterEpoch? Epoch)[] all = await Task.WhenAll(
+            _files.KnownServers.UnionBy(_files.FormerServers, static s => s.Url)
+                .Select(async s => (s.Name, Known.Contains(s.Url), await EpochAsync(s.Url, stopping))));
+        // A member counts only with a newer epoch: one that is joining has not replicated the epoch yet.
+        return [.. all.Where(s => s.Epoch is { } e && own.IsApartFrom(e)
+            && (!s.IsMember || (e.Number > own.Number && !own.Follows(e, hasLeader: true)))).Select(static s => (s.Name, s.Epoch!))];
     }
 
     public EtcdClientOptions Options(IReadOnlyList<string> endpoints) => new()

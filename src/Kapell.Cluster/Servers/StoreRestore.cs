@@ -30,11 +30,12 @@ internal static class StoreRestore
         }
     }
 
-    /// <summary>Begins a new epoch, which makes servers of the old one rejoin.</summary>
-    public static ClusterEpoch BeginEpoch(ClusterLayout layout)
+    /// <summary>Begins a new epoch. After a recovery the servers of the old one rejoin; after a restore they do not.</summary>
+    public static ClusterEpoch BeginEpoch(ClusterLayout layout, bool isRestore)
     {
         EpochFile file = new(layout);
-        ClusterEpoch next = new(file.Read().Number + 1, RandomNumberGenerator.GetHexString(8, lowercase: true));
+        string random = RandomNumberGenerator.GetHexString(8, lowercase: true);
+        ClusterEpoch next = isRestore ? file.Read().Restored(random) : file.Read().Recovered(random);
         file.Write(next);
         return next;
     }

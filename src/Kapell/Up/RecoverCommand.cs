@@ -3,6 +3,7 @@ using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
 
 namespace Kapell.Cli.Up;
 
@@ -16,7 +17,7 @@ internal static class RecoverCommand
     {
         FlagSet flags = new("kapell recover",
             "Continues the cluster with this server alone, after the permanent loss of a majority of the servers (quorum loss).\n" +
-            "Without --lost it only says which servers do not answer. Nothing old is deleted, and a server that comes back joins again by "
+            "Without --lost it only says what would be lost. Nothing old is deleted, and a server that comes back joins again by "
                 + "itself.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
         FlagValue<IReadOnlyList<string>> lost = flags.List("lost", [],
@@ -34,14 +35,13 @@ internal static class RecoverCommand
         string host = new MachineNode(options.Cluster, false, layout, time, output).Address(PodCidrFiles.Kept(layout));
         string peerUrl = $"https://{host}:{options.Cluster.EtcdPeerPort}";
         Recovery recovery = new(layout, options.Cluster, peerUrl, time);
-        string[] silent = [.. (await recovery.LostAsync(CancellationToken.None)).Order(StringComparer.Ordinal)];
-        if (!silent.SequenceEqual(lost.Value.Order(StringComparer.Ordinal)))
+        RecoveryChoice choice = await recovery.LostAsync(CancellationToken.None);
+        if (!choice.IsConfirmedBy(lost.Value))
         {
-            string names = string.Join(',', silent);
-            string state = silent.Length == 0 ? "no other server is known" : $"{names} do not answer, and this server has no majority";
+            string names = string.Join(',', choice.Lost);
             throw new UpException(
-                lost.Value.Count == 0 ? $"{state}. {await recovery.MissingAsync(CancellationToken.None)} after a recovery"
-                    : $"the servers that do not answer are {names}, not {string.Join(',', lost.Value)}",
+                lost.Value.Count == 0 ? $"{choice.State}. {await recovery.MissingAsync(CancellationToken.None)} after a recovery"
+                    : $"the servers that a recovery gives up are {names}, not {string.Join(',', lost.Value)}: {choice.State}",
                 $"start them if you can: then nothing is missing. If they are lost for good: kapell recover --data-dir {layout.DataDir} "
                     + $"--lost={names}");
         }

@@ -48,15 +48,25 @@ internal static class RemoveCommand
         StoreNotes notes = new(members, etcdPort, RotationState.Prefix, time);
         try
         {
+            ServerReport servers = await members.ReportAsync(stopping);
+            if (servers.WhyNotRemove(name) is { } why)
+            {
+                throw new UpException($"{name} is not removed: {why}",
+                    "start the servers that do not answer, or add one with kapell invite --control-plane; kapell status lists them");
+            }
+
+            using KubeClient client = ServerDuties.Connect(layout, (int)facts["securePort"]!, time);
+            bool holdsKeys = servers.Servers.Any(s => s.Name == name)
+                || (await KeyHolders.ReadAsync(members, etcdPort, client, time, stopping)).Contains(name);
+
             // Record first that a key rotation is due, so that a rerun after any later failure still rotates the keys.
-            bool knowsKeys = !keep.Value && (await members.ReportAsync(stopping)).Servers.Any(s => s.Name == name);
+            bool knowsKeys = holdsKeys && !keep.Value;
             if (knowsKeys)
             {
                 await notes.WriteAsync(RotationState.Due, name, null, stopping);
             }
 
-            using KubeClient client = ServerDuties.Connect(layout, (int)facts["securePort"]!, time);
-            await new NodeRemoval(client, members, time, output).RunAsync(name, timeout.Value, stopping);
+            await new NodeRemoval(client, members, time, output).RunAsync(name, holdsKeys, timeout.Value, stopping);
             if (knowsKeys)
             {
                 await notes.WriteAsync(RotationState.Due, name, null, stopping); // again: a concurrent rotation may have sent it new keys

@@ -36,6 +36,8 @@ internal static class RestoreCommand
             "are not changed.");
         FlagValue<string> moment = flags.String("at", "",
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
+        FlagValue<bool> isCopy = flags.Bool("copy", false,
+            "Restore although the backup's cluster still runs, as a second cluster with the same keys. Use an address of its own.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
         flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
         flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
@@ -85,6 +87,11 @@ internal static class RestoreCommand
         try
         {
             file = Chosen(file, phrase, at);
+            if (!isCopy.Value)
+            {
+                await new RestoreGuard(layout, time).BeforeRestoreAsync(ClusterBackup.ReadHead(file, phrase).State, CancellationToken.None);
+            }
+
             BackupFacts facts = await new ClusterBackup(layout, time).RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
             {
                 await BackupReplay.RunAsync(snapshot, changes, time);
@@ -93,8 +100,13 @@ internal static class RestoreCommand
                     Cluster.Objects.Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
                 await StoreRestore.RunAsync(snapshot, layout.Etcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
             });
-            ClusterEpoch epoch = StoreRestore.BeginEpoch(layout);
+            ClusterEpoch epoch = StoreRestore.BeginEpoch(layout, isRestore: true);
             new MemberFiles(layout).ForgetOthers();
+            if (isCopy.Value)
+            {
+                new MemberFiles(layout).ForgetFormer();
+            }
+
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {epoch.Number}\n  next: kapell up --data-dir "
                 + $"{layout.DataDir}");

@@ -11,6 +11,7 @@ using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
 using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;
@@ -107,15 +108,14 @@ internal static class StatusCommand
             well &= servers.IsWell;
             foreach ((string name, ClusterEpoch epoch) in await members.ApartAsync(CancellationToken.None))
             {
-                Write(output, "servers", [$"{name} was recovered too, apart from this server: two clusters go on (epoch {epoch} there, "
-                    + $"{new EpochFile(layout).Read()} here)\n  next: decide which one stays. On each server of the other one: kapell "
-                    + $"down, move {layout.Etcd} away, and join with an invitation"]);
+                Write(output, "servers", [ServerIdentity.ApartNotice(layout, name, epoch)]);
                 well = false;
             }
 
             StoreNotes notes = new(members, etcdPort, RotationState.Prefix, TimeProvider.System);
             Write(output, "keys", await KeyRotation.OpenWorkAsync(notes, CancellationToken.None) is { } due
                 ? [$"{due}\n  next: kapell certificates rotate-authority"] : []);
+            Write(output, "keys", (await ready).Item1 ? await LostServersAsync(layout, facts, members, servers) : []);
             FileInfo? newest = BackupKeeper.List(layout) is [{ } first, ..] ? first : null;
             Write(output, "backup", [.. newest is null ? []
                 : (string[])[$"of {newest.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"],
@@ -158,6 +158,25 @@ internal static class StatusCommand
             .Select(g => $"{g.Count()} {g.Key}");
         output.WriteLine($"{"pods",-8} {VisibleText.Line(string.Join(", ", phases.DefaultIfEmpty("none")))}");
         return well && nodes is not null;
+    }
+
+    /// <summary>Warns of servers that a recovery or restore left behind: their disks hold the cluster's keys.</summary>
+    private static async Task<IReadOnlyList<string>> LostServersAsync(ClusterLayout layout, JsonNode facts, StoreMembers members,
+        ServerReport servers)
+    {
+        try
+        {
+            using KubeClient client = ServerDuties.Connect(layout, (int)facts["securePort"]!, TimeProvider.System);
+            using CancellationTokenSource late = new(AnswersWithin);
+            return [.. (await KeyHolders.ReadAsync(members, (int)facts["etcdPort"]!, client, TimeProvider.System, late.Token))
+                .Except(servers.Servers.Select(static s => s.Name)).Select(static name =>
+                    $"{name} was a server and has not come back; its disk may hold the cluster's keys\n  next: if it is lost for good: kapell "
+                        + $"remove {name}, which rotates them")];
+        }
+        catch (Exception e) when (e is EtcdException or StatusException or HttpRequestException or OperationCanceledException)
+        {
+            return [$"not checked whether lost servers hold them: {e.Message}"];
+        }
     }
 
     /// <summary>Shows the status of a worker node, which reports only on itself.</summary>

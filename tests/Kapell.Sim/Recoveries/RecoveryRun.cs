@@ -160,7 +160,7 @@ internal sealed class RecoveryRun : IDisposable
         }
 
         server.Store.Raft.Wipe(server.Member);
-        ClusterEpoch next = new(server.Epoch.Number + 1, $"r{_stores.Count}");
+        ClusterEpoch next = server.Epoch.Recovered($"r{_stores.Count}");
         EpochStore store = new(next, new Simulation(_prng.NextUInt64(), _options with { Members = 1 }), keys);
         store.Machines[1] = server;
         _stores.Add(store);
@@ -172,7 +172,7 @@ internal sealed class RecoveryRun : IDisposable
     private void Look(SimServer server)
     {
         SimServer[] answering = server.Answering;
-        if (server.Epoch.Successor([.. answering.Select(static s => (s, (ClusterEpoch?)s.Store.Epoch))])
+        if (server.Epoch.Successor([.. answering.Select(static s => (s, (ClusterEpoch?)s.Store.Epoch))], hasLeader: true)
             is not (ClusterEpoch newer, SimServer[] recovered))
         {
             if (server.IsJoining)

@@ -1,0 +1,75 @@
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>Tests the decisions of restore, recover and remove. tests/system/bad-days runs the commands.</summary>
+public sealed class DisasterRuleTests
+{
+    private static readonly EtcdStatus Led = new(1, 2, 1, 1, 1, 1), Leaderless = Led with { Leader = 0 };
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Servers_follow_a_recovery_of_their_own_store_but_never_a_restore(bool hasLeader)
+    {
+        ClusterEpoch own = ClusterEpoch.First, recovered = own.Recovered("a"), restored = own.Restored("b");
+        Assert.Equal(recovered, own.Successor([("s", recovered), ("t", restored.Recovered("c"))], hasLeader)?.Epoch);
+        Assert.Null(own.Successor([("s", restored)], hasLeader));
+        Assert.Null(recovered.Successor([("s", restored.Recovered("c"))], hasLeader));
+        Assert.NotNull(restored.Successor([("s", ClusterEpoch.Parse(restored.Recovered("c").ToString()))], hasLeader));
+        Assert.True(own.IsApartFrom(restored) && restored.IsApartFrom(own) && !recovered.IsApartFrom(own));
+    }
+
+    [Fact]
+    public void An_epoch_of_an_older_release_may_be_a_restore_so_a_side_with_a_leader_keeps_its_store()
+    {
+        (string, ClusterEpoch?)[] others = [("s", ClusterEpoch.Parse("2 1a2b3c4d"))];
+        Assert.Null(ClusterEpoch.First.Successor(others, hasLeader: true));
+        Assert.NotNull(ClusterEpoch.First.Successor(others, hasLeader: false));
+    }
+
+    [Fact]
+    public void A_restore_is_refused_while_a_server_of_the_backup_answers()
+    {
+        Assert.Null(RestoreGuard.RefusalOf([("one", null), ("two", null)], ""));
+        Assert.Contains("kapell invite --control-plane on two", RestoreGuard.RefusalOf([("one", null), ("two", Led)], "")?.Message,
+            StringComparison.Ordinal);
+        Assert.Contains("kapell recover on two", RestoreGuard.RefusalOf([("one", null), ("two", Leaderless)], "")?.Message,
+            StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("", "", "none")]
+    [InlineData("two,three", "", "three,two")]
+    [InlineData("two", "three", "three")]
+    public void A_recovery_always_needs_the_names_of_the_servers_that_it_gives_up(string answering, string silent, string lost)
+    {
+        static string[] Names(string list) => list.Split(',', StringSplitOptions.RemoveEmptyEntries);
+        RecoveryChoice choice =
+            RecoveryChoice.Of([.. Names(answering).Select(static n => (n, true)), .. Names(silent).Select(static n => (n, false))]);
+        Assert.False(choice.IsConfirmedBy([]));
+        Assert.False(choice.IsConfirmedBy(["other"]));
+        Assert.True(choice.IsConfirmedBy(Names(lost)));
+    }
+
+    [Fact]
+    public void A_server_holds_the_keys_until_it_is_removed_after_its_last_start()
+    {
+        const string Mark = "1a2b3c4d at 192.0.2.1, 2026-01-02 03:04:05Z";
+        Assert.Equal(["again", "lost"], KeyHolders.Of(
+            new Dictionary<string, string> { ["lost"] = Mark, ["removed"] = Mark, ["again"] = Mark },
+            new Dictionary<string, string> { ["removed"] = "2026-01-02T03:04:06Z", ["again"] = "2026-01-02T03:04:04Z" }));
+    }
+
+    [Theory]
+    [InlineData("three", true)]
+    [InlineData("two", false)]
+    [InlineData("worker", true)]
+    public void A_removal_must_leave_a_living_majority(string name, bool isAllowed)
+    {
+        ServerReport servers = new([new("one", true, true, true), new("two", true, true, false), new("three", true, false, false)]);
+        Assert.Equal(isAllowed, servers.WhyNotRemove(name) is null);
+    }
+}
