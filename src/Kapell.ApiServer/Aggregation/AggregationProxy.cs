@@ -37,7 +37,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         }
 
         ServiceTarget target = TargetOf(api);
-        string path = context.Request.Path.ToUriComponent() + context.Request.QueryString.ToUriComponent();
+        string path = RequestTarget.Escape(context.RequestInfo().Path) + context.Request.QueryString.ToUriComponent();
         List<(string, string)> headers = [("Host", target.Authority), .. Identity(user)];
         headers.AddRange(context.Request.Headers.Where(static h => !NotForwarded.Contains(h.Key) && !h.Key.StartsWith(':'))
             .SelectMany(static h => h.Value.Select(v => (h.Key, v ?? ""))));

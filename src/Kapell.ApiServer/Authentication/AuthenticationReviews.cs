@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text.Json.Nodes;
-using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
@@ -24,7 +23,6 @@ internal sealed class TokenReviewEndpoint(BearerTokens tokens) : ISubresourceEnd
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        ReviewRequests.DemandCreate(info, Resource);
         JsonObject review = await EndpointJson.ReadAsync(context, ApiGroup + "/v1", "TokenReview", cancellation);
         JsonObject spec = review.ObjectOrNew("spec");
         string token = spec.Text("token");
@@ -78,7 +76,6 @@ internal sealed class SelfReviewEndpoint(TimeProvider time) : ISubresourceEndpoi
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        ReviewRequests.DemandCreate(info, Resource);
         JsonObject review = await EndpointJson.ReadAsync(context, ApiGroup + "/v1", "SelfSubjectReview", cancellation);
         review.ObjectOrNew("metadata")["creationTimestamp"] = KubeTime.Format(time.GetUtcNow());
         review["status"] = new JsonObject { ["userInfo"] = UserJson.Of(user) };

@@ -26,7 +26,7 @@ internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvid
         }
 
         CertificateSubject subject = CertificateSubject.Of(shown.Certificate);
-        if (removed is not null && await removed.FaultOfAsync(shown.Certificate, subject, cancellation) is { } refusal)
+        if (removed is not null && await removed.FaultOfAsync(context, shown.Certificate, subject, cancellation) is { } refusal)
         {
             return AuthenticationResult.Fail(refusal) with { IsTold = true };
         }

@@ -1,55 +1,77 @@
+using System.Collections.Concurrent;
 using System.Security.Cryptography.X509Certificates;
+using System.Text.Json;
+using Kapell.ApiServer.Authorization;
+using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Registry;
 using Kapell.Base;
 using Kapell.Machinery;
+using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster. Certificates cannot be revoked, so the ConfigMap
-/// kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are refused. A node that is invited
-/// again gets a newer certificate.
+/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster, and ends their open watches. Certificates cannot be
+/// revoked, so the ConfigMap kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are
+/// refused. A node that is invited again gets a newer certificate.
 /// </summary>
-internal sealed class RemovedNodes(IObjectLookup objects, TimeProvider time)
+internal sealed class RemovedNodes
 {
     public const string NodePrefix = "system:node:";
     private static readonly ObjectKey Key = new("kube-system", "kapell-removed-nodes");
-    private static readonly TimeSpan Kept = TimeSpan.FromSeconds(5);
-    private volatile Reading? _last;
-    private int _refreshing;
+    private readonly IObjectStore _store;
+    private readonly ObjectMirror _mirror;
+    private readonly ConcurrentDictionary<string, CancellationTokenSource> _revocations = new(StringComparer.Ordinal);
+    private KubeObject? _before;
 
+    public RemovedNodes(IObjectStore store, ResourceDefinition configMaps, TimeProvider time)
+    {
+        _store = store;
+        _mirror = new ObjectMirror(configMaps, store, time, only: Key);
+        _mirror.Listen(Revoke, _ => _before = null);
+    }
+
+    /// <summary>Follows the ConfigMap; returns only by cancellation.</summary>
+    public Task RunAsync(CancellationToken stopping) => _mirror.RunAsync(stopping);
+
+    /// <summary>Checks a client certificate. A node's request gets the feature <see cref="Revocation"/>.</summary>
     /// <returns>Why the certificate is refused, or null.</returns>
-    public async ValueTask<string?> FaultOfAsync(X509Certificate2 certificate, CertificateSubject subject, CancellationToken cancellation)
+    public async ValueTask<string?> FaultOfAsync(
+        HttpContext context, X509Certificate2 certificate, CertificateSubject subject, CancellationToken cancellation)
     {
         if (!subject.CommonName.StartsWith(NodePrefix, StringComparison.Ordinal))
         {
             return null;
         }
 
-        long now = time.GetTimestamp();
-        if (_last is not { } last)
-        {
-            // No certificate may pass while the list is unknown.
-            _last = last = new Reading(await objects.FindAsync("", "configmaps", Key, cancellation), now);
-        }
-        else if (time.GetElapsedTime(last.At, now) > Kept && Interlocked.Exchange(ref _refreshing, 1) == 0)
-        {
-            // One request refreshes the list. The others use the previous one, so that a slow store does not stall every node.
-            try
-            {
-                _last = last = new Reading(await objects.FindAsync("", "configmaps", Key, cancellation), now);
-            }
-            finally
-            {
-                Volatile.Write(ref _refreshing, 0);
-            }
-        }
+        // The token is taken before the list is read, so that a removal in between cancels it.
+        string node = subject.CommonName[NodePrefix.Length..];
+        context.Features.Set(new Revocation(_revocations.GetOrAdd(node, static _ => new CancellationTokenSource()).Token));
 
-        string node = subject.CommonName[NodePrefix.Length..], removed = last.List is { } list ? list.Root.Get("data").Text(node) : "";
-        return KubeTime.TryParse(removed, out DateTimeOffset at) && certificate.NotBefore.ToUniversalTime() <= at.UtcDateTime
-            ? $"node {node} was removed from the cluster at {removed}" : null;
+        // The mirror can lag. A write that would bring the node back, with a new Node or a new certificate, is checked against the store.
+        bool mayReturn = context.Features.Get<RequestInfo>()
+            is { IsReadOnly: false, Resource: "nodes" or "certificatesigningrequests", Subresource: "" };
+        KubeObject? list = mayReturn || !_mirror.Synced.IsCompleted ? await _store.GetAsync(_mirror.Resource, Key, cancellation)
+            : _mirror.Find(Key);
+        string removed = TimeOf(list, node);
+        // A time that cannot be read refuses every certificate of the node.
+        bool isRefused = removed.Length > 0
+            && (!KubeTime.TryParse(removed, out DateTimeOffset at) || certificate.NotBefore.ToUniversalTime() <= at.UtcDateTime);
+        return isRefused ? $"node {node} was removed from the cluster at {removed}" : null;
     }
 
-    /// <param name="List">The ConfigMap; null if it does not exist.</param>
-    /// <param name="At">The timestamp at which the read began.</param>
-    private sealed record Reading(KubeObject? List, long At);
+    private static string TimeOf(KubeObject? list, string node) => (list?.Root ?? default(JsonElement)).Get("data").Text(node);
+
+    private void Revoke(KubeObject list)
+    {
+        foreach (string node in _revocations.Keys.Where(node => TimeOf(list, node) != TimeOf(_before, node)))
+        {
+            if (_revocations.TryRemove(node, out CancellationTokenSource? open))
+            {
+                open.Cancel();
+            }
+        }
+
+        _before = list;
+    }
 }

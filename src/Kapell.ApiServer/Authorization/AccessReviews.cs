@@ -29,7 +29,6 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        ReviewRequests.DemandCreate(info, Resource);
         JsonObject review = await EndpointJson.ReadAsync(context, ApiVersion, kind, cancellation);
         JsonObject spec = review.ObjectOrNew("spec");
         Validate(spec, info);
@@ -111,7 +110,7 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
 
     private static string SelectorOf(JsonObject resource) => string.Join(',', (resource.Object("fieldSelector").Array("requirements") ?? [])
         .Where(r => r.Text("operator") == "In" && r.Array("values") is { Count: 1 })
-        .Select(r => r.Text("key") + "=" + r.Array("values")![0].AsText()));
+        .Select(r => new FieldRequirement(r.Text("key"), r.Array("values")![0].AsText() ?? "", Negated: false)));
 }
 
 /// <summary>Serves SelfSubjectRulesReview: the caller's rules in one namespace (kubectl auth can-i --list).</summary>
@@ -136,7 +135,6 @@ internal sealed class RulesReviewEndpoint(RbacIndex index, bool rbac, bool webho
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        ReviewRequests.DemandCreate(info, Resource);
         JsonObject review = await EndpointJson.ReadAsync(context, ApiGroup + "/v1", Kind, cancellation);
         string space = review.ObjectOrNew("spec").Text("namespace");
         if (space.Length == 0)
@@ -175,16 +173,4 @@ internal sealed class RulesReviewEndpoint(RbacIndex index, bool rbac, bool webho
     private static PolicyRule Everything => new() { Verbs = ["*"], ApiGroups = ["*"], Resources = ["*"] };
 
     private static JsonArray Array(IEnumerable<PolicyRule> rules) => new([.. rules.Select(r => (JsonNode)r.ToJson())]);
-}
-
-/// <summary>Checks that the review endpoints share.</summary>
-internal static class ReviewRequests
-{
-    public static void DemandCreate(RequestInfo info, GroupResource resource)
-    {
-        if (info.Verb != "create")
-        {
-            throw new StatusException(Status.MethodNotSupported(resource, info.Verb));
-        }
-    }
 }

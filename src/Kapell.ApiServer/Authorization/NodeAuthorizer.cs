@@ -127,9 +127,10 @@ internal sealed class NodeAuthorizer(NodeGraph graph, NodeObjects objects) : IMe
         ? AuthorizationResult.NoOpinion("can only access CSINode with the same name as the requesting node")
         : AuthorizationResult.Allow();
 
-    /// <summary>True if the request's field selector requires this value, with either = or ==.</summary>
+    /// <summary>True if the request's field selector requires this value.</summary>
     private static bool Selects(AuthorizationAttributes request, string field, string value) =>
-        request.FieldSelector.Split(',').Any(f => f == $"{field}={value}" || f == $"{field}=={value}");
+        FieldSelector.TryParse(request.FieldSelector, out FieldSelector selector, out _)
+        && selector.Requirements.Contains(new FieldRequirement(field, value, Negated: false));
 
     private AuthorizationResult Token(string node, AuthorizationAttributes request)
     {

@@ -10,7 +10,8 @@ namespace Kapell.ApiServer.Authorization;
 /// An in-memory copy of one resource's objects, maintained by list and watch like an informer. It can lag behind the store, so
 /// <see cref="FindAsync"/> reads the store on a miss. Listeners are called in order, from one task.
 /// </summary>
-internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore store, TimeProvider time)
+/// <param name="only">The one object to mirror; null for all.</param>
+internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore store, TimeProvider time, ObjectKey? only = null)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan CatchUpPause = TimeSpan.FromMilliseconds(10);
@@ -40,7 +41,7 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
     /// <summary>Waits until the mirror and its listeners have seen every object that is in the store now.</summary>
     public async Task CatchUpAsync(CancellationToken cancellation)
     {
-        while (!Has((await store.ListAsync(resource, "", cancellation)).Items))
+        while (!Has((await store.ListAsync(resource, "", cancellation)).Items.Where(IsWanted)))
         {
             await time.DelayAsync(CatchUpPause, cancellation);
         }
@@ -54,10 +55,10 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
             cancellation.ThrowIfCancellationRequested();
             try
             {
-                ObjectList list = await store.ListAsync(resource, "", cancellation);
-                Replace(list.Items);
+                ObjectList list = await store.ListAsync(resource, only?.Namespace ?? "", cancellation);
+                Replace([.. list.Items.Where(IsWanted)]);
                 _synced.TrySetResult();
-                await foreach (ObjectEvent change in store.WatchAsync(resource, "", list.ResourceVersion, cancellation))
+                await foreach (ObjectEvent change in store.WatchAsync(resource, only?.Namespace ?? "", list.ResourceVersion, cancellation))
                 {
                     Apply(change);
                 }
@@ -71,7 +72,9 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
         }
     }
 
-    private bool Has(IReadOnlyList<KubeObject> items)
+    private bool IsWanted(KubeObject o) => only is null || o.Key == only;
+
+    private bool Has(IEnumerable<KubeObject> items)
     {
         lock (_telling)
         {
@@ -102,10 +105,10 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
     {
         switch (change.Type)
         {
-            case ObjectEventType.Added or ObjectEventType.Modified when change.Object is { } there:
+            case ObjectEventType.Added or ObjectEventType.Modified when change.Object is { } there && IsWanted(there):
                 Set(there);
                 break;
-            case ObjectEventType.Deleted when change.Object is { } gone:
+            case ObjectEventType.Deleted when change.Object is { } gone && IsWanted(gone):
                 Remove(gone.Key);
                 break;
         }

@@ -5,7 +5,7 @@ namespace Kapell.ApiServer.Http;
 
 /// <summary>The discovery entry of an <see cref="ISubresourceEndpoint"/>.</summary>
 /// <param name="Name">The subresource's or resource's plural name: <c>pods/log</c>, <c>selfsubjectaccessreviews</c>.</param>
-/// <param name="Verbs">The verbs that discovery lists. Empty: the endpoint is served but not listed.</param>
+/// <param name="Verbs">The verbs that discovery lists. The router refuses all others.</param>
 public sealed record EndpointDiscovery(
     GroupVersionResource Resource, string Name, string Singular, bool Namespaced, GroupVersionKind Kind, IReadOnlyList<string> Verbs)
 {

@@ -1,3 +1,4 @@
+using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
@@ -52,6 +53,15 @@ public sealed record RequestInfo
     /// <summary>The unparsed label selector of a list, watch or deletecollection; otherwise empty.</summary>
     public string LabelSelector { get; init; } = "";
 
+    /// <summary>True if the path has <c>namespaces/NAME</c> before the resource. False for the path of a Namespace object.</summary>
+    internal bool IsBelowNamespace { get; init; }
+
+    /// <summary>True if the verb is a segment of the path, as in the legacy <c>/api/v1/watch/pods</c>.</summary>
+    internal bool VerbInPath { get; init; }
+
+    /// <summary>The decoded path after the subresource: empty, or beginning with a slash.</summary>
+    internal string Subpath => Parts.Count < 3 ? "" : string.Concat(Parts.Skip(3).Select(static p => "/" + p)) + Path[Path.TrimEnd('/').Length..];
+
     /// <summary>True for the verbs get, list, watch, head and options.</summary>
     public bool IsReadOnly => Verb is "get" or "list" or "watch" or "head" or "options";
 
@@ -91,10 +101,12 @@ public sealed record RequestInfo
         };
         parts = verbInPath ? parts[1..] : parts;
         string ns = "";
+        bool isBelowNamespace = false;
         if (parts[0] == "namespaces" && parts.Length > 1)
         {
             ns = parts[1];
-            parts = parts.Length > 2 && !NamespaceSubresources.Contains(parts[2]) ? parts[2..] : parts;
+            isBelowNamespace = parts.Length > 2 && !NamespaceSubresources.Contains(parts[2]);
+            parts = isBelowNamespace ? parts[2..] : parts;
         }
 
         string name = parts.Length >= 2 ? parts[1] : "";
@@ -114,7 +126,8 @@ public sealed record RequestInfo
         return other with
         {
             IsResourceRequest = true, Verb = verb, Group = group, Version = version, Namespace = ns, Resource = parts[0], Name = name,
-            NameInPath = nameInPath, Subresource = subresource, Parts = parts.ToArray(),
+            NameInPath = nameInPath, Subresource = subresource, Parts = parts.ToArray(), IsBelowNamespace = isBelowNamespace,
+            VerbInPath = verbInPath,
             FieldSelector = selectors ? query.First("fieldSelector") : "",
             LabelSelector = selectors ? query.First("labelSelector") : "",
         };
@@ -123,18 +136,8 @@ public sealed record RequestInfo
     /// <summary>Parses a bool parameter as upstream does: true if present and neither "false" nor "0".</summary>
     public static bool IsTrue(string? value) => value is not null && value.ToLowerInvariant() is not ("false" or "0");
 
-    private static string NameFromSelector(string? selector)
-    {
-        foreach (string part in (selector ?? "").Split(','))
-        {
-            if (part.StartsWith("metadata.name=", StringComparison.Ordinal))
-            {
-                string name = part["metadata.name=".Length..].TrimStart('=');
-                return name is "." or ".." || name.Contains('/', StringComparison.Ordinal) || name.Contains('%', StringComparison.Ordinal)
-                    ? "" : name;
-            }
-        }
-
-        return "";
-    }
+    // The handler's own parser reads the selector: in "metadata.name!=a\,metadata.name=b" the comma is part of a value.
+    private static string NameFromSelector(string text) =>
+        text.Length > 0 && Machinery.FieldSelector.TryParse(text, out FieldSelector selector, out _)
+            && selector.ExactValue("metadata.name") is { } name and not ("." or "..") && !name.AsSpan().ContainsAny('/', '%') ? name : "";
 }

@@ -3,10 +3,8 @@ using Kapell.ApiServer.Aggregation;
 using Kapell.ApiServer.Audit;
 using Kapell.ApiServer.History;
 using Kapell.ApiServer.Http;
-using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Tracing;
-using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
 using Kapell.Client;
 using Kapell.Machinery;
@@ -17,7 +15,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.ApiServer.Server;
 
 /// <summary>
-/// The request pipeline: parsing, authentication, audit, flow control, authorization and routing. Every failure becomes a Status response.
+/// The request pipeline: routing, authentication, audit, flow control, authorization and the handler. Every failure becomes a Status
+/// response.
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/server/config.go DefaultBuildHandlerChain</remarks>
 internal sealed class ApiPipeline(
@@ -26,21 +25,7 @@ internal sealed class ApiPipeline(
     InflightLimits limits, RequestMetrics metrics, WriterLog writers, PastHandler past, ServerOptions options, TimeProvider time,
     Func<double> random, ILogger log)
 {
-    private readonly Dictionary<(GroupResource, string Version, string Subresource), ISubresourceEndpoint> _endpoints =
-        parts.Subresources.ToDictionary(e => (e.Resource, e.Discovery.Resource.Version, e.Subresource));
-
-    // Upstream's response to an unknown route in a known group version.
-    // Kubernetes: apiserver/pkg/server/handler.go serviceErrorHandler
-    private static readonly Status NoSuchResource = new()
-    {
-        Code = 404, Reason = "NotFound", Message = "the server could not find the requested resource",
-    };
-
-    private static readonly Status NotAllowed = new()
-    {
-        Code = 405, Reason = "MethodNotAllowed", Message = "the server does not allow this method on the requested resource",
-    };
-
+    private readonly Router _router = new(parts.Subresources, source, aggregation);
     private readonly IPathEndpoint[] _paths = [.. parts.Paths.OrderByDescending(p => p.Path.Length)];
     private readonly BrowserHeaders? _browsers = BrowserHeaders.Of(options);
 
@@ -48,8 +33,8 @@ internal sealed class ApiPipeline(
     public async Task HandleAsync(HttpContext context, CancellationToken stopping)
     {
         long began = time.GetTimestamp();
-        PastMoment.TakeFrom(context);
-        RequestInfo info = RequestInfo.Parse(context.Request.Method, context.Request.Path.Value ?? "/", context.Request.Query);
+        Route route = _router.Resolve(context);
+        RequestInfo info = route.Info;
         context.Features.Set(info);
         if (options.GoawayChance > 0 && HttpProtocol.IsHttp2(context.Request.Protocol) && random() < options.GoawayChance)
         {
@@ -63,9 +48,9 @@ internal sealed class ApiPipeline(
             return;
         }
 
-        ISubresourceEndpoint? endpoint = EndpointOf(info);
-        bool longRunning = info.Verb is "watch" or "proxy" || endpoint?.LongRunning(info) == true;
-        MeasuredRequest measured = metrics.Begin(context, info, endpoint is not null || IsStored(info), longRunning, time.GetUtcNow());
+        bool longRunning = route.IsLongRunning;
+        bool isKnown = route is Route.Stored or Route.Endpoint or Route.Refused { IsKnownResource: true };
+        MeasuredRequest measured = metrics.Begin(context, info, isKnown, longRunning, time.GetUtcNow());
         using CancellationTokenSource timeout = new(Timeout.InfiniteTimeSpan, time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(
             context.RequestAborted, timeout.Token, longRunning ? stopping : CancellationToken.None);
@@ -76,7 +61,7 @@ internal sealed class ApiPipeline(
                 timeout.CancelAfter(Waits.ForTimer(RequestTimeouts.Of(context.Request.Query, options.RequestTimeout)));
             }
 
-            await ServeAsync(context, info, endpoint, measured, began, both.Token);
+            await ServeAsync(context, route, measured, began, both);
         }
         catch (StatusException e)
         {
@@ -87,9 +72,9 @@ internal sealed class ApiPipeline(
             // The client disconnected, so no response is written.
             context.Abort();
         }
-        catch (OperationCanceledException) when (longRunning && stopping.IsCancellationRequested)
+        catch (OperationCanceledException) when (longRunning && both.IsCancellationRequested)
         {
-            // At shutdown a stream ends as on a timeout; the client reconnects later or to another server.
+            // At shutdown, or when the caller's credentials are revoked, a stream ends as on a timeout. The client then reconnects.
             return;
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested)
@@ -119,22 +104,13 @@ internal sealed class ApiPipeline(
         }
     }
 
-    private bool IsStored(RequestInfo info) => info.IsResourceRequest
-        && source.Current.Resources.TryGet(new GroupVersionResource(info.Group, info.Version, info.Resource), out ResourceDefinition? found)
-        && (info.Subresource.Length == 0 || found.Subresources.Any(s => s.Name == info.Subresource));
-
-    private ISubresourceEndpoint? EndpointOf(RequestInfo info) =>
-        info.IsResourceRequest && aggregation.Find(info.Path) is null
-            && _endpoints.TryGetValue((new GroupResource(info.Group, info.Resource), info.Version, info.Subresource),
-                out ISubresourceEndpoint? endpoint)
-            // An APIService for one version of the metrics API replaces all built-in versions, so that autoscalers fall back to it.
-            && (info.Group != UsageEndpoint.Group || source.Current.Knows(info.Group, info.Version)) ? endpoint : null;
-
-    private async Task ServeAsync(HttpContext context, RequestInfo info, ISubresourceEndpoint? endpoint, MeasuredRequest measured,
-        long began, CancellationToken cancellation)
+    /// <param name="ending">Cancels the request.</param>
+    private async Task ServeAsync(HttpContext context, Route route, MeasuredRequest measured, long began, CancellationTokenSource ending)
     {
-        bool longRunning = measured.IsLongRunning;
+        (RequestInfo info, bool longRunning, CancellationToken cancellation) = (route.Info, route.IsLongRunning, ending.Token);
         UserInfo user = await AuthenticateAsync(context, cancellation);
+        using CancellationTokenRegistration revoked =
+            longRunning && context.Features.Get<Revocation>() is { } revocation ? revocation.Token.Register(ending.Cancel) : default;
         CallerCredentials.Remove(context.Request, options);
         context.Features.Set(user);
         parts.Traces?.Begin(context, info, user, time.GetUtcNow() - time.GetElapsedTime(began));
@@ -162,43 +138,49 @@ internal sealed class ApiPipeline(
             MeasuredRequest.CurrentWrite = measured;
         }
 
-        if (endpoint is not null)
-        {
-            if (!endpoint.LongRunning(info) && !endpoint.HasTables)
-            {
-                // Negotiate first, so that a request for Table output fails with 406 before it has any effect.
-                OutputFormat.Negotiate(context.Request, static (_, _) => false, hasProtobuf: true);
-            }
+        await DispatchAsync(context, route, user, cancellation);
+    }
 
-            await endpoint.HandleAsync(context, info, user, cancellation);
-        }
-        else if (aggregation.Find(info.Path) is { } api)
+    private Task DispatchAsync(HttpContext context, Route route, UserInfo user, CancellationToken cancellation)
+    {
+        PastMoment? moment = context.Features.Get<PastMoment>();
+        switch (route)
         {
-            if (context.Features.Get<PastMoment>() is not null && info.IsResourceRequest)
-            {
-                throw new StatusException(NoSuchResource); // the history has only what this server stores
-            }
+            case Route.Stored(var info, var definition, var sub):
+                return moment is not null ? past.HandleAsync(context, info, definition, moment, cancellation)
+                    : handler.HandleAsync(context, info, definition, sub, cancellation);
+            case Route.Endpoint(var info, var endpoint):
+                if (!route.IsLongRunning && !endpoint.HasTables)
+                {
+                    // Negotiate first, so that a request for Table output fails with 406 before it has any effect.
+                    OutputFormat.Negotiate(context.Request, static (_, _) => false, hasProtobuf: true);
+                }
 
-            await others.ForwardAsync(context, api, user, cancellation);
+                return endpoint.HandleAsync(context, info, user, cancellation);
+            case Route.Aggregated { Info.IsResourceRequest: true } when moment is not null:
+                throw new StatusException(Router.NoSuchResource); // the history has only what this server stores
+            case Route.Aggregated(_, var api):
+                return others.ForwardAsync(context, api, user, cancellation);
+            case Route.Page(var info):
+                return ServePageAsync(context, info, user, cancellation);
+            case Route.Refused { Status: { } refusal }:
+                throw new StatusException(refusal);
+            default:
+                return Responses.NotFoundPageAsync(context, cancellation);
         }
-        else if (info.IsResourceRequest)
-        {
-            await ServeResourceAsync(context, info, source.Current, cancellation);
-        }
-        else if (await health.TryHandleAsync(context, info, cancellation)
+    }
+
+    private async Task ServePageAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
+    {
+        if (await health.TryHandleAsync(context, info, cancellation)
             || await source.Current.Discovery.TryHandleAsync(context, info, cancellation))
         {
             return;
         }
-        else if (_paths.FirstOrDefault(
-            p => p.Path == info.Path || (p.Path.EndsWith('/') && info.Path.StartsWith(p.Path, StringComparison.Ordinal))) is { } path)
-        {
-            await path.HandleAsync(context, info, user, cancellation);
-        }
-        else
-        {
-            await Responses.NotFoundPageAsync(context, cancellation);
-        }
+
+        IPathEndpoint? path = _paths.FirstOrDefault(
+            p => p.Path == info.Path || (p.Path.EndsWith('/') && info.Path.StartsWith(p.Path, StringComparison.Ordinal)));
+        await (path?.HandleAsync(context, info, user, cancellation) ?? Responses.NotFoundPageAsync(context, cancellation));
     }
 
     /// <summary>Acquires a concurrency slot from API Priority and Fairness, or from the in-flight limits.</summary>
@@ -238,43 +220,6 @@ internal sealed class ApiPipeline(
         }
 
         return mayGoOn;
-    }
-
-    // Not async: a state machine would hold the catalogue, with all its documents, for as long as a watch lasts.
-    private Task ServeResourceAsync(HttpContext context, RequestInfo info, Catalogue catalogue, CancellationToken cancellation)
-    {
-        bool found = catalogue.Resources.TryGet(new GroupVersionResource(info.Group, info.Version, info.Resource),
-            out ResourceDefinition? definition);
-        if (!found || info.Parts.Count > 3)
-        {
-            return catalogue.Knows(info.Group, info.Version) ? throw new StatusException(NoSuchResource)
-                : Responses.NotFoundPageAsync(context, cancellation);
-        }
-
-        // A Namespace's own URL sets info.Namespace too, so "namespaces" is exempt from the scope check.
-        bool collection = !info.NameInPath;
-        bool allNamespaces = definition!.Namespaced && info.Namespace.Length == 0;
-        bool wrongScope = (definition.Namespaced
-            ? allNamespaces && !(collection && info.Verb is "list" or "watch" or "create" or "deletecollection")
-            : info.Namespace.Length > 0 && definition.Plural != "namespaces");
-        SubresourceDefinition? sub = info.Subresource.Length == 0 ? null
-            : definition.Subresources.FirstOrDefault(s => s.Name == info.Subresource);
-        bool served = info.Subresource.Length == 0 || (sub is not null && (sub.PrepareForUpdate is not null || sub.View is not null));
-        if (wrongScope || !served)
-        {
-            throw new StatusException(NoSuchResource);
-        }
-
-        IReadOnlyList<string> verbs = sub?.Verbs ?? definition.Verbs;
-        bool misplaced = (info.Verb == "create" && !collection) || (info.Verb is "update" or "patch" && collection)
-            || (allNamespaces && info.Verb is "create" or "deletecollection" && definition.Namespaced && info.Namespace.Length == 0);
-        if (misplaced || !verbs.Contains(info.Verb))
-        {
-            throw new StatusException(NotAllowed);
-        }
-
-        return context.Features.Get<PastMoment>() is { } moment ? past.HandleAsync(context, info, definition, moment, cancellation)
-            : handler.HandleAsync(context, info, definition, sub, cancellation);
     }
 
     private async Task<UserInfo> AuthenticateAsync(HttpContext context, CancellationToken cancellation)

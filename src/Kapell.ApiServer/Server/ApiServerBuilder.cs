@@ -129,7 +129,7 @@ internal static class ApiServerBuilder
         Decoder decoder = new(BuiltinSchemas.Set);
         ListReader lists = new(storage, mirror);
         ResourceHandler handler = new(
-            new GenericRegistry(admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), Below),
+            new GenericRegistry(authorizer, admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), Below),
             new Deletion(admission, storage), storage,
             mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
             options, time, Share);
@@ -272,9 +272,12 @@ internal static class ApiServerBuilder
             context.Options.EnableBootstrapTokenAuth ? new BootstrapTokens(objects, context.Time) : null,
             context.Options.TokenAuthFile is { Length: > 0 } tokenFile ? new StaticTokens(tokenFile, File.ReadAllBytes(tokenFile)) : null,
             issuers, WebhookOf(context, tokens), context.Time);
+        RemovedNodes removed = new(context.Store, BuiltinResources.All.First(static r => r is { Group: "", Plural: "configmaps" }),
+            context.Time);
+        parts.Background.Add(("removed-nodes", removed.RunAsync));
         parts.Authenticators.Add(new ImpersonatingAuthenticator(
             [new FrontProxyAuthenticator(context.Options, context.Time),
-                new CertificateAuthenticator(new RemovedNodes(objects, context.Time), context.Time), new TokenAuthenticator(bearer)],
+                new CertificateAuthenticator(removed, context.Time), new TokenAuthenticator(bearer)],
                 access));
         parts.Authenticators.Add(
             new NoCredentialsAuthenticator(issuers.AllowsAnonymous, context.Options.AuthorizationModes.Contains("AlwaysAllow")));

@@ -31,11 +31,6 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (info.Verb != "create")
-        {
-            throw new StatusException(Status.MethodNotSupported(Resource, info.Verb));
-        }
-
         JsonObject binding = await EndpointJson.ReadAsync(context, "v1", "Binding", cancellation);
         JsonObject metadata = binding.ObjectOrNew("metadata");
         string name = isSubresource ? info.Name : metadata.Text("name");

@@ -72,14 +72,9 @@ internal sealed class ComponentStatusEndpoint : ISubresourceEndpoint
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (info.Verb is not ("get" or "list"))
-        {
-            throw new StatusException(Status.MethodNotSupported(Resource, info.Verb));
-        }
-
         JsonObject[] found = await Task.WhenAll(
             _components.Where(c => info.Name.Length == 0 || c.Name == info.Name).Select(c => StatusOfAsync(c.Name, c.Ask, cancellation)));
-        if (found.Length == 0)
+        if (found.Length == 0 && info.NameInPath)
         {
             throw new StatusException(Status.NotFound(Resource, info.Name));
         }

@@ -8,10 +8,6 @@ namespace Kapell.ApiServer.Subresources;
 /// <summary>Runs admission webhooks and policies for CONNECT requests to pods, nodes and services.</summary>
 internal sealed class ConnectAdmission(IReadOnlyList<IAdmission> plugins, ResourceSet resources)
 {
-    // The fields of PodExecOptions and similar kinds that are not strings.
-    private static readonly string[] Flags = ["stdin", "stdout", "stderr", "tty"];
-    private static readonly string[] Lists = ["command", "ports"];
-
     /// <param name="kind">The kind that the query parameters represent, such as PodExecOptions or NodeProxyOptions.</param>
     /// <exception cref="StatusException">A webhook or policy denied the request.</exception>
     public async Task DemandAsync(HttpContext context, RequestInfo info, UserInfo user, GroupVersionKind kind,
@@ -21,7 +17,7 @@ internal sealed class ConnectAdmission(IReadOnlyList<IAdmission> plugins, Resour
         {
             // CONNECT endpoints belong to built-in core resources, so Find cannot return null.
             Operation = AdmissionOperation.Connect, Definition = resources.Find("", info.Resource)!, Subresource = info.Subresource,
-            Namespace = info.Namespace, Name = info.Name, User = user, Object = OptionsOf(context.Request.Query, kind),
+            Namespace = info.Namespace, Name = info.Name, User = user, Object = OptionsOf(context.Request.Query, info, kind),
             AuditAnnotations = context.AuditAnnotations(),
         };
         foreach (IAdmission plugin in plugins.Where(p => p.Handles(request)))
@@ -37,15 +33,39 @@ internal sealed class ConnectAdmission(IReadOnlyList<IAdmission> plugins, Resour
         context.AddWarnings(request.Warnings);
     }
 
-    private static JsonObject OptionsOf(IQueryCollection query, GroupVersionKind kind)
+    /// <summary>The options that the endpoint acts on. Other parameters are left out, so that a client cannot show a policy false ones.</summary>
+    private static JsonObject OptionsOf(IQueryCollection query, RequestInfo info, GroupVersionKind kind)
     {
         JsonObject options = new() { ["kind"] = kind.Kind, ["apiVersion"] = kind.ApiVersion };
-        foreach ((string name, Microsoft.Extensions.Primitives.StringValues values) in query)
+        if (info.Subresource is "exec" or "attach")
         {
-            options[name] = Flags.Contains(name) ? query.Flag(name) : Lists.Contains(name)
-                ? new JsonArray([.. values.Select(v => (JsonNode?)v)]) : query.First(name);
+            foreach (string stream in PodTunnelEndpoint.Streams(query, info.Subresource))
+            {
+                options[stream] = true;
+            }
+
+            Add(options, "container", query.First("container"));
         }
 
+        if (info.Subresource == "exec" && query["command"] is { Count: > 0 } command)
+        {
+            options["command"] = new JsonArray([.. command.Select(static word => (JsonNode?)word)]);
+        }
+
+        if (info.Subresource == "portforward" && PodTunnelEndpoint.Ports(query) is { Count: > 0 } ports)
+        {
+            options["ports"] = new JsonArray([.. ports.Select(static port => (JsonNode)port)]);
+        }
+
+        Add(options, "path", info.Subpath);
         return options;
+    }
+
+    private static void Add(JsonObject options, string name, string text)
+    {
+        if (text.Length > 0)
+        {
+            options[name] = text;
+        }
     }
 }

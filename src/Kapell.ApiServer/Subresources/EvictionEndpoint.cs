@@ -29,11 +29,6 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (info.Verb != "create")
-        {
-            throw new StatusException(Status.MethodNotSupported(Resource, info.Verb));
-        }
-
         JsonObject eviction = await EndpointJson.ReadAsync(context, "policy/v1", "Eviction", cancellation);
         if (eviction.Object("metadata").Text("name") is { } name && name != info.Name)
         {
@@ -42,12 +37,11 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
 
         JsonObject? options = eviction.Object("deleteOptions");
         JsonObject? demands = options.Object("preconditions");
-        Preconditions? preconditions = demands is null
-            ? null
-            : new Preconditions(NullIfEmpty(demands.Text("uid")), NullIfEmpty(demands.Text("resourceVersion")));
         bool dryRun = QueryOptions.DryRun(context.Request.Query["dryRun"], "CreateOptions") || options.Array("dryRun") is { Count: > 0 };
         ObjectKey key = new(info.Namespace, info.Name);
         KubeObject pod = await store.GetAsync(pods, key, cancellation) ?? throw new StatusException(Status.NotFound(Resource, info.Name));
+        // Admission and the budget judge this pod, so a pod that replaces it under the same name must stay.
+        Preconditions preconditions = new(NullIfEmpty(demands.Text("uid")) ?? pod.Uid, NullIfEmpty(demands.Text("resourceVersion")));
         AdmissionRequest request = new()
         {
             Operation = AdmissionOperation.Create, Definition = pods, Subresource = Subresource, Namespace = info.Namespace,
@@ -134,7 +128,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         status.ObjectOrNew("disruptedPods")[pod] = KubeTime.Format(time.GetUtcNow());
     }
 
-    private async Task DeleteAsync(ObjectKey key, Preconditions? preconditions, long? grace, CancellationToken cancellation)
+    private async Task DeleteAsync(ObjectKey key, Preconditions preconditions, long? grace, CancellationToken cancellation)
     {
         bool atOnce = false;
         await store.UpdateAsync(pods, key, preconditions, pod =>

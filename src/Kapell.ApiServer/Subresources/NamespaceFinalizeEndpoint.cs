@@ -25,11 +25,6 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (info.Verb != "update")
-        {
-            throw new StatusException(Status.MethodNotSupported(Resource, info.Verb));
-        }
-
         JsonObject wanted = await EndpointJson.ReadAsync(context, "v1", "Namespace", cancellation);
         bool dryRun = QueryOptions.DryRun(context.Request.Query["dryRun"], "UpdateOptions");
         ObjectKey key = new("", info.Name);

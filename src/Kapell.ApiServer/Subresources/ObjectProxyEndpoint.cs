@@ -28,7 +28,7 @@ internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access,
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        string rest = RestOf(context, info, out string prefix);
+        string rest = RequestTarget.AsSent(context, info.Subpath), prefix = RequestTarget.Escape(info.Path[..^info.Subpath.Length]);
         if (rest.Length == 0 && (HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method))
             && context.Request.Headers.Upgrade.Count == 0)
         {
@@ -51,19 +51,6 @@ internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access,
         string path = (rest.Length == 0 ? "/" : rest) + context.Request.QueryString.ToUriComponent();
         ProxiedLinks links = new(prefix, target.Authority, context.Request.Host.Value ?? "");
         await access.Proxy.ForwardAsync(context, target, path, Resource, info.Name, links, cancellation);
-    }
-
-    /// <summary>The escaped path after <c>/proxy</c>: empty, or beginning with a slash.</summary>
-    /// <param name="prefix">The path up to and including <c>/proxy</c>.</param>
-    private static string RestOf(HttpContext context, RequestInfo info, out string prefix)
-    {
-        string raw = context.Request.Path.ToUriComponent();
-        string marker = "/" + info.Resource + "/" + Uri.EscapeDataString(info.Name).Replace("%3A", ":", StringComparison.OrdinalIgnoreCase)
-            + "/proxy";
-        int at = raw.IndexOf(marker, StringComparison.Ordinal);
-        int end = at < 0 ? raw.Length : at + marker.Length;
-        prefix = raw[..end];
-        return raw[end..];
     }
 
     private static (string Scheme, string Name, string Port) Split(string id)
@@ -111,26 +98,38 @@ internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access,
         }
 
         KubeObject endpoints = await ReadAsync("endpoints", info.Namespace, name, cancellation);
-        List<(string Address, int Port)> all = [];
+        List<(JsonElement Address, int Port)> all = [];
         foreach (JsonElement subset in endpoints.Root.Items("subsets"))
         {
             foreach (JsonElement candidate in subset.Items("ports").Where(p => portName.Length == 0 || p.Text("name") == portName))
             {
-                all.AddRange(subset.Items("addresses").Select(a => (a.Text("ip"), (int)candidate.Long("port"))));
+                all.AddRange(subset.Items("addresses").Select(a => (a, (int)candidate.Long("port"))));
             }
         }
 
-        if (all.Count == 0)
-        {
-            throw new StatusException(Status.ServiceUnavailable($"no endpoints available for service \"{info.Name}\""));
-        }
-
+        int first;
         lock (_random)
         {
-            (string address, int chosen) = all[_random.NextInt(0, all.Count)];
-            return new ProxyTarget(scheme, address, chosen, IsKubelet: false);
+            first = all.Count == 0 ? 0 : _random.NextInt(0, all.Count);
         }
+
+        foreach ((JsonElement address, int chosen) in all.Skip(first).Concat(all.Take(first)))
+        {
+            if (await IsOfPodAsync(info.Namespace, address, cancellation))
+            {
+                return new ProxyTarget(scheme, address.Text("ip"), chosen, IsKubelet: false);
+            }
+        }
+
+        throw new StatusException(Status.ServiceUnavailable($"no endpoints available for service \"{info.Name}\""));
     }
+
+    /// <summary>True if the address belongs to a pod of the namespace. Otherwise whoever writes Endpoints could reach any address.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/service/storage/storage.go isValidAddress</remarks>
+    private async Task<bool> IsOfPodAsync(string space, JsonElement address, CancellationToken cancellation) =>
+        address.Get("targetRef") is var target && target.Text("namespace") == space && resources.Find("", "pods") is { } pods
+        && await access.Store.GetAsync(pods, new ObjectKey(space, target.Text("name")), cancellation) is { } pod
+        && pod.Status.Items("podIPs").Select(static p => p.Text("ip")).Append(pod.Status.Text("podIP")).Contains(address.Text("ip"));
 
     private async Task<KubeObject> ReadAsync(string plural, string space, string name, CancellationToken cancellation) =>
         (resources.Find("", plural) is { } definition ? await access.Store.GetAsync(definition, new ObjectKey(space, name), cancellation)

@@ -23,11 +23,6 @@ internal sealed class PodLogEndpoint(KubeletAccess access) : ISubresourceEndpoin
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (context.Request.Method is not "GET")
-        {
-            throw new StatusException(Status.MethodNotSupported(Resource, info.Verb));
-        }
-
         IQueryCollection query = context.Request.Query;
         string options = Options(query, info.Name);
         KubeObject pod = await access.PodAsync(info, cancellation);

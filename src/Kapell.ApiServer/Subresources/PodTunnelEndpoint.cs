@@ -1,6 +1,7 @@
-using System.Text;
+using System.Globalization;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
+using Kapell.Base;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
 
@@ -22,11 +23,6 @@ internal sealed class PodTunnelEndpoint(string subresource, string kind, Kubelet
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (context.Request.Method is not ("GET" or "POST"))
-        {
-            throw new StatusException(Status.MethodNotSupported(Resource, info.Verb));
-        }
-
         await DemandCreateAsync(info, user, cancellation);
         if (context.Request.Headers.Upgrade.Count == 0)
         {
@@ -52,40 +48,36 @@ internal sealed class PodTunnelEndpoint(string subresource, string kind, Kubelet
         }
     }
 
+    /// <summary>The streams that an exec or attach request opens, of stdin, stdout, stderr and tty.</summary>
+    public static IEnumerable<string> Streams(IQueryCollection query, string subresource) =>
+        ((string[])["stdin", "stdout", "stderr", "tty"])
+            .Where(name => query.ContainsKey(name) ? query.Flag(name) : subresource == "attach" && name is "stdout" or "stderr");
+
+    /// <summary>The ports in the query of a portforward request.</summary>
+    /// <exception cref="StatusException">400 for a port that is no number.</exception>
+    public static List<int> Ports(IQueryCollection query) =>
+    [
+        .. query["ports"].Concat(query["port"]).OfType<string>().SelectMany(static p => p.Split(',', StringSplitOptions.RemoveEmptyEntries))
+            .Select(static p => int.TryParse(p, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int port) ? port
+                : throw new StatusException(Status.BadRequest($"strconv.ParseUint: parsing {GoQuote.Of(p)}: invalid syntax"))),
+    ];
+
     private static string ForwardPath(IQueryCollection query, KubeObject pod)
     {
         PodContainers.DemandHost(pod);
-        IEnumerable<string> ports = query["ports"].Concat(query["port"]).OfType<string>().SelectMany(p => p.Split(','))
-            .Where(p => p.Length > 0);
-        string text = string.Join('&', ports.Select(p => "port=" + Uri.EscapeDataString(p)));
-        return $"/portForward/{pod.Namespace}/{pod.Name}{(text.Length > 0 ? "?" + text : "")}";
+        return $"/portForward/{pod.Namespace}/{pod.Name}{QueryOf(Ports(query).Select(static port => $"port={port}"))}";
     }
 
     private string StreamPath(IQueryCollection query, KubeObject pod)
     {
         string container = PodContainers.Choose(pod, query.First("container"));
         PodContainers.DemandHost(pod);
-        bool isExec = subresource == "exec";
-        StringBuilder text = new();
-        Add(text, "input", Flag(query, "stdin", absent: false));
-        Add(text, "output", Flag(query, "stdout", absent: !isExec));
-        Add(text, "error", Flag(query, "stderr", absent: !isExec));
-        Add(text, "tty", Flag(query, "tty", absent: false));
-        foreach (string? word in isExec ? query["command"] : default)
-        {
-            text.Append(text.Length == 0 ? '?' : '&').Append("command=").Append(Uri.EscapeDataString(word ?? ""));
-        }
-
-        return $"/{subresource}/{pod.Namespace}/{pod.Name}/{container}{text}";
+        IEnumerable<string> streams = Streams(query, subresource)
+            .Select(static name => name switch { "stdin" => "input=1", "stdout" => "output=1", "stderr" => "error=1", _ => "tty=1" });
+        IEnumerable<string> command = (subresource == "exec" ? query["command"] : default)
+            .Select(static word => "command=" + Uri.EscapeDataString(word ?? ""));
+        return $"/{subresource}/{pod.Namespace}/{pod.Name}/{container}{QueryOf(streams.Concat(command))}";
     }
 
-    private static bool Flag(IQueryCollection query, string name, bool absent) => query.ContainsKey(name) ? query.Flag(name) : absent;
-
-    private static void Add(StringBuilder text, string name, bool on)
-    {
-        if (on)
-        {
-            text.Append(text.Length == 0 ? '?' : '&').Append(name).Append("=1");
-        }
-    }
+    private static string QueryOf(IEnumerable<string> parameters) => string.Join('&', parameters) is { Length: > 0 } text ? "?" + text : "";
 }

@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authentication;
-using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Verbs;
 using Kapell.Base;
@@ -40,7 +39,6 @@ internal sealed class TokenRequestEndpoint(
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        ReviewRequests.DemandCreate(info, Resource);
         if (!tokens.CanIssue)
         {
             throw new StatusException(Status.ServiceUnavailable(

@@ -32,13 +32,6 @@ internal sealed class UsageEndpoint(string plural, string version, UsageCollecto
 
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
-        if (info.Verb is not ("get" or "list"))
-        {
-            throw new StatusException(
-                new Status { Code = 405, Reason = "MethodNotAllowed",
-                    Message = "the server does not allow this method on the requested resource" });
-        }
-
         if (info.NameInPath)
         {
             KubeObject? found = await store.GetAsync(objects, new ObjectKey(objects.Namespaced ? info.Namespace : "", info.Name),

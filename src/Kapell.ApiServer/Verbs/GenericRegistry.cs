@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
@@ -9,7 +10,8 @@ namespace Kapell.ApiServer.Verbs;
 /// <summary>Implements create and update for any <see cref="ResourceDefinition"/>. Delete is in <see cref="Deletion"/>.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/registry/generic/registry/store.go, endpoints/handlers</remarks>
 internal sealed class GenericRegistry(
-    AdmissionChain admission, EtcdStorage storage, StoreMirror mirror, FieldOwnership ownership, Func<int, int> randomBelow)
+    IAuthorizer authorizer, AdmissionChain admission, EtcdStorage storage, StoreMirror mirror, FieldOwnership ownership,
+    Func<int, int> randomBelow)
 {
     private const int GeneratedNameAttempts = 8;
     private static readonly FieldPath MetadataPath = FieldPath.New("metadata");
@@ -89,6 +91,7 @@ internal sealed class GenericRegistry(
                         $"uid mismatch: the provided object specified uid {uid}, and no existing object was found"));
                 }
 
+                await DemandCreateAsync(request);
                 return (await CreateAsync(request, wanted), true);
             }
 
@@ -124,6 +127,22 @@ internal sealed class GenericRegistry(
 
             current = await storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
             stale = false;
+        }
+    }
+
+    /// <summary>Authorizes the verb create for an update or patch that is about to create its object.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/update.go withAuthorization</remarks>
+    private async Task DemandCreateAsync(VerbRequest request)
+    {
+        ResourceDefinition definition = request.Definition;
+        AuthorizationAttributes create = new()
+        {
+            User = request.User, Verb = "create", Group = definition.Group, Version = definition.Version, Resource = definition.Plural,
+            Namespace = request.Namespace, Name = request.Name,
+        };
+        if (!(await authorizer.AuthorizeAsync(create, request.Cancel)).Allowed)
+        {
+            throw new StatusException(Status.Forbidden(definition.GroupResource, request.Name, create.Denial()));
         }
     }
 
@@ -404,7 +423,8 @@ internal sealed class GenericRegistry(
         string version = metadata.Text("resourceVersion");
         if (version.Length == 0 || version == "0")
         {
-            if (!request.Definition.UnconditionalUpdate && request.Subresource is null)
+            if (!request.Definition.UnconditionalUpdate
+                && (request.Subresource is null || request is { Definition.Custom: not null, Subresource.View: null, IsPatch: false }))
             {
                 // Upstream's error names the resource here, not the kind.
                 // Kubernetes: apiserver/pkg/registry/generic/registry/store.go Update

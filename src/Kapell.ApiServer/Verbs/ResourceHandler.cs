@@ -72,7 +72,8 @@ internal sealed class ResourceHandler(
     {
         ItemWriter writer = Writer(context, definition, out _);
         ListOptions asked = ListOptions.Parse(context.Request.Query, watch: true);
-        FieldSelector fields = info.NameInPath && info.Name.Length > 0 ? FieldSelector.Parse("metadata.name=" + info.Name) : asked.Fields;
+        FieldSelector fields = !info.NameInPath ? asked.Fields
+            : FieldSelector.Parse(new FieldRequirement("metadata.name", info.Name, Negated: false).ToString());
         Selection selection = new(definition, NamespaceOf(info, definition), asked.Labels, fields);
         // The default timeout has jitter, so that watches opened together do not all reconnect together.
         TimeSpan lifetime = asked.TimeoutSeconds is > 0

@@ -159,6 +159,12 @@ internal static class PodResource
         ReplaceAllBut(updated, old);
         foreach (string list in new[] { "containers", "initContainers" })
         {
+            if (!HaveSameNames(asked, old.Object("spec"), list))
+            {
+                updated.ObjectOrNew("spec").TakeFrom(list, asked); // for ValidateResize to refuse
+                continue;
+            }
+
             foreach (JsonObject container in updated.Object("spec").Items(list))
             {
                 if (asked.Items(list).FirstOrDefault(c => c.Text("name") == container.Text("name")) is { } wanted)
@@ -181,6 +187,12 @@ internal static class PodResource
     /// <summary>A resize must not change the QoS class, because the class determines the pod's cgroup.</summary>
     private static List<FieldError> ValidateResize(JsonObject updated, JsonObject old)
     {
+        if (!HaveSameNames(updated.Object("spec"), old.Object("spec"), "containers")
+            || !HaveSameNames(updated.Object("spec"), old.Object("spec"), "initContainers"))
+        {
+            return [FieldError.Forbidden(FieldPath.New("spec"), "a resize may not add, remove or rename containers")];
+        }
+
         List<FieldError> errors = PodValidation.Pod(updated);
         PodLevelResources.Validate(errors, updated.Object("spec") ?? [], FieldPath.New("spec"));
         if (errors.Count == 0 && QosClasses.Of(KubeObject.From(updated).Spec) != QosClasses.Of(KubeObject.From(old).Spec))
@@ -191,6 +203,9 @@ internal static class PodResource
 
         return errors;
     }
+
+    private static bool HaveSameNames(JsonObject? spec, JsonObject? other, string list) =>
+        spec.Items(list).Select(static c => c.Text("name")).ToHashSet().SetEquals(other.Items(list).Select(static c => c.Text("name")));
 
     /// <summary>Resets the updated pod to the old one, keeping only the request's resourceVersion.</summary>
     private static void ReplaceAllBut(JsonObject updated, JsonObject old)

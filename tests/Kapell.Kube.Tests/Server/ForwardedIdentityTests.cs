@@ -37,7 +37,10 @@ public sealed class ForwardedIdentityTests
         (await server.Patch("/api/v1/namespaces/default/pods/p/status", "application/merge-patch+json",
             """{"status":{"podIP":"10.1.2.3"}}""")).Is(200);
         (await server.Post("/api/v1/namespaces/default/endpoints",
-            """{"metadata":{"name":"hook"},"subsets":[{"addresses":[{"ip":"10.1.2.3"}],"ports":[{"port":80}]}]}""")).Is(201);
+            """
+            {"metadata":{"name":"hook"},"subsets":[{"addresses":[{"ip":"10.1.2.3","targetRef":{"namespace":"default","name":"p"}}],
+             "ports":[{"port":80}]}]}
+            """)).Is(201);
         (string, string)[] upgrade = path.Contains("exec", StringComparison.Ordinal) ? [("Upgrade", "websocket"), ("Connection", "Upgrade")]
             : [];
         await server.Get(path, [("X-Remote-User", "root"), ("X-Remote-Extra-A", "b"),

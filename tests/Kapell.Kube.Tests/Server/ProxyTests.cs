@@ -79,7 +79,9 @@ public class ProxyTests
     {
         await using TestServer server = await Start("10.1.2.3");
         (await server.Post("/api/v1/namespaces/default/services", """{"metadata":{"name":"s"},"spec":{"ports":[{"port":80}]}}""")).Is(201);
-        const string Endpoints = """{"metadata":{"name":"s"},"subsets":[{"addresses":[{"ip":"@"}],"ports":[{"port":2379}]}]}""";
+        const string Endpoints = """
+            {"metadata":{"name":"s"},"subsets":[{"addresses":[{"ip":"@","targetRef":{"namespace":"default","name":"p"}}],"ports":[{"port":2379}]}]}
+            """;
         foreach (string address in (string[])["127.0.0.1", "169.254.7.7", "224.0.0.1", "0.0.0.0"])
         {
             string body = Endpoints.Replace("@", address, StringComparison.Ordinal);
@@ -88,6 +90,8 @@ public class ProxyTests
         }
 
         // The broadcast address passes validation, but the proxy refuses it.
+        (await server.Patch("/api/v1/namespaces/default/pods/p/status", "application/merge-patch+json",
+            """{"status":{"podIP":"255.255.255.255"}}""")).Is(200);
         (await server.Post("/api/v1/namespaces/default/endpoints", Endpoints.Replace("@", "255.255.255.255", StringComparison.Ordinal))).Is(
             201);
         Assert.Equal("address not allowed", (await server.Get("/api/v1/namespaces/default/services/s/proxy/")).Is(400).Message);
