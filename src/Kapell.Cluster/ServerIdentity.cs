@@ -81,9 +81,9 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     public static string ApartNotice(ClusterLayout layout, string name, ClusterEpoch there)
     {
         ClusterEpoch own = new EpochFile(layout).Read();
-        return $"{name} {(own.IsOfLine(there) ? "was recovered too, apart from this server" : "and this server are separated by a restore")}"
-            + $": two clusters go on (epoch {there} there, {own} here)\n  next: decide which one stays. On each server of the other one: "
-            + $"kapell down, move {layout.Etcd} away, and join with an invitation";
+        string how = own.IsOfLine(there) ? "was recovered too, apart from this server" : "and this server are separated by a restore";
+        return $"{name} {how}: two clusters go on (epoch {there} there, {own} here)\n  next: decide which one stays. On each server of "
+            + $"the other one: kapell down, move {layout.Etcd} away, and join with an invitation";
     }
 
     /// <summary>

@@ -11,8 +11,8 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.Authentication;
 
 /// <summary>
-/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster, and ends their open watches. Certificates cannot be
-/// revoked, so the ConfigMap kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are
+/// Refuses the certificates of nodes that <c>kapell remove</c> removed from the cluster, and ends their open watches. Certificates cannot
+/// be revoked, so the ConfigMap kube-system/kapell-removed-nodes records the time of each removal, and certificates issued before it are
 /// refused. A node that is invited again gets a newer certificate.
 /// </summary>
 internal sealed class RemovedNodes

@@ -60,7 +60,8 @@ public sealed record RequestInfo
     internal bool VerbInPath { get; init; }
 
     /// <summary>The decoded path after the subresource: empty, or beginning with a slash.</summary>
-    internal string Subpath => Parts.Count < 3 ? "" : string.Concat(Parts.Skip(3).Select(static p => "/" + p)) + Path[Path.TrimEnd('/').Length..];
+    internal string Subpath =>
+        Parts.Count < 3 ? "" : string.Concat(Parts.Skip(3).Select(static p => "/" + p)) + Path[Path.TrimEnd('/').Length..];
 
     /// <summary>True for the verbs get, list, watch, head and options.</summary>
     public bool IsReadOnly => Verb is "get" or "list" or "watch" or "head" or "options";

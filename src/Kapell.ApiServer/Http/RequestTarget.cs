@@ -23,7 +23,8 @@ internal static class RequestTarget
         if (context.Request.QueryString.HasValue)
         {
             Dictionary<string, StringValues> values = new(StringComparer.Ordinal);
-            foreach (IGrouping<string, string> same in Pairs(context.Request.QueryString.Value).GroupBy(static p => p.Name, static p => p.Value))
+            foreach (IGrouping<string, string> same in
+                Pairs(context.Request.QueryString.Value).GroupBy(static p => p.Name, static p => p.Value))
             {
                 values[same.Key] = same.ToArray();
             }

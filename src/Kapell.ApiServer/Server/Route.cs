@@ -5,7 +5,7 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Server;
 
-/// <summary>What the <see cref="Router"/> made of a request: the attributes to authorize, and the one handler that may act on them.</summary>
+/// <summary>A resolved request: the attributes to authorize, and the one handler that may act on them.</summary>
 internal abstract record Route(RequestInfo Info)
 {
     /// <summary>True for streams, which are exempt from the request timeout and from flow control.</summary>
@@ -26,7 +26,7 @@ internal abstract record Route(RequestInfo Info)
     /// <summary>A path that is no resource: health, discovery, OpenAPI or an <see cref="IPathEndpoint"/>.</summary>
     public sealed record Page(RequestInfo Info) : Route(Info);
 
-    /// <summary>A request that no handler serves. It is authorized first, as upstream does, so the refusal tells a stranger nothing.</summary>
+    /// <summary>A request that no handler serves. It is authorized first, so that the refusal tells a stranger nothing.</summary>
     /// <param name="Status">The response; null for the plain 404 page of an unknown group version.</param>
     /// <param name="IsKnownResource">True if the resource exists, so that its name may label metrics.</param>
     public sealed record Refused(RequestInfo Info, Status? Status, bool IsKnownResource = false) : Route(Info);

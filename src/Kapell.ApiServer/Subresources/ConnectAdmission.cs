@@ -33,7 +33,7 @@ internal sealed class ConnectAdmission(IReadOnlyList<IAdmission> plugins, Resour
         context.AddWarnings(request.Warnings);
     }
 
-    /// <summary>The options that the endpoint acts on. Other parameters are left out, so that a client cannot show a policy false ones.</summary>
+    /// <summary>The options that the endpoint acts on. Other parameters are left out, so that no policy sees false ones.</summary>
     private static JsonObject OptionsOf(IQueryCollection query, RequestInfo info, GroupVersionKind kind)
     {
         JsonObject options = new() { ["kind"] = kind.Kind, ["apiVersion"] = kind.ApiVersion };

@@ -124,7 +124,7 @@ internal sealed class ObjectProxyEndpoint(string resource, KubeletAccess access,
         throw new StatusException(Status.ServiceUnavailable($"no endpoints available for service \"{info.Name}\""));
     }
 
-    /// <summary>True if the address belongs to a pod of the namespace. Otherwise whoever writes Endpoints could reach any address.</summary>
+    /// <summary>True if the address belongs to a pod of the namespace. Whoever writes Endpoints could reach any other.</summary>
     /// <remarks>Kubernetes: pkg/registry/core/service/storage/storage.go isValidAddress</remarks>
     private async Task<bool> IsOfPodAsync(string space, JsonElement address, CancellationToken cancellation) =>
         address.Get("targetRef") is var target && target.Text("namespace") == space && resources.Find("", "pods") is { } pods

@@ -44,8 +44,8 @@ internal sealed record ClusterEpoch(int Number, string Id)
     /// <param name="others">Each other server with its epoch; null if it is unreachable.</param>
     /// <param name="hasLeader">True if a server of this epoch has a leader, so that this side has a quorum.</param>
     public (ClusterEpoch Epoch, T[] Servers)? Successor<T>(IReadOnlyList<(T Server, ClusterEpoch? Epoch)> others, bool hasLeader) =>
-        others.Select(static o => o.Epoch).OfType<ClusterEpoch>().Where(e => Follows(e, hasLeader)).MaxBy(static e => e.Number) is { } newest
-            ? (newest, [.. others.Where(o => o.Epoch == newest).Select(static o => o.Server)]) : null;
+        others.Select(static o => o.Epoch).OfType<ClusterEpoch>().Where(e => Follows(e, hasLeader)).MaxBy(static e => e.Number)
+            is { } newest ? (newest, [.. others.Where(o => o.Epoch == newest).Select(static o => o.Server)]) : null;
 
     /// <summary>True if a server of this epoch gives up its store for that of the other.</summary>
     public bool Follows(ClusterEpoch other, bool hasLeader) => other.Number > Number && IsOfLine(other) && (other.HasLine || !hasLeader);

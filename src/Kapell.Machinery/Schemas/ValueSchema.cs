@@ -70,7 +70,7 @@ public sealed class ValueSchema
     /// <summary>The schema that allows any JSON, used for schemaless custom resources and for fields inside a Raw value.</summary>
     public static ValueSchema AnyJson { get; } = new(ValueKind.Raw);
 
-    /// <summary>The schema of an undeclared field in a custom resource. Apply merges objects field by field and replaces all else.</summary>
+    /// <summary>The schema of an undeclared field in a custom resource. Apply merges objects, and replaces all else.</summary>
     internal static ValueSchema FreeForm { get; } = new(ValueKind.Raw);
 
     /// <summary>The merge rules of a map's values in a custom resource, which may be keyed lists or atomic maps; otherwise null.</summary>

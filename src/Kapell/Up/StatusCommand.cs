@@ -170,8 +170,8 @@ internal static class StatusCommand
             using CancellationTokenSource late = new(AnswersWithin);
             return [.. (await KeyHolders.ReadAsync(members, (int)facts["etcdPort"]!, client, TimeProvider.System, late.Token))
                 .Except(servers.Servers.Select(static s => s.Name)).Select(static name =>
-                    $"{name} was a server and has not come back; its disk may hold the cluster's keys\n  next: if it is lost for good: kapell "
-                        + $"remove {name}, which rotates them")];
+                    $"{name} was a server and has not come back; its disk may hold the cluster's keys\n  next: if it is lost for good: "
+                        + $"kapell remove {name}, which rotates them")];
         }
         catch (Exception e) when (e is EtcdException or StatusException or HttpRequestException or OperationCanceledException)
         {

@@ -30,7 +30,8 @@ internal static class TokenArgument
         // proc_pid_stat(5): arg_start and arg_end are the fields 48 and 49. Field 2, the name, ends at the last parenthesis.
         string stat = File.ReadAllText("/proc/self/stat");
         string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
-        nuint start = nuint.Parse(fields[48 - 3], CultureInfo.InvariantCulture), end = nuint.Parse(fields[49 - 3], CultureInfo.InvariantCulture);
+        nuint start = nuint.Parse(fields[48 - 3], CultureInfo.InvariantCulture);
+        nuint end = nuint.Parse(fields[49 - 3], CultureInfo.InvariantCulture);
         Span<byte> line = new((void*)start, (int)(end - start));
         string[] masked = Masked(Encoding.Latin1.GetString(line).Split('\0'), token);
         Encoding.Latin1.GetBytes(string.Join('\0', masked), line);

@@ -54,7 +54,8 @@ public sealed class ScalingRoundTests : INodeProvider, INodeGroup
             await seenReady.Task;
         };
         TrialCluster trial = new();
-        ScalingLoop loop = new(settings.Options, this, view, trial.Trial, new ScaleUpPlanner(trial.Trial, new Expander("random", new Prng(1)), 0),
+        ScalingLoop loop = new(settings.Options, this, view, trial.Trial,
+            new ScaleUpPlanner(trial.Trial, new Expander("random", new Prng(1)), 0),
             new ScaleDownPlanner(trial.Trial, settings.Rules, 1), settings.Watch, client,
             new EventRecorder(client, "test", "test", time, NullLogger.Instance), time, NullLogger.Instance);
         await loop.RoundAsync(stopping.Token);

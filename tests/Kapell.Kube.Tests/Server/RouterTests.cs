@@ -108,7 +108,7 @@ public sealed class RouterTests
             """)).Is(201);
         await server.Until(
             () => server.Post("/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", """{"spec":{"namespace":"default"}}""", Alice),
-            answer => Task.FromResult(answer.Json["status"].Array("resourceRules")!.Any(r => JsonNode.DeepEquals(r, JsonNode.Parse(rule)))));
+            a => Task.FromResult(a.Json["status"].Array("resourceRules")!.Any(r => JsonNode.DeepEquals(r, JsonNode.Parse(rule)))));
         return server;
     }
 
