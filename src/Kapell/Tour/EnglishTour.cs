@@ -66,7 +66,7 @@ internal static class EnglishTour
             "A key hangs on a lease of three seconds. Its owner stops renewing it.",
             "What happens to the key?",
             ["it stays until somebody deletes it", "the store deletes it", "it becomes read-only"],
-            "this is how one of several schedulers is chosen, how a dead node is noticed, and why events are gone after an hour."),
+            "this is why events are gone after an hour. Schedulers and nodes use Lease objects instead, through the API server."),
         Size = new(
             "A hundred thousand keys",
             "A cluster of thousands of nodes is a few hundred thousand keys. A hundred thousand are written now, through Raft, to five "

@@ -45,7 +45,7 @@ internal sealed class NodeFlags
     public void AddPorts(FlagSet flags)
     {
         _kubelet = flags.Int("kubelet-port", 10250, "The kubelet's port.");
-        _mirror = flags.Int("mirror-port", 0, "The local image registry's port (loopback); 0 takes a free one and keeps it.");
+        _mirror = flags.Int("mirror-port", 0, "The local image registry's port (loopback); 0 takes a free one at each start.");
         _metrics = flags.String("metrics-address", "",
             "An IPv4 address, such as 0.0.0.0, at which controllers (10257), scheduler (10259) and proxy (10249) serve metrics, where "
                 + "Prometheus' charts look for them. The API server's /metrics has them without this flag.");
