@@ -15,13 +15,18 @@ internal sealed class ExecHandler(ExecPlugin plugin, Func<X509Certificate2?, Htt
 {
     /// <summary>How early credentials count as expired, so that they do not expire on their way to the server.</summary>
     private static readonly TimeSpan Margin = TimeSpan.FromSeconds(10);
-    private readonly SemaphoreSlim _running = new(1, 1); // one run of the plugin at a time; guards the writes of the fields below
+
+    /// <summary>How long a plugin may run. A login in a browser outlasts the deadline of the request that began it.</summary>
+    private static readonly TimeSpan LoginMax = TimeSpan.FromMinutes(5);
+    private readonly CancellationTokenSource _disposed = new();
+    private readonly Lock _lock = new(); // guards _run, whose task alone writes the fields after it
+    private Task<Login>? _run;
     private volatile Login? _current;
     private HttpMessageInvoker? _retired;
 
     protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
-        Login login = _current is { } known && IsValid(known) ? known : await LogInAsync(cancellationToken).OffContext();
+        Login login = _current is { } known && IsValid(known) ? known : await Run().WaitAsync(cancellationToken).OffContext();
         if (login.Token.Length > 0)
         {
             request.Headers.Authorization ??= new AuthenticationHeaderValue("Bearer", login.Token);
@@ -38,6 +43,7 @@ internal sealed class ExecHandler(ExecPlugin plugin, Func<X509Certificate2?, Htt
 
     protected override void Dispose(bool disposing)
     {
+        _disposed.Cancel();
         _current?.Connections.Dispose();
         _retired?.Dispose();
         base.Dispose(disposing);
@@ -45,17 +51,26 @@ internal sealed class ExecHandler(ExecPlugin plugin, Func<X509Certificate2?, Htt
 
     private bool IsValid(Login login) => !login.IsRefused && time.GetUtcNow() + Margin < login.Expiry;
 
-    private async Task<Login> LogInAsync(CancellationToken cancellation)
+    private Task<Login> Run()
     {
-        await _running.WaitAsync(cancellation).OffContext();
+        lock (_lock)
+        {
+            return _run is { IsCompleted: false } || (_run is { IsCompletedSuccessfully: true } && IsValid(_run.Result)) ? _run
+                : _run = LogInAsync();
+        }
+    }
+
+    private async Task<Login> LogInAsync()
+    {
+        using CancellationTokenSource patience = new(LoginMax, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(patience.Token, _disposed.Token);
         try
         {
-            return _current is { } fresh && IsValid(fresh) ? fresh : _current = Read(await plugin.RunAsync(time, cancellation)
-                .OffContext());
+            return _current = Read(await plugin.RunAsync(time, either.Token).OffContext());
         }
-        finally
+        catch (OperationCanceledException) when (patience.IsCancellationRequested)
         {
-            _running.Release();
+            throw plugin.Failure($"has not finished after {LoginMax.TotalMinutes} minutes");
         }
     }
 

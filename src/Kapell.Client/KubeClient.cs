@@ -151,6 +151,11 @@ public sealed class KubeClient : IDisposable
         CancellationToken cancellation)
     {
         ArgumentNullException.ThrowIfNull(options);
+        if (string.IsNullOrEmpty(key.Name))
+        {
+            throw new StatusException(Status.BadRequest($"a delete of {resource.Resource} needs a name, or DeleteCollectionAsync"));
+        }
+
         return ObjectAsync(HttpMethod.Delete, resource, key, KubeUrls.Object(resource, key, RequestOptions.None), options.ToJson(),
             "application/json", cancellation);
     }

@@ -24,7 +24,7 @@ internal static class KubeUrls
         StringBuilder url = Collection(resource, key.Namespace);
         if (key.Name.Length > 0)
         {
-            url.Append('/').Append(Uri.EscapeDataString(key.Name));
+            url.Append('/').Append(Segment(key.Name));
         }
 
         if (options.Subresource.Length > 0)
@@ -77,11 +77,15 @@ internal static class KubeUrls
         StringBuilder url = new(resource.BasePath);
         if (ns.Length > 0)
         {
-            url.Append("/namespaces/").Append(Uri.EscapeDataString(ns));
+            url.Append("/namespaces/").Append(Segment(ns));
         }
 
         return url.Append('/').Append(resource.Resource);
     }
+
+    // A URL drops dot segments, so a delete of the name ".." would reach the namespace, and of "." the whole collection.
+    private static string Segment(string name) => name is not ("." or "..") ? Uri.EscapeDataString(name)
+        : throw new StatusException(Status.BadRequest($"a name or namespace may not be \"{name}\""));
 
     private sealed class Query(StringBuilder url)
     {

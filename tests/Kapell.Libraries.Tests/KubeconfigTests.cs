@@ -39,6 +39,22 @@ public sealed class KubeconfigTests(KubeconfigTests.Shared shared) : IClassFixtu
     }
 
     [Fact]
+    public async Task A_slow_login_outlasts_the_request_that_began_it()
+    {
+        using KubeClient client =
+            new(WithPlugin("""cd "${0%/*}"; echo >>runs; until [ -e answer.done ]; do sleep 0.05; done; cat answer"""), _time);
+        using CancellationTokenSource impatient = new();
+        Task first = client.GetPathAsync("/version", impatient.Token);
+        await shared.Cluster.UntilAsync(() => Task.FromResult(Runs), static runs => runs == 1);
+        await impatient.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
+        Answer(new() { ["token"] = await TokenAsync("slow") });
+        Write("answer.done", "");
+        Assert.EndsWith(":slow", await WhoAsync(client));
+        Assert.Equal(1, Runs);
+    }
+
+    [Fact]
     public async Task A_new_certificate_of_a_plugin_gets_new_connections()
     {
         using KubeClient client = new(WithPlugin(), _time);

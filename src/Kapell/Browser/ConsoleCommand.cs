@@ -54,13 +54,14 @@ internal static class ConsoleCommand
                 ? "" : file;
         }
 
-        if (lab is null && !File.Exists(file))
+        bool hasCluster = ClusterQuestion.Files(file).Any(File.Exists);
+        if (lab is null && !hasCluster)
         {
             throw new UpException($"there is nothing to show: no cluster ({file}) and no lab", "kapell up, or kapell lab up");
         }
 
-        using KubeClient? client = !File.Exists(file) ? null
-            : new KubeClient(Kubeconfig.LoadRestConfig(file).WithUserAgent("kapell-console") with { Timeout = AnswersWithin }, time);
+        using KubeClient? client = !hasCluster ? null
+            : new KubeClient(ClusterQuestion.Load(file).WithUserAgent("kapell-console") with { Timeout = AnswersWithin }, time);
         await Foreground.RunAsync(stopping => ServeAsync(client, lab, port.Value, time, output, stopping));
         return 0;
     }

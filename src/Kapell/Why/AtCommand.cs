@@ -37,14 +37,15 @@ internal static partial class AtCommand
 
         DateTimeOffset moment = PastTime.Parse(args[own], time.GetUtcNow(), time.LocalTimeZone);
         string file = ClusterQuestion.FileOf(kubeconfig.Value);
-        RestConfig config = Kubeconfig.LoadRestConfig(file);
+        RestConfig config = ClusterQuestion.Load(file);
         string server = string.Create(CultureInfo.InvariantCulture,
             $"{config.Server.ToString().TrimEnd('/')}/kapell/at/{moment.ToUnixTimeMilliseconds()}");
         DirectoryInfo cache = Directory.CreateTempSubdirectory("kapell-at"); // kubectl keeps a cache for each server address
         try
         {
             ProcessStartInfo start = new("kubectl",
-                ["--kubeconfig", file, "--server", server, "--cache-dir", cache.FullName, .. args.Skip(own + 1)])
+                [.. File.Exists(file) ? (string[])["--kubeconfig", file] : [], "--server", server, "--cache-dir", cache.FullName,
+                    .. args.Skip(own + 1)])
             {
                 // Data that is saved or piped must stay exact: an escaped value would be another value.
                 RedirectStandardOutput = !(Console.IsOutputRedirected && DataFormat().IsMatch(string.Join(' ', args.Skip(own + 1)))),

@@ -15,10 +15,15 @@ internal static class ClusterQuestion
     public static FlagValue<string> KubeconfigFlag(FlagSet flags) =>
         flags.String("kubeconfig", "", "Kubeconfig of the cluster; empty takes $KUBECONFIG, then that of kapell up.");
 
-    /// <summary>Chooses the kubeconfig: the flag's, else that of <c>KUBECONFIG</c>, else that of <c>kapell up</c>.</summary>
+    /// <summary>Chooses the kubeconfig: the flag's, else the list in <c>KUBECONFIG</c>, else that of <c>kapell up</c>.</summary>
     public static string FileOf(string named) => named.Length > 0 ? named
-        : Environment.GetEnvironmentVariable("KUBECONFIG")?.Split(Path.PathSeparator)[0] is { Length: > 0 } wanted ? wanted
+        : Environment.GetEnvironmentVariable("KUBECONFIG") is { Length: > 0 } wanted ? wanted
         : new ClusterLayout(ClusterLayout.DefaultDataDir).Kubeconfig;
+
+    /// <summary>The files that a result of <see cref="FileOf"/> names.</summary>
+    public static string[] Files(string file) => File.Exists(file) ? [file] : file.Split(Path.PathSeparator);
+
+    public static RestConfig Load(string file) => Kubeconfig.LoadAll(Files(file)).ToRestConfig();
 
     /// <summary>Splits KIND/NAME.</summary>
     /// <param name="usualKind">The default kind for a bare NAME; null to refuse a bare name.</param>
@@ -40,7 +45,7 @@ internal static class ClusterQuestion
         string server = "";
         try
         {
-            RestConfig config = Kubeconfig.LoadRestConfig(file).WithUserAgent(agent) with { Timeout = AnswersWithin };
+            RestConfig config = Load(file).WithUserAgent(agent) with { Timeout = AnswersWithin };
             server = config.Server.GetLeftPart(UriPartial.Authority);
             using KubeClient client = new(config, time);
             await ask(client);

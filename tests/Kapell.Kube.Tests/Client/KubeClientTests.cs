@@ -20,6 +20,19 @@ public sealed class KubeClientTests
         await Assert.ThrowsAsync<HttpRequestException>(() => server.Client(new FakeTimeProvider()).ListAsync(Resources.Pods, "n", None));
     }
 
+    [Theory]
+    [InlineData("n", "..")]
+    [InlineData("n", ".")]
+    [InlineData("n", "")]
+    [InlineData("..", "a")]
+    public async Task A_name_that_would_address_another_object_is_not_sent(string ns, string name)
+    {
+        using FakeServer server = new(static (_, _) => FakeServer.Json("{}"));
+        await Assert.ThrowsAsync<StatusException>(
+            () => server.Client(new FakeTimeProvider()).DeleteAsync(Resources.Pods, new ObjectKey(ns, name), DeleteOptions.None, None));
+        Assert.Empty(server.Asked);
+    }
+
     [Fact]
     public async Task A_list_gives_its_items_the_kind_that_the_server_left_out()
     {
