@@ -18,16 +18,21 @@ internal sealed class GuardedRoute
         // For other controllers such a path is a regular expression or a plain prefix: cover all that begins with its literal part.
         bool isPattern = guards.Count > 0 && pathType != "Exact" && path.AsSpan().ContainsAny(Operators);
         int special = path.AsSpan().IndexOfAny(OperatorsAndDot);
-        string literal = !isPattern ? path : path[..(path[special] is '*' or '?' or '{' ? Math.Max(0, special - 1) : special)];
+        string literal = !isPattern ? path : HasAlternatives(path) ? ""
+            : path[..(path[special] is '*' or '?' or '{' ? Math.Max(0, special - 1) : special)];
         (Host, _path, _pathType, Guards) = (host, Normal(literal), isPattern ? "" : pathType, guards);
+        Precedence = ((isPattern ? path : _path).Length * 2) + (pathType == "Exact" ? 1 : 0);
     }
 
     public string Host { get; }
 
     public IReadOnlyList<IngressGuard> Guards { get; }
 
-    /// <summary>Higher for the more specific of two rules that cover a path: the longer one, and of equal ones the exact one.</summary>
-    public int Precedence => (_path.Length * 2) + (_pathType == "Exact" ? 1 : 0);
+    /// <summary>
+    /// Higher for the more specific of two rules that cover a path: the longer one, and of equal ones the exact one. A pattern counts as
+    /// written, as in ingress-nginx.
+    /// </summary>
+    public int Precedence { get; }
 
     /// <summary>Returns a path without empty and dot segments, parameters (<c>;a=b</c>), escaped slashes and the final slash.</summary>
     public static string Normal(string path)
@@ -51,4 +56,11 @@ internal sealed class GuardedRoute
     /// <param name="path">A result of <see cref="Normal"/>.</param>
     public bool Covers(string path) => path.StartsWith(_path, StringComparison.OrdinalIgnoreCase)
         && (path.Length == _path.Length || _pathType switch { "Exact" => false, "Prefix" => path[_path.Length] == '/', _ => true });
+
+    /// <summary>True if a pattern has a <c>|</c> outside of parentheses, so that its matches share no prefix.</summary>
+    private static bool HasAlternatives(string pattern)
+    {
+        int depth = 0;
+        return pattern.Any(c => (depth += c == '(' ? 1 : c == ')' ? -1 : 0) <= 0 && c == '|');
+    }
 }
