@@ -14,6 +14,7 @@ namespace Kapell.Kubelet.Node;
 internal sealed class StaticPodFolder(KubeletOptions options, ILogger log)
 {
     private const int BytesMax = 10 << 20;
+    private static readonly string[] Endings = [".yaml", ".yml", ".json"];
     private Dictionary<string, (string Hash, StaticPodManifest? Manifest)> _files = [];
     private Dictionary<string, string>? _uids; // by the manifest's digest
     private HashSet<string> _logged = [];
@@ -29,9 +30,9 @@ internal sealed class StaticPodFolder(KubeletOptions options, ILogger log)
         _files = Files().ToDictionary(static path => path, path => Read(path, faults));
         Dictionary<string, StaticPodManifest> pods = [];
 
-        // A copy's name is longer than the original's, or has another ending: web-backup.yaml, web.yaml.bak.
+        // A copy's name is longer than the original's, or has another ending: web-backup.yaml, web.bak.
         foreach (var files in _files.Where(static f => f.Value.Manifest is not null)
-            .OrderBy(static f => Path.GetExtension(f.Key) is not (".yaml" or ".yml" or ".json")).ThenBy(static f => f.Key.Length)
+            .OrderBy(static f => !Endings.Contains(Path.GetExtension(f.Key))).ThenBy(static f => f.Key.Length)
             .ThenByDescending(static f => f.Key, StringComparer.Ordinal).GroupBy(static f => f.Value.Manifest!.Key))
         {
             (string path, (string hash, StaticPodManifest? manifest)) = files.First();
@@ -53,6 +54,14 @@ internal sealed class StaticPodFolder(KubeletOptions options, ILogger log)
 
     private (string Hash, StaticPodManifest? Manifest) Read(string path, List<string> faults)
     {
+        // Upstream runs these files too, but renaming a manifest is how people switch its pod off.
+        if (path != options.StaticPodDir && Endings.Any(ending => Path.GetFileName(path).Contains(ending, StringComparison.Ordinal))
+            && !Endings.Contains(Path.GetExtension(path)))
+        {
+            faults.Add($"{path}: ignored, because its name goes on after .yaml, .yml or .json; rename it to run its pod");
+            return ("", null);
+        }
+
         try
         {
             // A pipe or device has length 0 too, and reading it could block.

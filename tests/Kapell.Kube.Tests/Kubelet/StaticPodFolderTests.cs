@@ -79,6 +79,16 @@ public sealed class StaticPodFolderTests : IDisposable
         Assert.Equal([HashOf(manifest)], new StaticPodFolder(Options, _log).Read().Keys);
     }
 
+    [Theory]
+    [InlineData("web.yaml.disabled")]
+    [InlineData("web.json~")]
+    public void A_manifest_that_was_renamed_to_switch_it_off_does_not_run(string name)
+    {
+        _folder.Write("m/" + name, Manifest());
+        Assert.Empty(new StaticPodFolder(Options, _log).Read());
+        Assert.Contains("rename it", Assert.Single(_log.Lines));
+    }
+
     [Fact]
     public void Files_that_are_no_pods_do_not_stop_the_others()
     {
