@@ -25,7 +25,7 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     private ReadOnlyMemory<byte> StartKey => Encoding.UTF8.GetBytes(StartMarks.Prefix + options.NodeName);
 
     /// <summary>The <see cref="StartMarks"/> of this disk, the latest first.</summary>
-    private string StartsFile => layout.ConfFile("starts");
+    private string StartsFile => layout.ConfFile(StartMarks.FileName);
 
     /// <summary>Checks the disk before etcd starts, and rejoins as a new member if its data is stale.</summary>
     /// <returns>A message for the user; null if nothing was done.</returns>

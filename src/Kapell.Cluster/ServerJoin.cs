@@ -29,6 +29,23 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
     /// <summary>True if the join is complete, so that <c>kapell up</c> can start a server on the folder.</summary>
     public static bool IsDone(ClusterLayout layout) => File.Exists(layout.ConfFile(MemberFiles.SeedName));
 
+    /// <summary>True if a server has run on the folder and its store is gone, so that an invitation must join it anew.</summary>
+    public static bool HasLostStore(ClusterLayout layout) =>
+        File.Exists(layout.ConfFile(StartMarks.FileName)) && !Directory.Exists(layout.Etcd);
+
+    /// <summary>Forgets what the folder says about a store that is gone. A cluster in its first epoch sends no epoch file.</summary>
+    internal static void ForgetStore(ClusterLayout layout)
+    {
+        if (!Directory.Exists(layout.Etcd))
+        {
+            new MemberFiles(layout).ForgetFormer();
+            foreach (string name in (string[])[MemberFiles.SeedName, "epoch", StartMarks.FileName])
+            {
+                File.Delete(layout.ConfFile(name));
+            }
+        }
+    }
+
     /// <returns>The address of this machine that the other servers know.</returns>
     /// <exception cref="UpException">The invitation is invalid, or the cluster cannot add a server now.</exception>
     public async Task<string> RunAsync(CancellationToken stopping)
@@ -45,6 +62,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
             kept["node-ip"] = own; // multi-homed: only this address reaches the other servers
         }
 
+        ForgetStore(layout);
         state.Write(layout, kept);
         _ = new ClusterPki(layout, time).Ensure(nodeName, own, Cidr.Address(cluster.Settings.ServiceCidr, 1));
         using ClusterClient client = new(layout, "ca", "super-admin", invitation.Server.Port, invitation.Server.Host);

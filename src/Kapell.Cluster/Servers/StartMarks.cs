@@ -10,6 +10,9 @@ internal static class StartMarks
     /// <summary>The etcd key prefix of the last marks; the server's name follows.</summary>
     public const string Prefix = "kapell.io/starts/";
 
+    /// <summary>The file in <c>conf</c> with the marks of this disk.</summary>
+    public const string FileName = "starts";
+
     /// <summary>
     /// The number of marks kept: more than a server draws while another member is down. That member returns with an old mark, which must
     /// still be recognized.

@@ -68,7 +68,7 @@ internal static class JoinCommand
     /// <summary>Joins as a server unless that is already done, and then continues as <c>kapell up</c>.</summary>
     private static async Task<int> RunServerAsync(ClusterLayout layout, JoinOptions options, TimeProvider time, TextWriter output)
     {
-        if (!ServerJoin.IsDone(layout))
+        if (!ServerJoin.IsDone(layout) || (options.Request is not null && ServerJoin.HasLostStore(layout)))
         {
             JoinRequest invitation = options.Request
                 ?? throw new UpException($"{layout.DataDir} belongs to no cluster yet",

@@ -102,6 +102,7 @@ internal static class RestoreCommand
             });
             ClusterEpoch epoch = StoreRestore.BeginEpoch(layout, isRestore: true);
             new MemberFiles(layout).ForgetOthers();
+            File.Delete(layout.ConfFile(StartMarks.FileName)); // an earlier store's marks would skip the first start's check
             if (isCopy.Value)
             {
                 new MemberFiles(layout).ForgetFormer();

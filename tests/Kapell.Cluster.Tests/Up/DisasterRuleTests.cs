@@ -1,3 +1,4 @@
+using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Xunit;
@@ -20,6 +21,26 @@ public sealed class DisasterRuleTests
         Assert.Null(recovered.Successor([("s", restored.Recovered("c"))], hasLeader));
         Assert.NotNull(restored.Successor([("s", ClusterEpoch.Parse(restored.Recovered("c").ToString()))], hasLeader));
         Assert.True(own.IsApartFrom(restored) && restored.IsApartFrom(own) && !recovered.IsApartFrom(own));
+    }
+
+    [Fact]
+    public void A_server_whose_store_was_moved_away_joins_anew_without_its_epoch()
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-rejoin-");
+        ClusterLayout layout = new(folder.FullName);
+        Directory.CreateDirectory(layout.Conf);
+        Directory.CreateDirectory(layout.Etcd);
+        new EpochFile(layout).Write(ClusterEpoch.First.Restored("a"));
+        File.WriteAllText(layout.ConfFile(MemberFiles.SeedName), "a=https://a");
+        File.WriteAllText(layout.ConfFile(StartMarks.FileName), "mark");
+        ServerJoin.ForgetStore(layout);
+        Assert.True(ServerJoin.IsDone(layout) && !ServerJoin.HasLostStore(layout));
+
+        Directory.Delete(layout.Etcd);
+        Assert.True(ServerJoin.HasLostStore(layout));
+        ServerJoin.ForgetStore(layout);
+        Assert.Equal((ClusterEpoch.First, false), (new EpochFile(layout).Read(), ServerJoin.IsDone(layout)));
+        folder.Delete(recursive: true);
     }
 
     [Fact]
