@@ -30,6 +30,8 @@ public sealed class SettingsDocument
     /// <summary>True if the document has no fields.</summary>
     public bool IsEmpty => _root.Count == 0;
 
+    private bool HasMore { get; init; }
+
     /// <summary>Reads the first document of a file of at most 16 MiB.</summary>
     /// <param name="path">The file; it may be a pipe.</param>
     /// <param name="open">Opens the file: <c>File.OpenRead</c>.</param>
@@ -61,7 +63,12 @@ public sealed class SettingsDocument
     /// <summary>Parses the first document. A file without one is an empty object.</summary>
     /// <exception cref="FormatException">The content is not YAML, or not an object.</exception>
     public static SettingsDocument Parse(string source, ReadOnlySpan<byte> content) =>
-        Parse(source, content, 1) is [var first] ? first : Of(source, []);
+        Parse(source, content, 2) switch
+        {
+            [] => Of(source, []),
+            [var only] => only,
+            var all => new(source, all[0]._root, "", all[0]._lines, all[0]._duplicates) { HasMore = true },
+        };
 
     /// <summary>Parses all documents, skipping empty ones.</summary>
     /// <exception cref="FormatException">The content is not YAML, or a document is not an object.</exception>
@@ -98,6 +105,11 @@ public sealed class SettingsDocument
     {
         List<string> errors = [];
         Action<string> report = warn ?? errors.Add;
+        if (HasMore)
+        {
+            report($"{Source}: only the first of its YAML documents would count; merge them, or remove the others");
+        }
+
         foreach (string duplicate in _duplicates)
         {
             report($"{Source}: {duplicate}: duplicate key; remove one");

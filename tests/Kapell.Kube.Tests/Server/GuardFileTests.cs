@@ -67,6 +67,7 @@ public sealed class GuardFileTests
         message, () => AuditPolicy.Read(Document("apiVersion: audit.k8s.io/v1\nkind: Policy\n" + policy), Assert.Fail));
 
     [Theory]
+    [InlineData("---\ndefaults: {enforce: restricted}", "only the first of its YAML documents")]
     [InlineData("defaults: restricted", "line 3: defaults: must be an object")]
     [InlineData("default: {enforce: restricted}", "did you mean defaults?")]
     [InlineData("defaults: {enforce: [restricted]}", "defaults.enforce: must be a string")]
