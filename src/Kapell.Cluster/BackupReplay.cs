@@ -17,10 +17,12 @@ internal static class BackupReplay
 
     /// <param name="snapshot">The snapshot file, which is replaced by one that includes the changes.</param>
     /// <param name="changes">See <see cref="BackupLogRecord.Changes"/>.</param>
+    /// <param name="volumes">Null leaves the paths of volumes as they are.</param>
     /// <exception cref="UpException">The temporary store does not start, or refuses a change.</exception>
-    public static async Task RunAsync(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, TimeProvider time)
+    public static async Task RunAsync(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, TimeProvider time,
+        VolumeRelocation? volumes = null)
     {
-        if (changes.Count == 0)
+        if (changes.Count == 0 && volumes is not { MayMoveAny: true })
         {
             return;
         }
@@ -46,7 +48,10 @@ internal static class BackupReplay
 
             EtcdClientOptions store = members.Options([plan.ClientUrl]) with { CallTimeout = options.ReadyTimeout };
             await WriteAsync(store, changes, time);
-            await StoreSnapshot.SaveAsync(store, snapshot, CancellationToken.None);
+            if ((volumes is null ? 0 : await MoveAsync(store, volumes, time)) + changes.Count > 0)
+            {
+                await StoreSnapshot.SaveAsync(store, snapshot, CancellationToken.None);
+            }
         }
         catch (EtcdException e)
         {
@@ -56,6 +61,22 @@ internal static class BackupReplay
         {
             FolderTree.Delete(layout.DataDir);
         }
+    }
+
+    private static async Task<int> MoveAsync(EtcdClientOptions options, VolumeRelocation volumes, TimeProvider time)
+    {
+        await using EtcdClient store = new(options, time);
+        Dictionary<string, byte[]?> moved = new(StringComparer.Ordinal);
+        foreach (EtcdEntry entry in await store.GetPrefixAsync(VolumeRelocation.Prefix))
+        {
+            if (volumes.Move(entry.Value.Span) is { } value)
+            {
+                moved[entry.KeyText()] = value;
+            }
+        }
+
+        await WriteAsync(options, moved, time);
+        return moved.Count;
     }
 
     private static async Task WriteAsync(EtcdClientOptions options, IReadOnlyDictionary<string, byte[]?> changes, TimeProvider time)

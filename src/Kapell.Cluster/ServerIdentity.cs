@@ -32,6 +32,12 @@ internal sealed class ServerIdentity(ClusterLayout layout, ClusterOptions option
     /// <exception cref="UpException">This machine must not run the server.</exception>
     public async Task<string?> PrepareAsync(ComponentPlan plan, CancellationToken stopping)
     {
+        if (File.Exists(layout.UnfinishedRestore))
+        {
+            throw new UpException($"a restore into {layout.DataDir} has not finished",
+                "run the same kapell restore again. For a new cluster, choose an empty --data-dir");
+        }
+
         if (!Directory.Exists(layout.Etcd))
         {
             return _files.Seed is not null || MachineMark.Of(layout, options.Durable) is not { Text: { } was } mark ? null

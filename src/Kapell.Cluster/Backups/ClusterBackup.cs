@@ -92,8 +92,8 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         BackupLog.DeleteOf(file); // the log of an earlier backup with this name
         return leftOut.Count == 0 ? facts : facts with
         {
-            LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes, too deep or not named in UTF-8, such as "
-                + $"\"{JsonEncodedText.Encode(leftOut[0])}\"",
+            LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes (a volume that is a link, too deep, or not "
+                + $"named in UTF-8), such as \"{JsonEncodedText.Encode(leftOut[0])}\"",
         };
     }
 

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
@@ -26,7 +27,7 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
     {
         KubeObject space = await from.GetAsync(Resources.Namespaces, new ObjectKey("", ns), stopping);
         await CreateAsync(Resources.Namespaces, space, "", stopping);
-        int made = 0;
+        int made = 0, matches = 0;
         IReadOnlyList<(GroupVersionResource Resource, string Kind)> all = await ResourcesAsync(stopping);
         foreach ((GroupVersionResource resource, _) in all
             .Where(r => kind.Length == 0 || kind.Equals(r.Resource.Resource, StringComparison.OrdinalIgnoreCase)
@@ -34,10 +35,17 @@ internal sealed class ObjectRestore(KubeClient from, KubeClient to, TextWriter o
             .OrderBy(static r => Array.IndexOf(First, r.Resource.Resource) is >= 0 and var i ? i : First.Length))
         {
             KubeList found = await from.ListAsync(resource, ns, stopping);
+            matches += found.Items.Count(o => name.Length == 0 || o.Name == name);
             foreach (KubeObject item in found.Items.Where(o => (name.Length == 0 || o.Name == name) && !IsMadeAgain(o)))
             {
                 made += await CreateAsync(resource, item, ns, stopping) ? 1 : 0;
             }
+        }
+
+        if (matches == 0 && kind.Length > 0)
+        {
+            throw new UpException($"the backup has no {$"{kind}/{name}".TrimEnd('/')} in the namespace {ns}",
+                "write the kind in full, such as configmap; kapell backup list shows other backups");
         }
 
         return made;

@@ -21,7 +21,7 @@ internal sealed class VolumeArchive(string root)
     private const int TypeBits = 0xF000, Folder = 0x4000, Regular = 0x8000, Link = 0xA000; // S_IFMT and its values
     private readonly List<(string Path, TarEntry Entry)> _links = [];
 
-    /// <returns>The paths that tar cannot hold: too deep, or with a name that is not UTF-8.</returns>
+    /// <returns>The paths whose files are left out: too deep, not named in UTF-8, or a volume that is a link.</returns>
     public IReadOnlyList<string> Write(TarWriter tar)
     {
         List<string> leftOut = [];
@@ -67,7 +67,11 @@ internal sealed class VolumeArchive(string root)
     {
         foreach ((string path, TarEntry entry) in _links)
         {
-            File.CreateSymbolicLink(path, entry.LinkName);
+            if (new FileInfo(path).LinkTarget != entry.LinkName) // an interrupted restore may have created it
+            {
+                File.CreateSymbolicLink(path, entry.LinkName);
+            }
+
             SetOwner(path, entry);
         }
     }
@@ -101,6 +105,7 @@ internal sealed class VolumeArchive(string root)
                 new(type, path) { Mode = (UnixFileMode)(mode & ~TypeBits), Uid = FileCalls.UserOf(found), Gid = group };
             if ((mode & TypeBits) == Link && FileCalls.ReadLink(folder, name) is { } target)
             {
+                leftOut.AddRange(depth == 1 ? [path] : []); // the link is archived, but the volume's files are elsewhere
                 PaxTarEntry link = Entry(TarEntryType.SymbolicLink);
                 link.LinkName = target;
                 tar.WriteEntry(link);

@@ -36,6 +36,9 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>See <see cref="FormatStamp"/>.</summary>
     public string FormatFile => Path.Combine(DataDir, "format.json");
 
+    /// <summary>Exists from the first write of <c>kapell restore</c> to its last.</summary>
+    public string UnfinishedRestore => Path.Combine(DataDir, "restore-unfinished");
+
     public string PidFile => Path.Combine(DataDir, "kapell.pid");
 
     public string LockFile => Path.Combine(DataDir, "kapell.lock");

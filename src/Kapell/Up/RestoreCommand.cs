@@ -58,7 +58,7 @@ internal static class RestoreCommand
             return await RestoreObjectsAsync(layout, source, at, only.Value, time, output, input);
         }
 
-        if (Directory.Exists(layout.Etcd) || File.Exists(layout.JoinedFile))
+        if ((Directory.Exists(layout.Etcd) && !File.Exists(layout.UnfinishedRestore)) || File.Exists(layout.JoinedFile))
         {
             throw new UpException($"{layout.DataDir} holds a cluster or a node already",
                 "choose an empty folder with --data-dir, or move the old one away");
@@ -87,14 +87,18 @@ internal static class RestoreCommand
         try
         {
             file = Chosen(file, phrase, at);
+            ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
             if (!isCopy.Value)
             {
-                await new RestoreGuard(layout, time).BeforeRestoreAsync(ClusterBackup.ReadHead(file, phrase).State, CancellationToken.None);
+                await new RestoreGuard(layout, time).BeforeRestoreAsync(state, CancellationToken.None);
             }
 
+            // No cluster starts while the mark exists, so a store beside it is that of an interrupted restore.
+            DurableFile.Write(layout.UnfinishedRestore, []);
+            FolderTree.Delete(layout.Etcd);
             BackupFacts facts = await new ClusterBackup(layout, time).RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
             {
-                await BackupReplay.RunAsync(snapshot, changes, time);
+                await BackupReplay.RunAsync(snapshot, changes, time, new VolumeRelocation(layout.Volumes, isCopy.Value));
                 ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
                 string host = new MachineNode(options, false, layout, time, output).Address(
                     Cluster.Objects.Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
@@ -108,6 +112,7 @@ internal static class RestoreCommand
                 new MemberFiles(layout).ForgetFormer();
             }
 
+            File.Delete(layout.UnfinishedRestore);
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {epoch.Number}\n  next: kapell up --data-dir "
                 + $"{layout.DataDir}");

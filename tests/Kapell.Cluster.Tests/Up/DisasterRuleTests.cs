@@ -1,3 +1,5 @@
+using System.Text;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
@@ -21,6 +23,36 @@ public sealed class DisasterRuleTests
         Assert.Null(recovered.Successor([("s", restored.Recovered("c"))], hasLeader));
         Assert.NotNull(restored.Successor([("s", ClusterEpoch.Parse(restored.Recovered("c").ToString()))], hasLeader));
         Assert.True(own.IsApartFrom(restored) && restored.IsApartFrom(own) && !recovered.IsApartFrom(own));
+    }
+
+    [Theory]
+    [InlineData("kapell.io/local-path", "restored", false, true)]
+    [InlineData("kapell.io/local-path", "elsewhere", false, false)]
+    [InlineData("kapell.io/local-path", "elsewhere", true, true)]
+    [InlineData("another", "restored", true, false)]
+    public void A_restore_points_its_own_volumes_at_the_new_folder(string provisioner, string name, bool isCopy, bool isMoved)
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-volumes-");
+        folder.CreateSubdirectory("restored");
+        byte[]? moved = new VolumeRelocation(folder.FullName, isCopy).Move(Encoding.UTF8.GetBytes($$"""
+            {"metadata":{"name":"{{name}}","annotations":{"pv.kubernetes.io/provisioned-by":"{{provisioner}}"} },
+             "spec":{"local":{"path":"/old/volumes/{{name}}"} } }
+            """));
+        folder.Delete(recursive: true);
+        Assert.Equal(isMoved, Encoding.UTF8.GetString(moved ?? []).Contains(Path.Combine(folder.FullName, name), StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_cluster_does_not_start_on_an_unfinished_restore()
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-unfinished-");
+        ClusterLayout layout = new(folder.FullName);
+        ClusterOptions options = ClusterOptions.OnLoopback(layout.DataDir, "one");
+        await File.WriteAllTextAsync(layout.UnfinishedRestore, "", TestContext.Current.CancellationToken);
+        UpException refusal = await Assert.ThrowsAsync<UpException>(() => new ServerIdentity(layout, options, TimeProvider.System)
+            .PrepareAsync(new ComponentPlan(options, layout, options.NodeIp, "", ""), TestContext.Current.CancellationToken));
+        folder.Delete(recursive: true);
+        Assert.EndsWith("has not finished", refusal.Why, StringComparison.Ordinal);
     }
 
     [Fact]

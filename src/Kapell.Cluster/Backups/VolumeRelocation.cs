@@ -1,0 +1,42 @@
+using System.Text.Json.Nodes;
+using Kapell.Core.Volumes;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>
+/// Points local-path volumes at the data folder that a backup is restored into. The API refuses to change a volume's path, so this is done
+/// in the store.
+/// </summary>
+/// <param name="Folder">The new folder of all volumes.</param>
+/// <param name="MovesAll">
+/// True for a copy, which must never write into the original's volumes. False moves only those whose files are in the folder: the others
+/// may be on other nodes.
+/// </param>
+internal sealed record VolumeRelocation(string Folder, bool MovesAll)
+{
+    public const string Prefix = "/registry/persistentvolumes/";
+
+    public bool MayMoveAny => MovesAll || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
+
+    /// <returns>The new value of a stored PersistentVolume; null if it stays as it is.</returns>
+    public byte[]? Move(ReadOnlySpan<byte> stored)
+    {
+        if (stored is not [(byte)'{', ..])
+        {
+            return null; // encrypted, or protobuf from another API server
+        }
+
+        KubeObject volume = new(stored);
+        string path = volume.Spec.Get("local").Text("path"), moved = Path.Combine(Folder, volume.Name);
+        if (volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) != "kapell.io/local-path"
+            || Path.GetFileName(path) != volume.Name || path == moved || !(MovesAll || Directory.Exists(moved)))
+        {
+            return null;
+        }
+
+        JsonObject json = volume.ToNode();
+        json.ObjectOrNew("spec").ObjectOrNew("local")["path"] = moved;
+        return JsonBytes.Of(json);
+    }
+}
