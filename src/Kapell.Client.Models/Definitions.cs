@@ -1,6 +1,8 @@
+using System.Collections;
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
@@ -139,6 +141,13 @@ internal sealed class Definitions(JsonSerializerOptions json)
             object[] attributes = [.. property.AttributeProvider?.GetCustomAttributes(inherit: true) ?? [],
                 .. parameter?.AttributeProvider?.GetCustomAttributes(inherit: true) ?? []];
             string at = $"{path}.{property.Name}";
+            if (property.PropertyType.IsAssignableTo(typeof(ITuple)) || (property is { Set: null, ObjectCreationHandling: null }
+                && parameter is null && property.PropertyType.IsAssignableTo(typeof(ICollection))))
+            {
+                throw new NotSupportedException(
+                    $"{at} would lose its content in JSON; give a collection a setter, use a class for a tuple, or add [JsonIgnore]");
+            }
+
             JsonObject field = property.CustomConverter is null ? Schema(property.PropertyType, at) : new() { [KeepsUnknown] = true };
             schema.ObjectOrNew("properties")[property.Name] = field;
             if (parameter is { HasDefaultValue: true, DefaultValue: { } value })

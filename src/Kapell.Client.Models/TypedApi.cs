@@ -32,7 +32,10 @@ internal sealed record TypedApi : IKubeApi
 
     private string Namespace { get; init; }
 
-    public IKubeApi In(string ns) => this with { Namespace = ns ?? throw new ArgumentNullException(nameof(ns)) };
+    /// <summary>True if <see cref="In"/> has named the namespace.</summary>
+    private bool IsChosen { get; init; }
+
+    public IKubeApi In(string ns) => this with { Namespace = ns ?? throw new ArgumentNullException(nameof(ns)), IsChosen = true };
 
     public async Task<T?> GetAsync<T>(string name, CancellationToken cancellation)
         where T : class, IKubernetesObject<V1ObjectMeta>
@@ -117,6 +120,18 @@ internal sealed record TypedApi : IKubeApi
                 $"an object in a namespace cannot own the cluster-scoped {typeof(T).Name} {key}; delete it in a finalizer", nameof(owner));
         }
 
+        if (owner is not null)
+        {
+            if (IsChosen && string.IsNullOrEmpty(desired.Namespace()) && Namespace.Length > 0 && key.Namespace.Length > 0
+                && key.Namespace != Namespace)
+            {
+                throw new ArgumentException(
+                    $"an owner in {key.Namespace} cannot own an object in {Namespace}; use a finalizer", nameof(owner));
+            }
+
+            await RefuseOtherOwnerAsync<T>(key, owner, cancellation).ConfigureAwait(false);
+        }
+
         return Read<T>(await _client.PatchAsync(Resource<T>(), key, PatchKind.Apply, body, _writing with { Force = true }, cancellation)
             .ConfigureAwait(false));
     }
@@ -153,28 +168,58 @@ internal sealed record TypedApi : IKubeApi
             T changed = _json.Read<T>(KubeObject.From(before));
             change(changed);
             JsonObject patch = MergePatch.Diff(before, _json.Write(changed));
-            if (patch.Count == 0)
+            if (patch.Count > 0)
+            {
+                // A merge patch replaces whole lists, so it needs the version as a precondition.
+                patch.ObjectOrNew("metadata")["resourceVersion"] = current.ResourceVersion();
+                try
+                {
+                    return Read<T>(await _client.PatchAsync(Resource<T>(), key, PatchKind.Merge, patch, options, cancellation)
+                        .ConfigureAwait(false));
+                }
+                catch (StatusException e) when (e.IsConflict && attempt < AttemptsMax)
+                {
+                    // The change runs again below, on the newest state.
+                }
+            }
+
+            // A change that leaves a stale object as it is may still change the stored one.
+            KubeObject newest = await _client.GetAsync(Resource<T>(), key, cancellation).ConfigureAwait(false);
+            if (newest.Uid != current.Uid())
+            {
+                throw Conflict($"the {typeof(T).Name} {key} was deleted, and another object has taken its name");
+            }
+
+            if (patch.Count == 0 && (newest.ResourceVersion == current.ResourceVersion() || attempt > 1))
             {
                 return changed;
             }
 
-            // A merge patch replaces whole lists, so it needs the version as a precondition.
-            patch.ObjectOrNew("metadata")["resourceVersion"] = current.ResourceVersion();
-            try
-            {
-                return Read<T>(await _client.PatchAsync(Resource<T>(), key, PatchKind.Merge, patch, options, cancellation)
-                    .ConfigureAwait(false));
-            }
-            catch (StatusException e) when (e.IsConflict && attempt < AttemptsMax)
-            {
-                KubeObject newest = await _client.GetAsync(Resource<T>(), key, cancellation).ConfigureAwait(false);
-                if (newest.Uid != current.Uid())
-                {
-                    throw; // another object has taken the name
-                }
+            current = Read<T>(newest);
+        }
+    }
 
-                current = Read<T>(newest);
-            }
+    private static StatusException Conflict(string message) => new(new Status { Code = 409, Reason = "Conflict", Message = message });
+
+    // One field manager writes for all owners, so the server would let a second owner replace the first.
+    private async Task RefuseOtherOwnerAsync<T>(ObjectKey key, IKubernetesObject<V1ObjectMeta> owner, CancellationToken cancellation)
+    {
+        KubeObject stored;
+        try
+        {
+            stored = await _client.GetAsync(Resource<T>(), key, cancellation).ConfigureAwait(false);
+        }
+        catch (StatusException e) when (e.IsNotFound)
+        {
+            return;
+        }
+
+        JsonElement other = stored.Metadata.Items("ownerReferences")
+            .FirstOrDefault(r => r.Bool("controller") && r.Text("uid") != owner.Uid());
+        if (other.ValueKind == JsonValueKind.Object)
+        {
+            throw new InvalidOperationException(
+                $"the {typeof(T).Name} {key} belongs to another owner, the {other.Text("kind")} {other.Text("name")}; choose another name");
         }
     }
 

@@ -189,6 +189,28 @@ public sealed class TypedOperatorTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_patch_that_changes_nothing_in_a_stale_object_still_reaches_the_stored_one()
+    {
+        V1ConfigMap stale = await _kube.CreateAsync(
+            new V1ConfigMap { Metadata = new() { Name = "a" }, Data = new Dictionary<string, string> { ["k"] = "ready" } });
+        await _kube.PatchAsync(stale, static map => map.Data["k"] = "working");
+        await _kube.PatchAsync(stale, static map => map.Data["k"] = "ready");
+        Assert.Equal("ready", (await _kube.GetAsync<V1ConfigMap>("a"))!.Data["k"]);
+    }
+
+    [Fact]
+    public async Task An_owner_takes_neither_the_object_of_another_nor_one_in_another_namespace()
+    {
+        V1Secret first = await _kube.CreateAsync(new V1Secret { Metadata = new() { Name = "first" } });
+        V1Secret second = await _kube.CreateAsync(new V1Secret { Metadata = new() { Name = "second" } });
+        V1ConfigMap map = new() { Metadata = new() { Name = "a" } };
+        await _kube.ApplyAsync(map, first);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => _kube.ApplyAsync(map, second));
+        await Assert.ThrowsAsync<ArgumentException>(() => _kube.In("kube-public").ApplyAsync(map, first));
+        Assert.Equal(first.Uid(), (await _kube.ApplyAsync(map, first)).OwnerReferences().Single().Uid);
+    }
+
+    [Fact]
     public async Task The_namespace_is_the_objects_then_the_kubeconfigs_and_cluster_scoped_objects_have_none()
     {
         using KubeClient client = new(_client.Config with { Namespace = "mine" }, TimeProvider.System);
