@@ -121,6 +121,6 @@ internal sealed partial class FileCommands(Stage stage)
     private static partial Regex Repeated();
 
     /// <summary>Matches the dates in the names of rotated logs and of a volume's timestamped folders.</summary>
-    [GeneratedRegex(@"2026(_\d\d){5}\.\d{7}|2026\d{4}")]
+    [GeneratedRegex(@"202[6-9](_\d\d){5}\.\d{7}|202[6-9]\d{4}")]
     private static partial Regex Stamp();
 }
