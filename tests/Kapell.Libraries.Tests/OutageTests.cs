@@ -29,6 +29,9 @@ public sealed class OutageTests : StoreTest
         await using EtcdLock held = await EtcdLock.AcquireAsync(client, "lock", Hour, Late);
         using ConfigurationRoot configuration = (ConfigurationRoot)new ConfigurationBuilder().AddEtcd(address.Url, "c/").Build();
 
+        // A store that is replaced between a list and the start of its watch goes unnoticed, so wait until the watches run.
+        await Etcd.PutAsync("c/old", "3", Late);
+        await UntilAsync(() => configuration["old"] == "3" && cache.Current.Entries["c/old"].ValueText() == "3");
         address.SwitchTo(new Uri(other.Endpoint).Port);
         Assert.Equal(["c/new"], (await cache.WaitUntilAsync(static s => s.Entries.ContainsKey("c/new"), Late)).Entries.Keys);
         await UntilAsync(() => configuration["new"] == "v" && held.Lost.IsCancellationRequested);
