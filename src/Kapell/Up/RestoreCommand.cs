@@ -1,13 +1,10 @@
 using System.Runtime.Versioning;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Node;
-using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
-using Kapell.Machinery;
 using Kapell.Storage;
 using Kapell.Story.Asking;
 
@@ -17,7 +14,7 @@ namespace Kapell.Cli.Up;
 [SupportedOSPlatform("linux")]
 internal static class RestoreCommand
 {
-    private const string PhraseVariable = "KAPELL_RECOVERY_PHRASE";
+    public const string PhraseVariable = "KAPELL_RECOVERY_PHRASE";
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextReader input)
     {
@@ -55,7 +52,7 @@ internal static class RestoreCommand
             : throw new FlagException("name the one backup, or a moment with --at");
         if (only.Value.Length > 0)
         {
-            return await RestoreObjectsAsync(layout, source, at, only.Value, time, output, input);
+            return await RestoreObjectsCommand.RunAsync(layout, source, at, only.Value, time, output, input);
         }
 
         if ((Directory.Exists(layout.Etcd) && !File.Exists(layout.UnfinishedRestore)) || File.Exists(layout.JoinedFile))
@@ -129,52 +126,12 @@ internal static class RestoreCommand
         }
     }
 
-    private static string Chosen(string source, string phrase, DateTimeOffset? at) =>
+    public static string Chosen(string source, string phrase, DateTimeOffset? at) =>
         File.Exists(source) ? source
         : !Directory.Exists(source) ? throw new UpException($"there is no {source}", "kapell backup list, on a server, shows its backups")
         : ClusterBackup.Choose(source, phrase, at ?? throw new FlagException($"{source} is a folder: name a backup in it, or add --at"));
 
-    /// <summary>
-    /// Copies objects from a backup into the running cluster (<c>--only</c>), by default with this server's recovery phrase.
-    /// </summary>
-    private static async Task<int> RestoreObjectsAsync(ClusterLayout layout, string file, DateTimeOffset? at, string only,
-        TimeProvider time, TextWriter output, TextReader input)
-    {
-        string[] words = only.Split('/');
-        if (words.Length > 3 || words.Any(static w => w.Length == 0))
-        {
-            throw new FlagException($"--only=\"{only}\": write NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME");
-        }
-
-        JsonNode facts = await InviteCommand.RunningAsync(layout, CancellationToken.None);
-        string folder = Path.Combine(layout.DataDir, "restore-aside");
-        FolderTree.Delete(folder); // left by an interrupted restore
-
-        try
-        {
-            string phrase = Environment.GetEnvironmentVariable(PhraseVariable) is null ? BackupPhrase.Ensure(layout)
-                : Phrase(output, input);
-            await using AsideCluster aside =
-                await AsideCluster.OpenAsync(folder, Chosen(file, phrase, at), phrase, at, time, CancellationToken.None);
-            using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // always in a server's ready file
-            int made = await new ObjectRestore(aside.Client, present, output).RunAsync(words[0], words.ElementAtOrDefault(1) ?? "",
-                words.ElementAtOrDefault(2) ?? "", CancellationToken.None);
-            output.WriteLine($"{CountedNoun.Of(made, "object")} restored, as of {aside.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z");
-            return 0;
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            throw new UpException($"the backup has no namespace {words[0]}", "kapell backup list shows others");
-        }
-        catch (InvalidDataException e)
-        {
-            throw new UpException($"{file} cannot be read: {e.Message}",
-                $"kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "
-                    + $"put its phrase into {PhraseVariable}");
-        }
-    }
-
-    private static string Phrase(TextWriter output, TextReader input) =>
+    public static string Phrase(TextWriter output, TextReader input) =>
         BackupPhrase.Parse(Environment.GetEnvironmentVariable(PhraseVariable) ?? Ask(output, input))
             ?? throw new UpException("this is not a recovery phrase, which has 32 letters and digits",
                 "kapell backup phrase, on a server of the cluster, shows it");
