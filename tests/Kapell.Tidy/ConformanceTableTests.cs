@@ -39,8 +39,8 @@ public sealed partial class ConformanceTableTests
     public void The_page_names_the_tests_of_the_list()
     {
         string[] listed = [.. Specs.SelectMany(TestsOf)];
-        string[] shown = [.. File.ReadLines(Path.Combine(Repository.Root, "docs/conformance.md")).Where(static l => l.StartsWith('|'))
-            .SelectMany(static l => Quoted().Matches(l)).Select(static m => m.Groups[1].Value)];
+        string[] shown = [.. File.ReadLines(Path.Combine(Repository.Root, "tests/system/conformance.d/README.md"))
+            .Where(static l => l.StartsWith('|')).SelectMany(static l => Quoted().Matches(l)).Select(static m => m.Groups[1].Value)];
         Assert.Empty(listed.Except(shown).Concat(shown.Except(listed)));
     }
 

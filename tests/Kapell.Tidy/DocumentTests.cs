@@ -10,7 +10,8 @@ public sealed partial class DocumentTests
 {
     private static readonly string[] Folders = ["src", "tests", "docs", "tools", "eng", "bench", "examples", "packaging"];
 
-    private static IEnumerable<string> Pages => Repository.Files("*.md", "docs").Concat(Directory.EnumerateFiles(Repository.Root, "*.md"));
+    private static IEnumerable<string> Pages => Repository.Files("*.md", "docs").Concat(Repository.Files("README.md", "tests", "bench"))
+        .Concat(Directory.EnumerateFiles(Repository.Root, "*.md"));
 
     [Fact]
     public void Links_between_the_documents_resolve()

@@ -4,7 +4,7 @@ namespace Kapell.Control.Tests.Transcripts;
 
 /// <summary>
 /// Replays the files of <c>Approved/Api</c>: each line at the margin is a step, and the indented lines below it are all that the API
-/// server did in reply. docs/testing.md lists the steps.
+/// server did in reply. This project's README.md lists the steps.
 /// </summary>
 public sealed class TranscriptTests
 {

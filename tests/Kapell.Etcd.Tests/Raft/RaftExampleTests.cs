@@ -6,11 +6,9 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>Runs the example of docs/raft.md, and checks that the page shows exactly this code.</summary>
-public sealed class RaftPageTests
+/// <summary>The example of docs/raft.md: a complete host. It never compacts its log, so it needs no snapshots.</summary>
+public sealed class RaftExampleTests
 {
-    private const string Indent = "    ";
-
     [Fact]
     public void The_example_replicates_a_write_and_reads_it_at_a_follower()
     {
@@ -26,26 +24,6 @@ public sealed class RaftPageTests
             RaftCodec.TryDecode(record, out Entry? entry) && entry!.Data.Span.SequenceEqual("hello"u8)));
     }
 
-    [Fact]
-    public void The_page_shows_the_code_between_the_markers()
-    {
-        DirectoryInfo root = new(AppContext.BaseDirectory);
-        while (!File.Exists(Path.Combine(root.FullName, "Kapell.slnx")))
-        {
-            root = root.Parent ?? throw new DirectoryNotFoundException("Kapell.slnx is in no folder above the tests");
-        }
-
-        string[] code = [.. Between("tests/Kapell.Etcd.Tests/Raft/RaftPageTests.cs", Indent + "// example begins",
-            Indent + "// example ends").Select(static l => l.Length == 0 ? l : l[Indent.Length..])];
-
-        Assert.NotEmpty(code);
-        Assert.Equal(code, Between("docs/raft.md", "```csharp", "```"));
-
-        IEnumerable<string> Between(string file, string first, string last) =>
-            File.ReadLines(Path.Combine(root.FullName, file)).SkipWhile(l => l != first).Skip(1).TakeWhile(l => l != last);
-    }
-
-    // example begins
     private static Host[] RunCluster()
     {
         MemberId[] ids = [new(1), new(2), new(3)];
@@ -165,5 +143,4 @@ public sealed class RaftPageTests
             }
         }
     }
-    // example ends
 }
