@@ -57,7 +57,11 @@ internal sealed partial class Component(
         }
 
         await _stopping.CancelAsync();
-        await ((Task)_running).WaitAsync(TimeSpan.FromSeconds(20), time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        for (int seconds = 0; seconds < 20 && !_running.IsCompleted; seconds++) // in steps, so that a clock jump ends only one of them
+        {
+            await ((Task)_running).WaitAsync(TimeSpan.FromSeconds(1), time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         if (!_running.IsCompleted)
         {
             LogStillRunning(_logs!.CreateLogger("up"), name);

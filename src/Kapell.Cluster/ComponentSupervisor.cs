@@ -74,8 +74,8 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
 
             if (first == renewal)
             {
+                renewal = time.DelayAsync(RenewalPeriod, stopping); // set first: a clock jump during this renewal needs another
                 await renew();
-                renewal = time.DelayAsync(RenewalPeriod, stopping);
                 continue;
             }
 

@@ -99,6 +99,24 @@ public sealed class TimeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         Assert.Equal(old!.Uid, same!.Uid);
     }
 
+    [Fact]
+    public async Task Jumps_in_the_middle_of_renewals_leave_the_controllers_working()
+    {
+        // Each jump expires the controllers' tokens, and the longer ones all certificates. The next jump does not wait for the renewal.
+        foreach (int days in (int[])[400, 400, 1, 1, 1])
+        {
+            await cluster.JumpAsync(TimeSpan.FromDays(days));
+        }
+
+        await cluster.CreateAsync(Resources.Jobs, "jumps", $$"""
+            apiVersion: batch/v1
+            kind: Job
+            metadata: {name: after}
+            spec: { {{Template}} }
+            """);
+        await cluster.UntilAsync(Resources.Jobs, "jumps", "after", j => Has(j!, "Complete"));
+    }
+
     private static bool Has(KubeObject job, string condition) =>
         job.Status.Items("conditions").Any(c => c.Text("type") == condition && c.Text("status") == "True");
 }

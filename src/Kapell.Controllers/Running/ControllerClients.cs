@@ -20,10 +20,12 @@ internal sealed class ControllerClients(
     private const string AccountNamespace = "kube-system";
     private const int TokenSeconds = 3600;
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RenewAfter = TimeSpan.FromSeconds(TokenSeconds * 0.6);
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(5);
     private readonly HttpMessageHandler _rootTransport = (connect ?? KubeClient.OpenTransport)(config);
     private readonly HttpMessageHandler _accountTransport =
         (connect ?? KubeClient.OpenTransport)(config with { ClientCertificate = null, Exec = null });
-    private readonly ConcurrentDictionary<string, string> _tokens = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (string Text, DateTimeOffset AskedAt)> _tokens = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, KubeClient> _clients = new(StringComparer.Ordinal);
     private readonly ILogger _log = logs.CreateLogger("Kapell.Controllers.Clients");
 
@@ -42,11 +44,11 @@ internal sealed class ControllerClients(
 
         return _clients.GetOrAdd(name, _ =>
         {
-            _tokens.TryAdd(name, "");
+            _tokens.TryAdd(name, ("", DateTimeOffset.MinValue));
             RestConfig own = config.WithUserAgent($"{config.UserAgent}/system:serviceaccount:{AccountNamespace}:{name}") with
             {
                 ClientCertificate = null, Username = "", Password = "", BearerTokenFile = "", BearerToken = "",
-                BearerTokenSource = () => _tokens[name], Impersonate = null, Exec = null,
+                BearerTokenSource = () => _tokens[name].Text, Impersonate = null, Exec = null,
             };
             return new KubeClient(own, _accountTransport, time, logs);
         });
@@ -60,8 +62,13 @@ internal sealed class ControllerClients(
     {
         while (true)
         {
-            await time.DelayAsync(TimeSpan.FromSeconds(TokenSeconds * 0.6), cancellation);
-            await PrepareAsync(cancellation);
+            // Tokens expire by the wall clock, which one long timer would miss: it runs on while the machine is suspended, and can jump in
+            // the middle of a renewal.
+            Task pause = time.DelayAsync(CheckPeriod, cancellation);
+            DateTimeOffset now = time.GetUtcNow();
+            await Task.WhenAll(_tokens.Where(t => now < t.Value.AskedAt || now - t.Value.AskedAt >= RenewAfter)
+                .Select(t => TokenAsync(t.Key, cancellation)));
+            await pause;
         }
     }
 
@@ -89,9 +96,10 @@ internal sealed class ControllerClients(
                     ["apiVersion"] = "authentication.k8s.io/v1", ["kind"] = "TokenRequest",
                     ["spec"] = new JsonObject { ["expirationSeconds"] = TokenSeconds },
                 };
+                DateTimeOffset askedAt = time.GetUtcNow();
                 KubeObject answer = await root.CreateAsync(Resources.ServiceAccounts, key, request, RequestOptions.For("token"),
                     cancellation);
-                _tokens[name] = answer.Status.Text("token");
+                _tokens[name] = (answer.Status.Text("token"), askedAt);
                 return;
             }
             catch (StatusException e) when (e.IsNotFound)
