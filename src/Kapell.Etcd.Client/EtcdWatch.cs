@@ -24,7 +24,7 @@ internal sealed class EtcdWatch(
 
     /// <summary>
     /// False ends the watch with <see cref="EtcdErrorKind.Unavailable"/> when its connection fails, or when the store's revision is lower
-    /// than the one before the start revision.
+    /// than the one before the start revision. Such a watch reports its creation as a first, empty batch.
     /// </summary>
     public bool Resumes { get; init; } = true;
 
@@ -69,6 +69,11 @@ internal sealed class EtcdWatch(
                 // Pin a watch "from now" to a concrete revision, so that resuming misses no event.
                 _next = _next == 0 ? response.Header.Revision + 1 : _next;
                 _created = true;
+                if (!Resumes)
+                {
+                    yield return new EtcdWatchBatch([], _next - 1);
+                }
+
                 continue;
             }
 

@@ -28,7 +28,7 @@ internal static class PrefixFollower
             long revision;
             try
             {
-                revision = await ListAsync(client, prefix, entries, cancellation).ConfigureAwait(false);
+                revision = await ListAsync(client, prefix, 0, e => entries[e.KeyText()] = e, cancellation).ConfigureAwait(false);
             }
             catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted
                 || (!isFirst && (e.IsOfMember || e.Kind == EtcdErrorKind.TooManyRequests)))
@@ -41,7 +41,9 @@ internal static class PrefixFollower
             using EtcdWatch watch = client.WatchOnce(Encoding.UTF8.GetBytes(prefix), revision + 1);
             IAsyncEnumerator<EtcdWatchBatch> batches = watch.ReadAllAsync(cancellation).GetAsyncEnumerator(cancellation);
             await using ConfiguredAsyncDisposable disposal = batches.ConfigureAwait(false);
-            while (await NextAsync(batches).ConfigureAwait(false))
+            bool isWatching = await NextAsync(batches).ConfigureAwait(false)
+                && await IsSameStoreAsync(client, prefix, revision, entries, cancellation).ConfigureAwait(false);
+            while (isWatching && await NextAsync(batches).ConfigureAwait(false))
             {
                 pause = RelistPauseMin;
                 foreach (EtcdEvent change in batches.Current.Events)
@@ -91,18 +93,41 @@ internal static class PrefixFollower
         }
     }
 
-    /// <summary>Reads page by page, all at the revision of the first page, and returns that revision.</summary>
-    private static async Task<long> ListAsync(EtcdClient client, string prefix, IDictionary<string, EtcdEntry> entries,
+    /// <summary>
+    /// Repeats a list once its watch is created, because the store may have been replaced in between. A later replacement breaks the watch.
+    /// </summary>
+    private static async Task<bool> IsSameStoreAsync(EtcdClient client, string prefix, long revision,
+        IReadOnlyDictionary<string, EtcdEntry> listed, CancellationToken cancellation)
+    {
+        Dictionary<string, bool> matches = new(StringComparer.Ordinal);
+        try
+        {
+            await ListAsync(client, prefix, revision, e => matches[e.KeyText()] = listed.TryGetValue(e.KeyText(), out EtcdEntry known)
+                && (known.CreateRevision, known.ModRevision, known.Lease) == (e.CreateRevision, e.ModRevision, e.Lease)
+                && known.Value.Span.SequenceEqual(e.Value.Span), cancellation).ConfigureAwait(false);
+        }
+        catch (EtcdException)
+        {
+            // The revision is compacted or does not exist, or the store is down. If the failure lasts, the next list reports it.
+            return false;
+        }
+
+        return matches.Count == listed.Count && !matches.ContainsValue(false);
+    }
+
+    /// <summary>Reads page by page, all at one revision, and returns that revision.</summary>
+    /// <param name="at">The revision; 0 for the current one.</param>
+    private static async Task<long> ListAsync(EtcdClient client, string prefix, long at, Action<EtcdEntry> take,
         CancellationToken cancellation)
     {
-        EtcdRange range = new EtcdKey(prefix).GetPrefix().Range with { Limit = PageSize };
+        EtcdRange range = new EtcdKey(prefix).GetPrefix().Range with { Limit = PageSize, Revision = at };
         while (true)
         {
             EtcdRangeResult page = await client.RangeAsync(range, cancellation).ConfigureAwait(false);
             long revision = range.Revision == 0 ? page.Revision : range.Revision;
             foreach (EtcdEntry entry in page.Entries)
             {
-                entries[entry.KeyText()] = entry;
+                take(entry);
             }
 
             if (!page.More)

@@ -29,13 +29,32 @@ public sealed class OutageTests : StoreTest
         await using EtcdLock held = await EtcdLock.AcquireAsync(client, "lock", Hour, Late);
         using ConfigurationRoot configuration = (ConfigurationRoot)new ConfigurationBuilder().AddEtcd(address.Url, "c/").Build();
 
-        // A store that is replaced between a list and the start of its watch goes unnoticed, so wait until the watches run.
-        await Etcd.PutAsync("c/old", "3", Late);
-        await UntilAsync(() => configuration["old"] == "3" && cache.Current.Entries["c/old"].ValueText() == "3");
         address.SwitchTo(new Uri(other.Endpoint).Port);
         Assert.Equal(["c/new"], (await cache.WaitUntilAsync(static s => s.Entries.ContainsKey("c/new"), Late)).Entries.Keys);
         await UntilAsync(() => configuration["new"] == "v" && held.Lost.IsCancellationRequested);
         Assert.Null(configuration["old"]);
+    }
+
+    [Fact]
+    public async Task A_store_that_is_replaced_between_a_list_and_its_watch_is_noticed()
+    {
+        // The stores differ in nothing but one value.
+        await using TestStore other = await TestStore.StartAsync(Late);
+        await other.Client.PutAsync("e/1", "new", Late);
+        await Etcd.PutAsync("e/1", "old", Late);
+        await other.Client.PutAsync("e/2", "second", Late);
+        await Etcd.PutAsync("e/2", "second", Late);
+        using Forwarder address = new(new Uri(Store.Endpoint).Port);
+        await using EtcdClient client = new(EtcdClientOptions.Parse(address.Url), TimeProvider.System);
+
+        // The enumerator has listed after its first step, and starts its watch with the second.
+        await using IAsyncEnumerator<string?> leaders = new EtcdElection(client, "e").ObserveAsync(Late).GetAsyncEnumerator(Late);
+        Assert.True(await leaders.MoveNextAsync());
+        Assert.Equal("old", leaders.Current);
+        address.SwitchTo(new Uri(other.Endpoint).Port);
+        await client.GetPrefixAsync("e/", Late); // reconnects, so that the watch does not fail on the old connection
+        Assert.True(await leaders.MoveNextAsync());
+        Assert.Equal("new", leaders.Current);
     }
 
     [Theory]
