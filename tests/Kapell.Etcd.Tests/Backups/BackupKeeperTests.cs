@@ -150,12 +150,13 @@ public sealed class BackupKeeperTests : IDisposable
         {
             await life.PutAsync("k", 3);
             await life.UntilSafeAsync();
+
+            // Drop one entry only: the keeper could see each of several as a gap of its own.
             life.Host.Follower = null;
-            await life.PutAsync("k", 3);
-            life.Host.Follower = life.Keeper;
+            await life.PutAsync("k", 1);
             await life.UntilSafeAsync();
         });
-        Assert.InRange(BackupFolder.Of(Member).Count, 2, 4); // on a busy machine each of the three dropped puts is a gap of its own
+        Assert.Equal(2, BackupFolder.Of(Member).Count);
         Assert.Single(BackupHistory.Of(Member));
         Assert.Equal(last, Restore(default).Revision);
     }
