@@ -17,6 +17,9 @@ internal sealed class FieldSet
     /// <summary>True if the path that ends at this node is in the set.</summary>
     public bool Member { get; private set; }
 
+    /// <summary>True if the node's FieldsV1 has the key <c>"."</c>, which a leaf does not need. Set operations drop it.</summary>
+    public bool HasDot { get; set; }
+
     public bool IsEmpty => !Member && (_children is null || _children.Count == 0);
 
     public IEnumerable<KeyValuePair<string, FieldSet>> Children => _children ?? [];
@@ -97,7 +100,7 @@ internal sealed class FieldSet
     public JsonObject ToJson()
     {
         JsonObject json = [];
-        if (Member && _children?.Count > 0)
+        if (Member && (HasDot || _children?.Count > 0))
         {
             json["."] = new JsonObject();
         }
@@ -133,7 +136,7 @@ internal sealed class FieldSet
 
             if (element == ".")
             {
-                node.Member = true;
+                node.Member = node.HasDot = true;
                 continue;
             }
 

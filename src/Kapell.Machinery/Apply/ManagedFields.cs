@@ -34,9 +34,11 @@ public static class ManagedFields
             return;
         }
 
-        WholeValueOwners.Expand(entries, old, new TypedPlace(schema.OpenValue, null));
+        TypedPlace root = new(schema.OpenValue, null);
+        WholeValueOwners.Expand(entries, old, root);
         Update(entries, WithoutManagedFields(old), WithoutManagedFields(@new), ManagerId.Of(manager, false, apiVersion, subresource),
             apiVersion, now, schema);
+        WholeValueOwners.Exempt(entries, @new, root);
         entries.WriteTo(@new);
     }
 

@@ -188,7 +188,7 @@ public static class ServerSideApply
             FieldSet all = TypedWalks.WithNamedFields(TypedWalks.ToFieldSet(merged, _root), _root);
             JsonObject pruned = TypedWalks.Remove(merged, last, _root);
             pruned = TypedWalks.Remove(merged, all.Difference(SetOf(pruned).Union(owned)), _root);
-            return TypedWalks.Remove(merged, all.Difference(SetOf(pruned)).Intersection(last), _root);
+            return TypedWalks.Remove(merged, all.Difference(SetOf(pruned)).Intersection(last).Difference(_claimed), _root);
         }
 
         public List<(ManagerId Manager, FieldSet Set)> Conflicts(JsonObject result) =>
@@ -201,6 +201,7 @@ public static class ServerSideApply
             bool changed = create || !JsonNode.DeepEquals(live, result);
             FieldSet set = _claimed.Difference(ManagedFields.Stripped);
             entries.Put(self, new ManagerEntry(apiVersion, changed ? KubeTime.Format(now) : _lastTime, set));
+            WholeValueOwners.Exempt(entries, result, _root);
             entries.WriteTo(result);
         }
 

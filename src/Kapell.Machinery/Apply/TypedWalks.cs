@@ -160,8 +160,16 @@ internal static class TypedWalks
         foreach ((string name, JsonNode? item) in now)
         {
             (bool wasThere, TypedPlace child) = (old.TryGetPropertyValue(name, out JsonNode? twin), place.Child(name));
-            bool fillsNull = wasThere && twin is null && child.AllowsNull && item is JsonObject { Count: > 0 };
-            CompareChild(fillsNull ? new JsonObject() : twin, item, PathElements.Field(name), child, path, result);
+            if (wasThere && child.AllowsNull && (twin is null) != (item is null) && (twin ?? item) is { } filled
+                && !TypedPlace.IsEmpty(filled) && child.ShapeOf(filled) != TypedShape.Leaf)
+            {
+                // Between null and a filled object or list only the content changes: the field itself keeps its owners.
+                JsonNode empty = filled is JsonArray ? new JsonArray() : new JsonObject();
+                CompareChild(twin ?? empty, item ?? empty, PathElements.Field(name), child, path, result);
+                continue;
+            }
+
+            CompareChild(twin, item, PathElements.Field(name), child, path, result);
             if (item is null && child.AllowsNull && (!wasThere || twin is not null))
             {
                 (wasThere ? result.Modified : result.Added).Insert([.. path, PathElements.Field(name)]);

@@ -77,6 +77,33 @@ public sealed class FreeFormApplyTests
         Has(Apply(patched, "git", "free: {image: web}"), "free", "{image: web, replicas: 3}");
     }
 
+    [Theory]
+    [InlineData("any")]
+    [InlineData("free")]
+    [InlineData("mixed")]
+    [InlineData("undeclared")]
+    public void The_owner_of_an_empty_object_does_not_own_what_a_webhook_or_a_default_puts_there(string field)
+    {
+        JsonObject created = Object($"{field}: {{}}");
+        ManagedFields.OnUpdate(null, created, "kubectl-create", Version, "", Now, Schema);
+        foreach (JsonObject stored in (JsonObject[])[created, Apply(null, "git", $"{field}: {{}}")])
+        {
+            stored[field]!["image"] = "injected";
+            JsonObject again = Apply(Apply(stored, "git", $"{field}: {{}}"), "git", $"{field}: {{}}");
+            Has(again, field, "{image: injected}");
+            Has(Apply(again, "scaler", $"{field}: {{image: mine}}"), field, "{image: mine}");
+        }
+    }
+
+    [Fact]
+    public void The_owner_of_a_null_keeps_it_while_another_manager_fills_and_empties_it()
+    {
+        JsonObject live = Apply(Apply(null, "git", "free: {a: null}"), "scaler", "free: {a: {b: 1}}");
+        live = Apply(live, "scaler", "free: {c: 1}");
+        Has(live, "free", "{a: null, c: 1}");
+        Assert.True(Assert.Throws<StatusException>(() => Apply(live, "scaler", "free: {a: 1}")).IsConflict);
+    }
+
     [Fact]
     public void The_owners_of_a_very_deep_value_can_be_read_back()
     {

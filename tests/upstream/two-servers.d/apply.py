@@ -38,10 +38,15 @@ def spec(chance, name):
     }[name]()}
 
 
+def owned(fields_v1):
+    """FieldsV1 has two spellings of a leaf. Kapell writes {".": {}} for an empty free-form object; upstream always writes {}."""
+    return {} if fields_v1 == {".": {}} else {key: owned(inner) for key, inner in fields_v1.items()}
+
+
 def view(code, answer):
     if code >= 300:
         return code
-    return answer.get("spec"), {f"{m['manager']} {m['operation']}": m["fieldsV1"] for m in answer["metadata"].get("managedFields", [])}
+    return answer.get("spec"), {f"{m['manager']} {m['operation']}": owned(m["fieldsV1"]) for m in answer["metadata"].get("managedFields", [])}
 
 
 def main(ours_url, upstream_url, token, seeds):
