@@ -38,6 +38,15 @@ def prepare(server):
     server.wait_for("/api/v1/watch/nodes", "watcher")
 
 
+def grant_node_events(upstream):
+    """The one exemption: newer releases let nodes write events.k8s.io Events (bootstrappolicy.NodeRules), as Kapell does; 1.34 does not."""
+    upstream.create(f"/apis/{RBAC}/v1/clusterroles", {"metadata": {"name": "node-events"}, "rules": [
+        {"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "update", "patch"]}]})
+    upstream.create(f"/apis/{RBAC}/v1/clusterrolebindings", {
+        "metadata": {"name": "node-events"}, "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "node-events"},
+        "subjects": [{"apiGroup": RBAC, "kind": "Group", "name": "system:nodes"}]})
+
+
 def entries(server):
     versions = ["/api/v1"] + ["/apis/" + v["groupVersion"] for g in server.send("GET", "/apis")[1]["groups"] for v in g["versions"]]
     return {(prefix, r["name"]): r for prefix in versions for r in server.send("GET", prefix)[1].get("resources", [])}
@@ -90,6 +99,7 @@ def compare(urls, shared, account):
 def main(ours_url, upstream_url, token, *only):
     ours, upstream = Server(ours_url, token), Server(upstream_url, token)
     prepare(ours)
+    grant_node_events(upstream)
     prepare(upstream)
     theirs = entries(upstream)
     shared = {key: entry for key, entry in entries(ours).items() if key in theirs and (not only or key[1].split("/")[0] in only)}
