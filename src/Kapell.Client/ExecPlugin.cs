@@ -41,11 +41,13 @@ public sealed class ExecPlugin(string command)
     internal async Task<JsonElement> RunAsync(TimeProvider time, CancellationToken cancellation)
     {
         using Process process = Start();
+        using CancellationTokenSource running = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         try
         {
             process.StandardInput.Close();
             Task<string> lastError = ForwardAsync(process.StandardError);
-            byte[] output = await WatchLines.ReadAtMostAsync(process.StandardOutput.BaseStream, OutputBytesMax, cancellation).OffContext();
+            Task drained = DrainedAsync(process, time, running.Token);
+            byte[] output = await ReadAsync(process.StandardOutput.BaseStream, drained, running.Token).OffContext();
             if (output.Length >= OutputBytesMax)
             {
                 throw Failure($"printed {OutputBytesMax >> 20} MiB or more");
@@ -54,8 +56,7 @@ public sealed class ExecPlugin(string command)
             await process.WaitForExitAsync(cancellation).OffContext();
             if (process.ExitCode != 0)
             {
-                // A child of the plugin, such as a browser, may keep standard error open.
-                await Task.WhenAny(lastError, time.DelayAsync(TimeSpan.FromSeconds(5), cancellation)).OffContext();
+                await Task.WhenAny(lastError, drained).OffContext();
                 throw Failure($"failed with exit code {process.ExitCode}: {(lastError.IsCompletedSuccessfully ? lastError.Result : "")}");
             }
 
@@ -63,6 +64,7 @@ public sealed class ExecPlugin(string command)
         }
         finally
         {
+            await running.CancelAsync().OffContext();
             if (!process.HasExited)
             {
                 process.Kill(entireProcessTree: true);
@@ -71,6 +73,47 @@ public sealed class ExecPlugin(string command)
     }
 
     internal HttpRequestException Failure(string what) => new($"getting credentials: the exec plugin {Command} {what}".TrimEnd(' ', ':'));
+
+    /// <summary>Completes five seconds after the plugin's exit: a child of it, such as a browser, may keep the pipes open.</summary>
+    private static async Task DrainedAsync(Process process, TimeProvider time, CancellationToken cancellation)
+    {
+        await process.WaitForExitAsync(cancellation).OffContext();
+        await time.DelayAsync(TimeSpan.FromSeconds(5), cancellation).OffContext();
+    }
+
+    /// <summary>Reads until the output ends, holds a whole JSON object, reaches its limit, or has been drained.</summary>
+    private static async Task<byte[]> ReadAsync(Stream pipe, Task drained, CancellationToken cancellation)
+    {
+        using MemoryStream output = new();
+        byte[] chunk = new byte[1 << 16];
+        while (output.Length < OutputBytesMax && !IsWholeObject(output.GetBuffer().AsSpan(0, (int)output.Length)))
+        {
+            Task<int> reading = pipe.ReadAsync(chunk, cancellation).AsTask();
+            int count = await Task.WhenAny(reading, drained).OffContext() == reading ? await reading.OffContext() : 0;
+            cancellation.ThrowIfCancellationRequested();
+            if (count == 0)
+            {
+                break;
+            }
+
+            output.Write(chunk, 0, count);
+        }
+
+        return output.ToArray();
+    }
+
+    private static bool IsWholeObject(ReadOnlySpan<byte> json)
+    {
+        try
+        {
+            Utf8JsonReader reader = new(json, isFinalBlock: false, default);
+            return reader.Read() && reader.TokenType == JsonTokenType.StartObject && reader.TrySkip();
+        }
+        catch (JsonException)
+        {
+            return false; // StatusOf reports malformed output
+        }
+    }
 
     /// <returns>The last line that is not blank.</returns>
     private static async Task<string> ForwardAsync(StreamReader errors)

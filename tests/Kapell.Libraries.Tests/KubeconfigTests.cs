@@ -55,6 +55,15 @@ public sealed class KubeconfigTests(KubeconfigTests.Shared shared) : IClassFixtu
     }
 
     [Fact]
+    public async Task A_child_of_the_plugin_may_keep_its_output_open()
+    {
+        // The child ends when the test's folder is deleted.
+        using KubeClient client = new(WithPlugin("""cd "${0%/*}"; while [ -e answer ]; do sleep 0.1; done & cat answer"""), _time);
+        Answer(new() { ["token"] = await TokenAsync("parent") });
+        Assert.EndsWith(":parent", await WhoAsync(client).WaitAsync(TimeSpan.FromMinutes(1)));
+    }
+
+    [Fact]
     public async Task A_new_certificate_of_a_plugin_gets_new_connections()
     {
         using KubeClient client = new(WithPlugin(), _time);
