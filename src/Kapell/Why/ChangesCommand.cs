@@ -1,6 +1,12 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.Asking;
+using Kapell.Story.Watching;
 
 namespace Kapell.Cli.Why;
 
@@ -42,9 +48,40 @@ internal static class ChangesCommand
                 question = question.About(await ClusterQuestion.KindAsync(client, one.Kind, stopping), one.Name);
             }
 
-            Print(await new HistoryClient(client).AskAsync(question, stopping), question, time.GetUtcNow(), output);
+            HistoryAnswer answer = await new HistoryClient(client).AskAsync(question, stopping);
+            if (answer.Writes.Count == 0 && (question.Namespace.Length > 0 || question.Resource is not null))
+            {
+                await ThrowIfForbiddenAsync(client, question, stopping);
+            }
+
+            Print(answer, question, time.GetUtcNow(), output);
         });
         return 0;
+    }
+
+    /// <summary>Throws if the caller may list nothing of what the question names. The history omits such records in silence.</summary>
+    private static async Task ThrowIfForbiddenAsync(KubeClient client, HistoryQuery question, CancellationToken stopping)
+    {
+        IEnumerable<GroupResource> resources = question.Resource is { } one ? [one]
+            : (await WatchedResource.FindAsync(client, stopping)).Resources.Where(static r => r.IsNamespaced)
+                .Select(static r => r.Resource.GroupResource);
+        foreach (GroupResource resource in resources)
+        {
+            JsonObject attributes = new()
+            {
+                ["verb"] = "list", ["group"] = resource.Group, ["resource"] = resource.Resource, ["namespace"] = question.Namespace,
+            };
+            KubeObject review = await client.CreateAsync(new("authorization.k8s.io", "v1", "selfsubjectaccessreviews"), "",
+                new JsonObject { ["spec"] = new JsonObject { ["resourceAttributes"] = attributes } }, stopping);
+            if (review.Status.Get("allowed").ValueKind == JsonValueKind.True)
+            {
+                return;
+            }
+        }
+
+        string place = question.Namespace.Length > 0 ? $" in the namespace {question.Namespace}" : "";
+        throw new UpException($"forbidden: this account may not list {question.Resource?.ToString() ?? "any resource"}{place}",
+            "the history shows only what an account may list; ask for that permission, or say another --kubeconfig");
     }
 
     private static void Print(HistoryAnswer answer, HistoryQuery question, DateTimeOffset now, TextWriter output)

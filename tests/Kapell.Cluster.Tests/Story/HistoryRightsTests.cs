@@ -154,6 +154,24 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
         Assert.Contains(@"data.k \u001b[2J\u009b\u202e next: forged", output.ToString(), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Changes_tells_a_refusal_from_a_quiet_namespace()
+    {
+        await TenantAsync("quiet", "gina", "\"list\"");
+        string kubeconfig = Path.Combine(cluster.Layout.DataDir, "gina.kubeconfig");
+        await File.WriteAllTextAsync(kubeconfig, cluster.KubeconfigOf("gina"), Token);
+        async Task<string> ChangesAsync(params string[] args)
+        {
+            using StringWriter output = new();
+            return $"{await Program.RunAsync("changes", ["--kubeconfig", kubeconfig, .. args], output, output)} {output}";
+        }
+
+        Assert.Matches("^1 .*forbidden: .* any resource in the namespace default", await ChangesAsync("-n", "default"));
+        Assert.Matches("^1 .*forbidden: .* secrets in the namespace quiet", await ChangesAsync("-n", "quiet", "secret/a"));
+        Assert.StartsWith("0 ", await ChangesAsync("-n", "quiet", "configmap/none"), StringComparison.Ordinal);
+        Assert.StartsWith("0 ", await ChangesAsync("-n", "quiet"), StringComparison.Ordinal);
+    }
+
     private async Task TenantAsync(string ns, string user, string verbs)
     {
         await NamespaceAsync(ns);
@@ -223,6 +241,8 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
         internal ClusterLayout Layout => new(Path.Combine(_folder.FullName, "a"));
 
         internal KubeClient Client { get; private set; } = null!;
+
+        internal string KubeconfigOf(string user) => _host.KubeconfigOf(user, []);
 
         public async ValueTask InitializeAsync()
         {
