@@ -60,6 +60,11 @@ internal sealed class FallbackImages(string folder, RegistryProbe? registries, A
         return (place, digest);
     }
 
+    /// <summary>Says why a node that asks no registry lacks an image. Null if containerd goes on to the image's registry.</summary>
+    public string? WhyAbsent(string name) => registries is not null ? null
+        : !Building.IsCompleted && ImageBuilder.References.Contains(name) ? "this node runs --offline and is still building the image"
+        : "not found: this node runs --offline and has no archive of the image; add one with kapell images import";
+
     public IReadOnlyCollection<string> References => _images.References;
 
     public BlobPlace? FindBlob(string digest) => _images.FindBlob(digest);

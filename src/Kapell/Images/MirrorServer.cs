@@ -4,6 +4,7 @@ using Kapell.Cli.Node;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Logging;
 
@@ -90,6 +91,14 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
         }
 
         Log.ManifestAsked(_log, host, repository, reference, place is null ? "absent" : digest);
+        if (place is null && standIns.WhyAbsent($"{host}/{repository}:{reference}") is { } why)
+        {
+            // containerd reduces a 404 to "not found". Of other codes it passes the status line on to the pod's status and events.
+            context.Features.GetRequiredFeature<IHttpResponseFeature>().ReasonPhrase = why;
+            await FailAsync(context, StatusCodes.Status424FailedDependency, "MANIFEST_UNKNOWN", why);
+            return;
+        }
+
         await SendAsync(context, place, digest, "MANIFEST_UNKNOWN",
             $"{repository}:{reference} is in no archive of {images.Folder}; put an OCI archive of it there");
     }

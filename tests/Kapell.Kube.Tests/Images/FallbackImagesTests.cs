@@ -107,6 +107,18 @@ public sealed class FallbackImagesTests : IAsyncDisposable
         Assert.Empty(_served);
     }
 
+    [Fact]
+    public async Task Offline_mode_gives_the_reason_for_a_missing_image_in_the_status_line()
+    {
+        await StartAsync(null);
+        using HttpResponseMessage answer = await _client.GetAsync(
+            new Uri($"http://127.0.0.1:{_mirror!.Port}/v2/none/such/manifests/1?ns=docker.io"), TestContext.Current.CancellationToken);
+        Assert.Equal(HttpStatusCode.FailedDependency, answer.StatusCode);
+        Assert.Matches("--offline .* kapell images import", answer.ReasonPhrase);
+        _standIns!.Building = new TaskCompletionSource().Task;
+        Assert.Contains("still building", _standIns.WhyAbsent(ImageBuilder.NginxReference), StringComparison.Ordinal);
+    }
+
     private async Task StartAsync(HttpMessageHandler? registry)
     {
         _standIns = new FallbackImages(_folder, registry is null ? null : new RegistryProbe(registry, _time), Assert.Fail,
