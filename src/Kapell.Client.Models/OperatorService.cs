@@ -65,14 +65,15 @@ internal sealed class OperatorService : BackgroundService, IHealthCheck, IKubeEv
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken)
     {
         bool isStandby = _elector is { IsLeader: false };
-        string? trouble = _installFailure ?? _elector?.Trouble ?? await ProbeAsync(cancellationToken).ConfigureAwait(false);
+        string? trouble = _installFailure ?? Because(_elector?.Trouble, _elector?.LastFailure)
+            ?? await ProbeAsync(cancellationToken).ConfigureAwait(false);
         if (ExecuteTask is not { IsCompleted: false })
         {
-            trouble = "the operator is not running";
+            trouble = Because("the operator is not running", ExecuteTask?.Exception?.GetBaseException().Message);
         }
         else if (_elector is { Leader.Length: 0 })
         {
-            trouble ??= $"nobody is known to hold the Lease {_options.Name}";
+            trouble ??= Because($"nobody is known to hold the Lease {_options.Name}", _elector.LastFailure);
         }
         else if (!isStandby && _controllers.FirstOrDefault(static c => !c.IsWorking) is { } idle)
         {
@@ -85,6 +86,8 @@ internal sealed class OperatorService : BackgroundService, IHealthCheck, IKubeEv
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         TogetherAsync([_events.RunAsync, _elector is null ? LeadAsync : CampaignAsync], stoppingToken);
+
+    private static string? Because(string? trouble, string? cause) => trouble is null || cause is null ? trouble : $"{trouble}: {cause}";
 
     /// <summary>Runs all parts until the first one ends, and throws its exception.</summary>
     private static async Task TogetherAsync(IEnumerable<Func<CancellationToken, Task>> parts, CancellationToken cancellation)
@@ -129,9 +132,19 @@ internal sealed class OperatorService : BackgroundService, IHealthCheck, IKubeEv
             new RequestOptions { FieldManager = _options.Name, FieldValidation = "Strict" }, cancellation)));
 
     // A filled cache hides an outage, a deleted definition and a revoked permission; a list shows them.
-    private Task<string?> ProbeAsync(CancellationToken cancellation) => FailureOfAsync(_controllers
-        .SelectMany(static c => c.Owns.Prepend(c.Resource)).Distinct()
-        .Select(r => _client.ListPageAsync(r, _options.Namespace, new ListOptions { Limit = 1, MetadataOnly = true }, cancellation)));
+    private async Task<string?> ProbeAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            ListOptions one = new() { Limit = 1, MetadataOnly = true };
+            return await FailureOfAsync(_controllers.SelectMany(static c => c.Owns.Prepend(c.Resource)).Distinct()
+                .Select(r => _client.ListPageAsync(r, _options.Namespace, one, cancellation))).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            return $"the API server at {_client.Config.Server.Authority} did not answer within the health check's timeout";
+        }
+    }
 
     private static async Task<string?> FailureOfAsync(IEnumerable<Task> calls)
     {
@@ -142,7 +155,8 @@ internal sealed class OperatorService : BackgroundService, IHealthCheck, IKubeEv
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
         {
-            return e.Message;
+            string cause = e.GetBaseException().Message;
+            return e.Message.Contains(cause, StringComparison.Ordinal) ? e.Message : Because(e.Message, cause);
         }
     }
 }

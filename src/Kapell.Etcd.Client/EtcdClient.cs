@@ -207,6 +207,10 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
             {
                 failure = Failed(e, connection, timeout, cancellation);
                 failure = (attempts ??= new()).Add(connection.Endpoint, failure, _time.GetElapsedTime(began));
+                if (e.StatusCode == StatusCode.Cancelled)
+                {
+                    ThrowIfCanceled(failure, cancellation);
+                }
 
                 // The store checks the token before it applies a request, so a write may be repeated with a new one.
                 bool isTokenStale = connection.Login?.ForgetIfStale(e) == true;
@@ -219,7 +223,7 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
 
             await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(25 * (attempt + 1), RetryPauseMaxMilliseconds)), _time, both.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellation.ThrowIfCancellationRequested();
+            ThrowIfCanceled(failure, cancellation);
             if (timeout.IsCancellationRequested)
             {
                 throw failure;
@@ -227,18 +231,27 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
         }
     }
 
+    // A caller with its own deadline, such as a health check, finds the cause of the delay in the inner exception.
+    private static void ThrowIfCanceled(EtcdException soFar, CancellationToken cancellation)
+    {
+        if (cancellation.IsCancellationRequested)
+        {
+            throw new OperationCanceledException("The operation was canceled.", soFar, cancellation);
+        }
+    }
+
     private EtcdException Failed(
         RpcException e, EtcdConnections.Connection connection, CancellationTokenSource timeout, CancellationToken cancellation)
     {
         _connections.ThrowIfDisposed();
-        if (e.StatusCode == StatusCode.Cancelled)
+        if (e.StatusCode == StatusCode.Cancelled && (cancellation.IsCancellationRequested || timeout.IsCancellationRequested))
         {
-            cancellation.ThrowIfCancellationRequested();
-            if (timeout.IsCancellationRequested)
+            if (!cancellation.IsCancellationRequested)
             {
                 _connections.LeaveFailed(connection);
-                return new EtcdException(EtcdErrorKind.Timeout, "context deadline exceeded", e);
             }
+
+            return new EtcdException(EtcdErrorKind.Timeout, "context deadline exceeded", e);
         }
 
         EtcdException failure = EtcdErrors.From(e);

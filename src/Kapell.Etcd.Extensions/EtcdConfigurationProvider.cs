@@ -71,7 +71,13 @@ internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix
         Dictionary<string, string?> settings = new(StringComparer.OrdinalIgnoreCase);
         foreach ((string key, EtcdEntry entry) in snapshot.Entries)
         {
-            settings[key[prefix.Length..].TrimStart('/').Replace('/', ':')] = entry.ValueText();
+            // The prefix "shop" covers shop/a and shopName, but not the folder shopping/.
+            string name = key[prefix.Length..];
+            bool isInOtherFolder = char.IsLetterOrDigit(prefix.LastOrDefault()) && name.IndexOf('/', StringComparison.Ordinal) > 0;
+            if (!isInOtherFolder)
+            {
+                settings[name.TrimStart('/').Replace('/', ':')] = entry.ValueText();
+            }
         }
 
         bool isChanged = settings.Count != Data.Count || settings.Except(Data).Any();

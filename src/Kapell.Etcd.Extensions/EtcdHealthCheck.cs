@@ -28,5 +28,10 @@ public sealed class EtcdHealthCheck(IEtcdClient client) : IHealthCheck
         {
             return new HealthCheckResult(context.Registration.FailureStatus, e.Message, e);
         }
+        catch (OperationCanceledException e) when (e.InnerException is EtcdException cause)
+        {
+            // The check's timeout is usually shorter than the client's, which is still retrying.
+            return new HealthCheckResult(context.Registration.FailureStatus, cause.Message, cause);
+        }
     }
 }

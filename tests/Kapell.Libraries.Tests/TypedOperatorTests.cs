@@ -129,6 +129,20 @@ public sealed class TypedOperatorTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_health_check_says_why_nobody_leads()
+    {
+        await _cluster.ApplyAsync("{apiVersion: v1, kind: ServiceAccount, metadata: {name: widgets}}");
+        IHost host = Build(new Script(), elects: true, isGenerated: false);
+        _hosts.Add(host);
+        JsonNode manifests = JsonNode.Parse(host.Services.GetKubeManifests("default"))!;
+        manifests["items"]!.AsArray().RemoveAll(static i => i.Text("kind") == "RoleBinding");
+        await _cluster.ApplyAsync(manifests.ToJsonString());
+        await host.StartAsync();
+        await _cluster.UntilAsync(async () => (await HealthAsync(host)).Description!,
+            static text => text.StartsWith("nobody is known to hold the Lease widgets: leases") && text.Contains("forbidden"));
+    }
+
+    [Fact]
     public async Task The_health_check_notices_a_revoked_permission()
     {
         IHost host = await StartAsync(new Script());

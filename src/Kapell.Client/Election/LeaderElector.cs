@@ -43,6 +43,9 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     public string? Trouble => IsLeader && time.GetElapsedTime(_observedAt) > options.LeaseDuration + StuckAfter
         ? $"failed election to renew leadership on lease {_key}" : null;
 
+    /// <summary>The reason why the last attempt to read or write the lease failed; null after a success.</summary>
+    internal string? LastFailure { get; private set; }
+
     /// <summary>
     /// Waits for leadership, runs <paramref name="lead"/>, and returns true when it ended by itself or the token was cancelled, false
     /// when leadership was lost: the caller then stops its process or tries again.
@@ -148,23 +151,27 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
             if (lease is null)
             {
                 Observe(await client.CreateAsync(Resources.Leases, options.Namespace, Record(null, out _), cancellation).OffContext());
+                LastFailure = null;
                 return true;
             }
 
             Observe(lease);
             if (!IsLeader && Leader.Length > 0 && !Expired(lease))
             {
+                LastFailure = null;
                 return false;
             }
 
             JsonObject record = Record(lease, out _);
             Observe(await client.UpdateAsync(Resources.Leases, _key, record, cancellation).OffContext());
+            LastFailure = null;
             return true;
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
         {
             if (e is not StatusException { IsConflict: true } and not StatusException { IsAlreadyExists: true })
             {
+                LastFailure = e.Message;
                 Log.LeaseFailed(log, _key.ToString(), ExceptionText.Of(e));
             }
 
