@@ -223,9 +223,18 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
                 continue;
             }
 
+            // A terminating range hands out no more addresses.
+            IReadOnlyList<RangeStore> open = allocator.OpenAddressesOf(families[i]);
+            if (open.Count == 0)
+            {
+                throw new StatusException(Status.InternalError(
+                    $"failed to allocate a serviceIP: every {families[i]} ServiceCIDR is being deleted"));
+            }
+
+            range = open.Any(r => r.Range.OffsetOf(wanted) >= 0) ? range : open[0];
             (range, all[i]) = wanted.Length > 0
                 ? (range, await TakeAddressAsync(request, range, wanted, chosen, cancellation))
-                : await TakeAnyAsync(ranges, request.DryRun, cancellation);
+                : await TakeAnyAsync(open, request.DryRun, cancellation);
             if (!request.DryRun)
             {
                 taken.Add(new Allocation(range.Range.Name, all[i]));
@@ -236,14 +245,19 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         spec["clusterIPs"] = new JsonArray([.. all.Select(a => (JsonNode)a)]);
     }
 
-    private static async Task<(RangeStore Range, string Address)> TakeAnyAsync(IReadOnlyList<RangeStore> ranges, bool dryRun,
+    private async Task<(RangeStore Range, string Address)> TakeAnyAsync(IReadOnlyList<RangeStore> ranges, bool dryRun,
         CancellationToken cancellation)
     {
         foreach (RangeStore range in ranges)
         {
-            if (await range.TakeAnyAsync(dryRun, cancellation) is { } address)
+            while (await range.TakeAnyAsync(dryRun, cancellation) is { } address)
             {
-                return (range, address);
+                // Where ranges overlap, the bitmap of the first one decides. The repair loop clears the mark in the other.
+                RangeStore first = allocator.RangeOf(address) ?? range;
+                if (dryRun || first == range || await first.TakeAsync(address, dryRun: false, cancellation) != AllocationFault.Taken)
+                {
+                    return (first, address);
+                }
             }
         }
 

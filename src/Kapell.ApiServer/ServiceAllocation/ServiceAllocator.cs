@@ -20,6 +20,7 @@ internal sealed class ServiceAllocator
     private readonly TimeProvider _time;
     private readonly Prng _random;
     private readonly ConcurrentDictionary<string, RangeStore[]> _more = new(StringComparer.Ordinal); // by ServiceCIDR name
+    private readonly ConcurrentDictionary<string, bool> _terminating = new(StringComparer.Ordinal); // ServiceCIDR names
 
     public ServiceAllocator(IObjectStore store, ResourceDefinition services, ServerOptions options, ulong seed, TimeProvider time)
     {
@@ -51,18 +52,29 @@ internal sealed class ServiceAllocator
     private IEnumerable<RangeStore> AllAddresses =>
         Addresses.Concat(_more.OrderBy(static m => m.Key, StringComparer.Ordinal).SelectMany(static m => m.Value));
 
-    /// <summary>The ranges of an IP family, in the order in which they are filled.</summary>
+    private IEnumerable<RangeStore> OpenAddresses => Addresses.Concat(_more.Where(m => !_terminating.ContainsKey(m.Key))
+        .OrderBy(static m => m.Key, StringComparer.Ordinal).SelectMany(static m => m.Value));
+
+    /// <summary>The ranges of an IP family that are not being deleted, in the order in which they are filled.</summary>
+    public IReadOnlyList<RangeStore> OpenAddressesOf(string family) => [.. OpenAddresses.Where(a => a.Range.Family == family)];
+
     public IReadOnlyList<RangeStore> AddressesOf(string family) => [.. AllAddresses.Where(a => a.Range.Family == family)];
 
     public RangeStore? RangeOf(string address) => AllAddresses.FirstOrDefault(a => a.Range.OffsetOf(address) >= 0);
 
-    /// <summary>True if the address is in the named ServiceCIDR and in no other range.</summary>
+    /// <summary>True if the address is in the named terminating ServiceCIDR and in no range that stays.</summary>
     public bool IsOnlyIn(string cidr, string address) => _more.GetValueOrDefault(cidr, []).Any(r => r.Range.OffsetOf(address) >= 0)
-        && !Addresses.Concat(_more.Where(m => m.Key != cidr).SelectMany(static m => m.Value)).Any(r => r.Range.OffsetOf(address) >= 0);
+        && !OpenAddresses.Any(r => r.Range.OffsetOf(address) >= 0);
+
+    /// <summary>True if a stored Service depends on the named terminating ServiceCIDR. Reads the store: watches may lag.</summary>
+    public async Task<bool> IsNeededAsync(string cidr, CancellationToken cancellation) =>
+        (await _store.ListAsync(_services, "", cancellation)).Items
+            .SelectMany(static s => AddressTexts(s.Spec)).Any(a => IsOnlyIn(cidr, a));
 
     /// <summary>Adds or replaces the ranges of a ServiceCIDR.</summary>
-    public void Add(string name, IReadOnlyList<string> cidrs)
+    public void Add(string name, IReadOnlyList<string> cidrs, bool isTerminating)
     {
+        _ = isTerminating ? _terminating.TryAdd(name, true) : _terminating.TryRemove(name, out _);
         lock (_random)
         {
             if (!_more.TryGetValue(name, out RangeStore[]? there) || !there.Select(static r => r.Range.Text).SequenceEqual(cidrs))
@@ -74,7 +86,11 @@ internal sealed class ServiceAllocator
         }
     }
 
-    public void Forget(string name) => _more.TryRemove(name, out _);
+    public void Forget(string name)
+    {
+        _more.TryRemove(name, out _);
+        _terminating.TryRemove(name, out _);
+    }
 
     public IEnumerable<Allocation> HeldBy(JsonElement spec)
     {

@@ -19,6 +19,9 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     private const string ManagedBy = "ipaddress.kubernetes.io/managed-by";
     private const string Manager = "ipallocator.k8s.io";
     private static readonly TimeSpan RetryAfter = TimeSpan.FromSeconds(5);
+
+    /// <summary>The time for every API server to see a ServiceCIDR's deletion, and to store the Services it was allocating for.</summary>
+    private static readonly TimeSpan DeletionGracePeriod = TimeSpan.FromSeconds(10);
     private readonly Channel<Func<CancellationToken, Task>> _work = Channel.CreateUnbounded<Func<CancellationToken, Task>>(
         new UnboundedChannelOptions { SingleReader = true });
     private readonly ConcurrentDictionary<ObjectKey, string[]> _known = new();
@@ -91,7 +94,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
             // Allocate from a ServiceCIDR only once it has the finalizer; otherwise it could be deleted right after an allocation.
             if (cidr.Metadata.Items("finalizers").Any(static f => f.GetString() == Finalizer))
             {
-                allocator.Add(cidr.Name, [.. cidr.Spec.Items("cidrs").Select(static c => c.GetString() ?? "")]);
+                allocator.Add(cidr.Name, [.. cidr.Spec.Items("cidrs").Select(static c => c.GetString() ?? "")], cidr.IsDeleting);
             }
 
             _work.Writer.TryWrite(cancellation => KeepCidrAsync(cidr, cancellation));
@@ -172,14 +175,22 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     /// <summary>Maintains a ServiceCIDR's finalizer and Ready condition. Its deletion waits until no service IP depends on it.</summary>
     private async Task KeepCidrAsync(KubeObject cidr, CancellationToken cancellation)
     {
-        bool isFree = cidr.IsDeleting && !_known.Values.SelectMany(static a => a).Any(a => allocator.IsOnlyIn(cidr.Name, a));
+        bool isInGrace = KubeTime.TryParse(cidr.Metadata.Text("deletionTimestamp"), out DateTimeOffset deleted)
+            && time.GetUtcNow() < deleted + DeletionGracePeriod;
+        bool isNeeded = cidr.IsDeleting && (_known.Values.SelectMany(static a => a).Any(a => allocator.IsOnlyIn(cidr.Name, a))
+            || (!isInGrace && await allocator.IsNeededAsync(cidr.Name, cancellation)));
+        bool isFree = cidr.IsDeleting && !isInGrace && !isNeeded;
         KubeObject after = await store.UpdateAsync(NetworkAddressResources.ServiceCidr, cidr.Key, new Preconditions(cidr.Uid), o =>
         {
             JsonObject metadata = o.ObjectOrNew("metadata");
             JsonArray finalizers = metadata["finalizers"] as JsonArray ?? [];
             JsonNode[] others = [.. finalizers.Where(static f => f?.GetValue<string>() != Finalizer).Select(static f => f!.DeepClone())];
-            metadata["finalizers"] = new JsonArray(isFree ? others : [.. others, Finalizer]);
-            JsonObject condition = cidr.IsDeleting && !isFree
+            if (isFree || metadata["deletionTimestamp"] is null)
+            {
+                metadata["finalizers"] = new JsonArray(isFree ? others : [.. others, Finalizer]);
+            }
+
+            JsonObject condition = isNeeded
                 ? Ready(false, "Terminating",
                     "There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new ServiceCIDR")
                 : Ready(true, "", "Kubernetes Service CIDR is ready");

@@ -160,15 +160,25 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
 
         Assert.Equal(name, Assert.Single((await cluster.Client.ListAsync(resource, "", ours, None)).Items).Name);
         await cluster.Client.DeleteAsync(resource, key, DeleteOptions.None, None);
-        await cluster.UntilAsync(resource, ns, name, o => o is null);
+        await UntilDeletedAsync();
         await SeeAsync(events.Reader, WatchEventType.Deleted, made);
 
         KubeObject again = await cluster.Client.CreateAsync(resource, ns, wanted, None);
         Assert.NotEqual(made.Uid, again.Uid);
         await cluster.Client.DeleteCollectionAsync(resource, ns, DeleteOptions.None, ours, None);
-        await cluster.UntilAsync(resource, ns, name, o => o is null);
+        await UntilDeletedAsync();
         await stop.CancelAsync();
         await watching;
+
+        async Task UntilDeletedAsync()
+        {
+            if (parts[2] == "servicecidrs")
+            {
+                await cluster.JumpAsync(TimeSpan.FromSeconds(10)); // the grace period of its finalizer
+            }
+
+            await cluster.UntilAsync(resource, ns, name, o => o is null);
+        }
     }
 
     /// <summary>Replaces <c>$AUTHORITY</c> with a CA certificate, and <c>$REQUEST</c> and <c>$PEM_REQUEST</c> with requests.</summary>

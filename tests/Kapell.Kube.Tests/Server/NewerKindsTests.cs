@@ -86,9 +86,6 @@ public sealed class NewerKindsTests
         TestAnswer second = await server.Until(() => server.Post(Services, Service("b")), static a => Task.FromResult(a.Code == 201));
         Assert.StartsWith("10.1.0.", Address(second), StringComparison.Ordinal);
 
-        // The controller has seen the Service once its address is recorded.
-        await server.Until(() => server.Get($"{Addresses}/{Address(second)}"), static a => Task.FromResult(a.Code == 200));
-
         // Wait for the controller's finalizer, which keeps the ServiceCIDR while a Service uses it.
         await server.Until(() => server.Get("/apis/networking.k8s.io/v1/servicecidrs/more"),
             static a => Task.FromResult(a.Json["metadata"]!["finalizers"] is not null));
