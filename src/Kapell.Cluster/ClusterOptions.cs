@@ -89,6 +89,9 @@ internal sealed record ClusterOptions
     /// <summary>True if the periodic backups also hold this machine's local-path volumes.</summary>
     public bool BackupVolumes { get; init; }
 
+    /// <summary>The S3 client for copies of backups. The program supplies it, so that no library depends on the AWS SDK.</summary>
+    public Storage.Backups.BucketOpener? OpenBucket { get; init; }
+
     /// <summary>The address on which the components listen. Tests use the loopback.</summary>
     public string BindAddress { get; init; } = "0.0.0.0";
 

@@ -51,7 +51,7 @@ internal sealed class ServerDuties : IAsyncDisposable
                 await _admitted.Writer.WriteAsync(true);
             }).RunAsync(_ending.Token),
             options.Durable ? new BackupKeeper(layout, options.NodeName, options.EtcdPort, say, time)
-                { WithVolumes = options.BackupVolumes }.RunAsync(_ending.Token) : Task.CompletedTask);
+                { WithVolumes = options.BackupVolumes, OpenBucket = options.OpenBucket }.RunAsync(_ending.Token) : Task.CompletedTask);
     }
 
     /// <summary>Connects to this server's own API server as administrator.</summary>

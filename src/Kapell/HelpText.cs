@@ -26,7 +26,7 @@ internal static class HelpText
           upgrade FILE        roll out a new kapell to all machines, one at a time
           remove NODE         drain a machine and remove it from the cluster
           recover             continue with one server after quorum loss
-          backup              save the cluster; list the backups; show the recovery phrase
+          backup              save the cluster; list and verify the backups; show the recovery phrase
           restore FILE        restore a server from a backup
           why KIND/NAME       explain the state of a pod, deployment, service, claim or node, and who wrote what
           changes             what has changed since a moment, and who changed it

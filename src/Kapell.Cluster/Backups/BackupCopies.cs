@@ -1,60 +1,78 @@
-using System.Text;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
-using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
 /// <summary>Copies this server's backups to an S3 bucket, where they survive the loss of all machines.</summary>
-internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Func<HttpMessageHandler>? connect = null)
+/// <param name="open">Null in a program without an S3 client.</param>
+internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, BucketOpener? open)
 {
-    private const string KeyIdVariable = "AWS_ACCESS_KEY_ID", SecretVariable = "AWS_SECRET_ACCESS_KEY", RegionVariable = "AWS_REGION";
-
-    private string File => layout.ConfFile("backup-copies");
+    private string SettingsFile => layout.ConfFile("backup-copies");
 
     /// <summary>The bucket that gets a copy of each backup. Null: backups are not copied.</summary>
-    public Uri? Place => System.IO.File.Exists(File) ? Read().Place : null;
+    public Uri? Place => File.Exists(SettingsFile) ? new Uri(Settings()[IBucket.Place]) : null;
 
-    /// <summary>Saves the bucket's URL and credentials, after a small probe file was written to it, read and deleted.</summary>
+    /// <summary>Saves the bucket's settings, after a small probe file was written to it, listed, read and deleted.</summary>
     /// <exception cref="UpException">The probe failed.</exception>
-    public async Task SetAsync(Uri place, CancellationToken stopping)
+    public async Task SetAsync(IReadOnlyDictionary<string, string> settings, CancellationToken stopping)
     {
-        S3Credentials credentials = FromEnvironment();
-        using S3Bucket bucket = Open(place, credentials);
+        using IBucket bucket = Open(settings);
         string probe = $"kapell-probe-{Guid.NewGuid():n}";
+        byte[] content = "kapell"u8.ToArray();
         try
         {
-            await bucket.PutAsync(probe, new MemoryStream("kapell"u8.ToArray()), stopping);
-            using MemoryStream back = new();
-            await bucket.GetAsync(probe, back, stopping);
+            await bucket.PutAsync(probe, new MemoryStream(content), content.Length, stopping);
+            bool isKept = (await bucket.ListAsync(stopping)).Contains((probe, content.Length))
+                && (await bucket.HeadAsync(probe, content.Length, stopping)).SequenceEqual(content);
             await bucket.DeleteAsync(probe, stopping);
+            if (!isKept)
+            {
+                throw new IOException("a file that was written to it is not listed, or comes back changed");
+            }
         }
-        catch (Exception e) when (e is IOException or HttpRequestException)
+        catch (IOException e)
         {
-            throw new UpException($"{place} cannot be used: {e.Message}",
-                $"check that the bucket exists, and that the key in {KeyIdVariable} may write, read and delete in it");
+            throw new UpException($"{settings[IBucket.Place]} cannot be used: {e.Message}",
+                "check that the bucket exists, and that the credentials may write, list, read and delete in it");
         }
 
-        PrivateFile.Write(File, Encoding.UTF8.GetBytes(new JsonObject
-        {
-            ["place"] = place.ToString(), ["keyId"] = credentials.KeyId, ["secret"] = credentials.Secret, ["region"] = credentials.Region,
-        }.ToJsonString()));
+        PrivateFile.Write(SettingsFile, JsonBytes.Of(new JsonObject(settings.Select(s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value)))));
     }
 
-    public void End() => System.IO.File.Delete(File);
+    public void End() => File.Delete(SettingsFile);
+
+    /// <summary>Uploads the two newest backups with their logs, if a bucket is configured.</summary>
+    /// <exception cref="UpException">The upload failed.</exception>
+    public async Task CopyNewestAsync(string server, CancellationToken stopping)
+    {
+        // The second newest backup is included because its log has grown since the last upload.
+        FileInfo[] newest = [.. ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).Take(2)];
+        if (Place is not { } place || newest.Length == 0)
+        {
+            return;
+        }
+
+        try
+        {
+            await CopyAsync(newest, server, stopping);
+        }
+        catch (IOException e)
+        {
+            throw new UpException($"the backup {newest[0].Name} is on this server only, and was not copied to {place}: {e.Message}",
+                "check the bucket; kapell backup copy-to URL tries again, with new credentials");
+        }
+    }
 
     /// <summary>
     /// Uploads the backups that the bucket lacks, and their logs if those have grown. After a new backup it deletes this server's expired
     /// copies (<see cref="BackupExpiry"/>), whatever the local folder holds.
     /// </summary>
-    /// <exception cref="IOException">The S3 server returns an error, or another cluster's copy has the name of a backup.</exception>
-    /// <exception cref="HttpRequestException">The S3 server is unreachable.</exception>
+    /// <exception cref="IOException">The bucket fails, or another cluster's copy has the name of a backup.</exception>
     public async Task CopyAsync(IReadOnlyList<FileInfo> backups, string server, CancellationToken stopping)
     {
-        (Uri place, S3Credentials credentials) = Read();
-        using S3Bucket bucket = Open(place, credentials);
+        using IBucket bucket = Open(Settings());
         BackupExpiry expiry = new(layout, time);
         string prefix = server + "-";
 
@@ -66,9 +84,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Func
         async Task PutAsync(FileInfo file)
         {
             await using FileStream source = new(file.FullName, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-            await using FixedLengthStream content = new(source.SafeFileHandle, source.Length); // a log can grow during the upload
-            await bucket.PutAsync(prefix + file.Name, content, stopping);
-            there[file.Name] = content.Length;
+            there[file.Name] = source.Length; // read once: a log can grow during the upload
+            await bucket.PutAsync(prefix + file.Name, source, there[file.Name], stopping);
         }
 
         bool hasNew = false;
@@ -81,8 +98,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Func
             {
                 if (bytes > 0 && !expiry.IsOurs(await HeadAsync(backup.Name, SealedFile.HeadBytes)))
                 {
-                    throw new IOException($"{prefix}{backup.Name} in {place} is not of this cluster and is not overwritten; "
-                        + "give each cluster a folder of its own with kapell backup copy-to");
+                    throw new IOException($"{prefix}{backup.Name} in the bucket is not of this cluster and is not overwritten; "
+                        + "each cluster needs a folder of its own");
                 }
 
                 await PutAsync(backup);
@@ -111,43 +128,13 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Func
     /// <inheritdoc cref="CopyAsync"/>
     public async Task<IReadOnlyList<(string Name, long Bytes)>> ListAsync(CancellationToken stopping)
     {
-        (Uri place, S3Credentials credentials) = Read();
-        using S3Bucket bucket = Open(place, credentials);
+        using IBucket bucket = Open(Settings());
         return await bucket.ListAsync(stopping);
     }
 
-    /// <summary>Downloads a backup with the credentials from the environment, so this machine needs no cluster state.</summary>
-    /// <param name="copy">The bucket's address with the name of the backup.</param>
-    /// <exception cref="UpException">The copy does not exist, or access is denied.</exception>
-    public async Task FetchAsync(Uri copy, string file, CancellationToken stopping)
-    {
-        using S3Bucket bucket = Open(new Uri(copy, "."), FromEnvironment());
-        try
-        {
-            await using FileStream target = UnsyncedFile.Create(file, DurableFile.Private);
-            await bucket.GetAsync(copy.Segments[^1], target, stopping);
-        }
-        catch (Exception e) when (e is IOException or HttpRequestException)
-        {
-            throw new UpException($"{copy} cannot be read: {e.Message}",
-                $"set {KeyIdVariable} and {SecretVariable} to credentials that may read it");
-        }
-    }
+    private IBucket Open(IReadOnlyDictionary<string, string> settings) =>
+        open?.Invoke(settings) ?? throw new UpException("this program has no S3 client", "run the server with kapell up");
 
-    private S3Bucket Open(Uri place, S3Credentials credentials) =>
-        new(place, credentials, connect?.Invoke() ?? new SocketsHttpHandler(), time);
-
-    private static S3Credentials FromEnvironment() => Variable(KeyIdVariable) is { } id && Variable(SecretVariable) is { } secret
-        ? new S3Credentials(id, secret, Variable(RegionVariable) ?? "us-east-1")
-        : throw new UpException($"{KeyIdVariable} and {SecretVariable} are not set",
-            "export both, and run the same command again (sudo -E)");
-
-    private static string? Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } value ? value : null;
-
-    private (Uri Place, S3Credentials Credentials) Read()
-    {
-        using JsonDocument document = JsonDocument.Parse(System.IO.File.ReadAllBytes(File));
-        JsonElement root = document.RootElement;
-        return (new Uri(root.Text("place")), new S3Credentials(root.Text("keyId"), root.Text("secret"), root.Text("region")));
-    }
+    private Dictionary<string, string> Settings() =>
+        JsonBytes.ParseObject(File.ReadAllBytes(SettingsFile)).ToDictionary(static s => s.Key, static s => s.Value.AsText() ?? "");
 }

@@ -1,17 +1,18 @@
 using System.Text;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
-/// Decides which backups may be deleted, in the server's folder and in a bucket alike: only by age, never the newest few, and only those
+/// Decides which backups may be deleted, in the server's folder and in a bucket alike: by <see cref="BackupRetention"/>, and only those
 /// that are provably this cluster's.
 /// </summary>
 internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
 {
     private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
-    private static readonly TimeSpan Kept = TimeSpan.FromDays(7) + TimeSpan.FromHours(6); // a point-in-time restore needs an earlier backup
+    private static readonly TimeSpan Kept = TimeSpan.FromDays(7);
 
     private string IdsFile => layout.ConfFile("backup-ids");
 
@@ -36,19 +37,18 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
     public async Task<IReadOnlyList<string>> ExpiredAsync(IEnumerable<string> names, Func<string, Task<byte[]>> headOf)
     {
         DateTimeOffset now = time.GetUtcNow();
-        bool IsOld(string name) => now - ClusterBackup.TimeOf(name) > Kept;
-        List<string> expired = [];
-        int newer = 0;
-        foreach (string name in names.Where(n => ClusterBackup.TimeOf(n) is { } at && at <= now && ClusterBackup.NameAt(at) == n)
-            .OrderDescending(StringComparer.Ordinal))
+        List<(string, DateTimeOffset)> ours = [];
+        foreach (string name in names.OrderDescending(StringComparer.Ordinal))
         {
-            if ((newer < KeptMin || IsOld(name)) && IsOurs(await headOf(name)) && ++newer > KeptMin)
+            // Backups between the newest few and the boundary neither expire nor make another expire, so their heads are not fetched.
+            if (ClusterBackup.TimeOf(name) is { } at && at <= now && ClusterBackup.NameAt(at) == name
+                && (ours.Count < KeptMin || at <= now - Kept) && IsOurs(await headOf(name)))
             {
-                expired.Add(name);
+                ours.Add((name, at));
             }
         }
 
-        return expired;
+        return [.. BackupRetention.Expired(ours, now - Kept, KeptMin)];
     }
 
     private bool IsRemembered(byte[] head) => File.Exists(IdsFile) && File.ReadLines(IdsFile).Contains(SealedFile.IdOf(head));

@@ -1,27 +1,33 @@
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
 /// Saves the cluster every six hours into the folder <c>backups</c> of each server, appends the store's changes to the log of the newest
-/// backup every ten seconds, and keeps a week of both.
+/// backup every ten seconds, and keeps a week of both. Each of the three duties has a method for one round, to be called every
+/// <see cref="RoundEvery"/>; different duties may run concurrently. After a failure each round throws, until the fault is mended.
 /// </summary>
+/// <param name="say">Is told of volume files that a backup lacks.</param>
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Func<string, Task> say, TimeProvider time)
 {
+    public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Every = TimeSpan.FromHours(6);
-    private static readonly TimeSpan LogEvery = TimeSpan.FromSeconds(10);
 
     /// <summary>The delay before a new cluster's first backup, after a failed backup, and between two uploads of the log.</summary>
     private static readonly TimeSpan LongPause = TimeSpan.FromMinutes(10);
 
-    /// <summary>The minimum time from a start or a backup to the next backup.</summary>
+    /// <summary>The minimum time from a start or a backup to the next backup, and the delay after a failed upload.</summary>
     private static readonly TimeSpan ShortPause = TimeSpan.FromMinutes(1);
 
-    private (long Since, TimeSpan Length) _pause = (time.GetTimestamp(), List(layout).Count == 0 ? LongPause : ShortPause);
-    private long _copied = time.GetTimestamp();
+    private Attempt _save = new("", time.GetTimestamp(), List(layout).Count == 0 ? LongPause : ShortPause, null);
+    private Attempt _copy = new("", time.GetTimestamp(), TimeSpan.Zero, null);
+    private volatile Attempt? _ended; // of the backup whose log cannot be extended
     private BackupLogWriter? _log;
-    private string? _ended; // the backup whose log cannot be extended
+
+    /// <summary>See <see cref="BackupCopies"/>.</summary>
+    public BucketOpener? OpenBucket { get; init; }
 
     /// <summary>True if each backup also holds this machine's local-path volumes.</summary>
     public bool WithVolumes { get; init; }
@@ -34,73 +40,148 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     /// <summary>Lists this server's backups, the newest first.</summary>
     public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => ClusterBackup.List(layout.Backups);
 
-    /// <summary>Uploads the two newest backups with their logs, if a bucket is configured.</summary>
-    public static async Task CopyAsync(ClusterLayout layout, string server, TimeProvider time, CancellationToken stopping)
+    /// <summary>The last time at which this server's backups and logs knew its store to be current; 1970 if they never did.</summary>
+    public static DateTimeOffset LastConfirmed(ClusterLayout layout, TimeProvider time)
     {
-        BackupCopies copies = new(layout, time);
-        if (copies.Place is not null && List(layout) is [_, ..] all)
+        DateTimeOffset last = DateTimeOffset.UnixEpoch;
+        try
         {
-            // The second newest backup is included because its log has grown since the last upload.
-            await copies.CopyAsync([.. all.Where(static f => ClusterBackup.TimeOf(f.Name) is not null).Take(2)], server, stopping);
+            if (ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).FirstOrDefault()?.FullName is { } newest)
+            {
+                string phrase = BackupPhrase.Ensure(layout);
+                BackupFacts facts = ClusterBackup.ReadHead(newest, phrase).Facts;
+                last = facts.Time;
+                last = new BackupLog(newest, phrase).Read(facts.Revision).LastOrDefault()?.Time ?? last;
+            }
+        }
+        catch (InvalidDataException)
+        {
+            // An earlier time is still true.
+        }
+
+        return last;
+    }
+
+    /// <summary>Runs the three duties, and reports each new failure.</summary>
+    public Task RunAsync(CancellationToken stopping) =>
+        Task.WhenAll(RepeatAsync(ExtendLogAsync, stopping), RepeatAsync(SaveIfDueAsync, stopping), RepeatAsync(CopyIfDueAsync, stopping));
+
+    private async Task RepeatAsync(Func<CancellationToken, Task> round, CancellationToken stopping)
+    {
+        for (string said = ""; ;)
+        {
+            await time.DelayAsync(RoundEvery, stopping);
+            try
+            {
+                await round(stopping);
+                said = "";
+            }
+            catch (Exception e) when (!stopping.IsCancellationRequested)
+            {
+                await (e.Message == said ? Task.CompletedTask : say(e.Message));
+                said = e.Message;
+            }
         }
     }
 
-    public async Task RunAsync(CancellationToken stopping)
+    /// <summary>Appends the store's changes to the newest backup's log.</summary>
+    /// <exception cref="UpException">The store may be stale, or the log cannot be read or written.</exception>
+    public async Task ExtendLogAsync(CancellationToken stopping)
     {
-        while (true)
+        if (Newest() is not { } backup)
         {
-            await time.DelayAsync(LogEvery, stopping);
-            await LookAsync(stopping);
+            return;
+        }
+
+        if (_ended?.Backup != backup.FullName)
+        {
+            try
+            {
+                _log = _log?.Backup == backup.FullName ? _log : OpenLog(backup.FullName);
+                _ended = _log is not null && await _log.ExtendAsync(stopping) ? null : Now(backup, TimeSpan.Zero, null);
+            }
+            catch (Exception e) when (e is not UpException && !stopping.IsCancellationRequested)
+            {
+                _ended = Now(backup, TimeSpan.Zero, new UpException($"the change log of {backup.Name} cannot be extended: {e.Message}",
+                    $"check the disk of {layout.Backups}; a new backup starts a new log, or kapell backup save at once"));
+            }
+        }
+
+        _ended?.ThrowIfFailed();
+    }
+
+    /// <summary>Makes a backup if one is due and deletes expired ones, also what a killed restore has left unencrypted.</summary>
+    /// <exception cref="UpException">A backup is due, and the last attempt failed.</exception>
+    public async Task SaveIfDueAsync(CancellationToken stopping)
+    {
+        FileInfo? newest = Newest();
+        bool isDue = newest is null || _ended?.Backup == newest.FullName || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
+            || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesMax / 4);
+        if (isDue && time.GetElapsedTime(_save.Ended) >= _save.Pause)
+        {
+            try
+            {
+                await SaveAsync(stopping);
+                _save = Now(Newest(), ShortPause, null);
+            }
+            catch (UpException e)
+            {
+                _save = Now(Newest(), TimeSpan.Zero, e); // Nothing was written, so the next round can try again.
+            }
+            catch (Exception e) when (!stopping.IsCancellationRequested)
+            {
+                _save = Now(Newest(), LongPause, new UpException($"backups in {layout.Backups} cannot be saved or expired: {e.Message}",
+                    $"check the disk; kapell backup save tries again, or the server every {LongPause.TotalMinutes:0} minutes"));
+            }
+        }
+
+        ScratchFolder.Sweep(layout);
+        if (_save.Backup == (Newest()?.FullName ?? "")) // A later backup, made by hand, mends the fault.
+        {
+            _save.ThrowIfFailed();
         }
     }
 
-    /// <summary>Extends the newest backup's log, then makes a backup and uploads copies if they are due.</summary>
-    public async Task LookAsync(CancellationToken stopping)
+    /// <summary>Uploads a new backup at once, and the growing log from time to time.</summary>
+    /// <exception cref="UpException">The last upload failed.</exception>
+    public async Task CopyIfDueAsync(CancellationToken stopping)
     {
-        // Skip files without a timestamp in their name and files from the future: they would sort as the newest for ever.
-        FileInfo? newest = List(layout).FirstOrDefault(f => ClusterBackup.TimeOf(f.Name) <= time.GetUtcNow());
-        bool isLogged = newest is not null && await ExtendLogAsync(newest, stopping);
-        bool isDue = !isLogged || time.GetUtcNow() - ClusterBackup.TimeOf(newest!.Name) >= Every
-            || LogOf(newest) is { Exists: true } log && log.Length > LogBytesMax / 4;
-        bool saves = isDue && time.GetElapsedTime(_pause.Since) >= _pause.Length;
-        if (saves)
+        BackupCopies copies = new(layout, time, OpenBucket);
+        if (copies.Place is null || Newest() is not { } newest)
         {
-            bool isSaved = await TryAsync("saved", () => SaveAsync(stopping), stopping);
-            _pause = (time.GetTimestamp(), isSaved ? ShortPause : LongPause);
+            return;
         }
 
-        if (saves || time.GetElapsedTime(_copied) >= LongPause)
+        if (_copy.Backup != newest.FullName || time.GetElapsedTime(_copy.Ended) >= _copy.Pause)
         {
-            await TryAsync("copied into the bucket", () => CopyAsync(layout, server, time, stopping), stopping);
-            _copied = time.GetTimestamp();
+            try
+            {
+                await copies.CopyNewestAsync(server, stopping);
+                _copy = Now(newest, LongPause, null);
+            }
+            catch (UpException e)
+            {
+                _copy = Now(newest, ShortPause, e);
+            }
         }
+
+        _copy.ThrowIfFailed();
     }
 
     private static FileInfo LogOf(FileInfo backup) => new(backup.FullName + BackupLog.Ending);
 
-    /// <returns>False when a new backup is needed to log further changes.</returns>
-    private async Task<bool> ExtendLogAsync(FileInfo backup, CancellationToken stopping)
+    private FileInfo? Newest() => ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).FirstOrDefault();
+
+    private Attempt Now(FileInfo? backup, TimeSpan pause, UpException? fault) =>
+        new(backup?.FullName ?? "", time.GetTimestamp(), pause, fault);
+
+    /// <returns>Null if a key rotation has changed the recovery phrase since the backup.</returns>
+    private BackupLogWriter? OpenLog(string backup)
     {
-        if (_ended == backup.FullName)
-        {
-            return false;
-        }
-
-        try
-        {
-            _log = _log?.Backup == backup.FullName ? _log : new BackupLogWriter(layout, backup.FullName, etcdPort, time);
-            if (await _log.ExtendAsync(stopping))
-            {
-                return true;
-            }
-        }
-        catch (Exception e) when (!stopping.IsCancellationRequested)
-        {
-            await say($"the log of {backup.Name} ends, and a new backup follows: {e.Message}");
-        }
-
-        _ended = backup.FullName;
-        return false;
+        BackupExpiry expiry = new(layout, time);
+        byte[] head = SealedFile.HeadOf(backup);
+        bool hasFormerPhrase = expiry.IsOurs(head) && !SealedFile.Opens(head, BackupPhrase.Ensure(layout));
+        return hasFormerPhrase ? null : new BackupLogWriter(layout, backup, etcdPort, time);
     }
 
     private async Task SaveAsync(CancellationToken stopping)
@@ -135,18 +216,18 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
     }
 
-    /// <summary>Runs one backup step and reports its failure, so that no error ends the backup loop.</summary>
-    private async Task<bool> TryAsync(string what, Func<Task> work, CancellationToken stopping)
+    /// <summary>The outcome of a duty's last attempt.</summary>
+    /// <param name="Backup">The newest backup at that time; empty if there was none.</param>
+    /// <param name="Ended">A timestamp.</param>
+    /// <param name="Pause">The time until the next attempt.</param>
+    private sealed record Attempt(string Backup, long Ended, TimeSpan Pause, UpException? Fault)
     {
-        try
+        public void ThrowIfFailed()
         {
-            await work();
-            return true;
-        }
-        catch (Exception e) when (!stopping.IsCancellationRequested)
-        {
-            await say($"the cluster could not be {what}, and it is tried again in {LongPause.TotalMinutes:0} minutes: {e.Message}");
-            return false;
+            if (Fault is not null)
+            {
+                throw Fault;
+            }
         }
     }
 }

@@ -2,6 +2,7 @@ using System.Text;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
@@ -11,7 +12,7 @@ internal sealed class BackupLogWriter
     /// <summary>A burst of writes is split into records of about this size, to bound memory use.</summary>
     private const int RecordBytes = 4 << 20;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan WatchTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>Key prefixes that are not logged. Leases and events are most of the writes, and are stale after a restore.</summary>
     private static readonly string[] LeftOut = ["/registry/leases/", "/registry/masterleases/", "/registry/events/"];
@@ -24,7 +25,7 @@ internal sealed class BackupLogWriter
     private readonly ClusterState _state;
     private long _revision;
 
-    /// <exception cref="InvalidDataException">The backup is damaged, or was encrypted with an earlier recovery phrase.</exception>
+    /// <exception cref="InvalidDataException">The backup or its log is damaged, or has an earlier recovery phrase.</exception>
     public BackupLogWriter(ClusterLayout layout, string backup, int etcdPort, TimeProvider time)
     {
         (_layout, _etcdPort, _time, Backup) = (layout, etcdPort, time, backup);
@@ -32,19 +33,25 @@ internal sealed class BackupLogWriter
         string phrase = BackupPhrase.Ensure(layout);
         (BackupFacts facts, _state) = ClusterBackup.ReadHead(backup, phrase);
         _log = new BackupLog(backup, phrase);
-        _revision = _log.Repair()?.Revision ?? facts.Revision;
+        _revision = _log.Repair(facts.Revision)?.Revision ?? facts.Revision;
     }
+
+    public static ReadOnlySpan<byte> Registry => "/registry/"u8;
 
     public string Backup { get; }
 
-    /// <summary>Appends all changes up to now. If etcd is unreachable, nothing is appended and the next call catches up.</summary>
+    /// <summary>True if changes of a key are logged.</summary>
+    public static bool IsLogged(string key) =>
+        key.StartsWith("/registry/", StringComparison.Ordinal) && !LeftOut.Any(p => key.StartsWith(p, StringComparison.Ordinal));
+
+    /// <summary>Appends all changes up to now.</summary>
     /// <returns>False if a new backup is needed: revisions were compacted, or the backup lacks keys that decrypt later changes.</returns>
+    /// <exception cref="UpException">The store is unreachable or may be stale. The next call catches up.</exception>
     public async Task<bool> ExtendAsync(CancellationToken stopping)
     {
-        if (await _members.OwnStatusAsync(stopping) is not { } own)
-        {
-            return true;
-        }
+        string refused = $"the change log of {Path.GetFileName(Backup)} is not extended";
+        StoreProgress own = await StoreProgress.ReadAsync(_members, _etcdPort, _time, stopping);
+        DateTimeOffset now = own.ConfirmedAt ?? throw StoreProgress.Stale(refused);
 
         // Read the keys after the status: every secret up to that revision is encrypted with a key that this server already has.
         if (own.Revision < _revision || !ClusterState.Read(_layout).HasKeysAndEpochOf(_state))
@@ -52,11 +59,11 @@ internal sealed class BackupLogWriter
             return false;
         }
 
-        using CancellationTokenSource late = new(Patience, _time);
+        using CancellationTokenSource late = new(WatchTimeout, _time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping);
         try
         {
-            await CopyAsync(own, either.Token);
+            await CopyAsync(own, now, either.Token);
         }
         catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted)
         {
@@ -64,7 +71,7 @@ internal sealed class BackupLogWriter
         }
         catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
         {
-            // The watch timed out because the store has no leader. The next call catches up.
+            throw new UpException($"{refused}: the store sent no changes for {WatchTimeout.TotalSeconds:0} s", "kapell status shows why");
         }
 
         return true;
@@ -73,9 +80,8 @@ internal sealed class BackupLogWriter
     /// <summary>
     /// Reads the changes with one short watch, in a few large batches. A long-lived watch would wake this process for every write.
     /// </summary>
-    private async Task CopyAsync(EtcdStatus own, CancellationToken cancellation)
+    private async Task CopyAsync(StoreProgress own, DateTimeOffset now, CancellationToken cancellation)
     {
-        DateTimeOffset now = _time.GetUtcNow();
         Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
         if (own.Revision > _revision)
         {
@@ -108,7 +114,7 @@ internal sealed class BackupLogWriter
     private static long Add(Dictionary<string, byte[]?> changes, EtcdEvent change)
     {
         string key = Encoding.Latin1.GetString(change.Entry.Key.Span);
-        if (!key.StartsWith("/registry/", StringComparison.Ordinal) || LeftOut.Any(p => key.StartsWith(p, StringComparison.Ordinal)))
+        if (!IsLogged(key))
         {
             return 0;
         }

@@ -10,6 +10,7 @@ using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
@@ -18,6 +19,12 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 {
     /// <summary>A warning about volume files that a newly made backup lacks; empty if it is complete.</summary>
     public string LeftOut { get; init; } = "";
+
+    /// <summary>True if a newly made backup may lack changes of the cluster; see <see cref="ClusterBackup.StaleTime"/>.</summary>
+    public bool IsStale { get; init; }
+
+    /// <summary>The names of the volumes of which a restored backup holds files.</summary>
+    public IReadOnlySet<string> Volumes { get; init; } = new HashSet<string>();
 }
 
 /// <summary>
@@ -33,6 +40,18 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>The file extension of backups.</summary>
     public const string Ending = ".backup";
 
+    /// <summary>The flag of <c>kapell restore</c> that sets <see cref="AcceptDamage"/>.</summary>
+    public const string AcceptDamageFlag = "accept-damage";
+
+    /// <summary>Is told of damage that makes a restore end before the requested time. Null: such a restore is refused.</summary>
+    public Action<string>? AcceptDamage { get; init; }
+
+    /// <summary>False reads and authenticates the volumes of a backup, but does not extract them.</summary>
+    public bool ExtractsVolumes { get; init; } = true;
+
+    /// <summary>Gives the date for a backup that no quorum confirms as current. Null: such a backup is refused.</summary>
+    public Func<DateTimeOffset>? StaleTime { get; init; }
+
     public static string NameAt(DateTimeOffset at) => at.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture) + Ending;
 
     /// <summary>Parses the timestamp of a file name from <see cref="NameAt"/>; null for other names.</summary>
@@ -43,49 +62,67 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     public static IReadOnlyList<FileInfo> List(string folder) => !Directory.Exists(folder) ? []
         : [.. new DirectoryInfo(folder).GetFiles("*" + Ending).OrderByDescending(static f => f.Name, StringComparer.Ordinal)];
 
+    /// <summary>The backups that <see cref="NameAt"/> named, the newest first, without any from the future.</summary>
+    public static IEnumerable<FileInfo> Periodic(string folder, DateTimeOffset now) => List(folder).Where(f => TimeOf(f.Name) <= now);
+
     /// <summary>Finds a folder's newest backup that was made at or before <paramref name="at"/> and that the phrase decrypts.</summary>
+    /// <param name="acceptDamage">See <see cref="AcceptDamage"/>.</param>
     /// <exception cref="InvalidDataException">The folder has no such backup.</exception>
-    public static string Choose(string folder, string phrase, DateTimeOffset at)
+    /// <exception cref="UpException">A later backup would be the right one, but cannot be read.</exception>
+    public static string Choose(string folder, string phrase, DateTimeOffset at, Action<string>? acceptDamage = null)
     {
-        List<(DateTimeOffset Time, string File)> earlier = [];
-        string fault = "";
+        List<(DateTimeOffset Time, string File)> readable = [];
+        List<(DateTimeOffset? Time, string Fault)> unreadable = [];
         foreach (FileInfo backup in List(folder))
         {
             try
             {
-                earlier.Add((ReadHead(backup.FullName, phrase).Facts.Time, backup.FullName));
+                readable.Add((ReadHead(backup.FullName, phrase).Facts.Time, backup.FullName));
             }
             catch (InvalidDataException e)
             {
-                fault = fault.Length > 0 ? fault : $"; {backup.Name}: {e.Message}";
+                // A copy from a bucket has its server's name before the time.
+                unreadable.Add((TimeOf(backup.Name.Split('-')[^1]), $"{backup.Name} cannot be read: {e.Message}"));
             }
         }
 
-        return earlier.Where(b => b.Time <= at).OrderByDescending(static b => b.Time).Select(static b => b.File).FirstOrDefault()
-            ?? throw new InvalidDataException($"it has no backup from {KubeTime.Format(at)} or before{fault}");
+        (DateTimeOffset chosen, string? file) = readable.Where(b => b.Time <= at).OrderByDescending(static b => b.Time).FirstOrDefault();
+        if (file is null)
+        {
+            throw new InvalidDataException($"it has no backup from {KubeTime.Format(at)} or before"
+                + string.Concat(unreadable.Take(1).Select(static u => "; " + u.Fault)));
+        }
+
+        foreach ((_, string fault) in unreadable.Where(u => u.Time > chosen && u.Time <= at))
+        {
+            Shorten($"{fault}, so the restore begins with the older {Path.GetFileName(file)}", acceptDamage);
+        }
+
+        return file;
     }
 
     /// <summary>Reads a backup's metadata and cluster state, which precede the etcd snapshot.</summary>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public static (BackupFacts Facts, ClusterState State) ReadHead(string file, string phrase)
     {
-        using FileStream source = File.OpenRead(file);
-        using TarReader tar = new(new GZipStream(SealedFile.Read(source, phrase), CompressionMode.Decompress));
-        string Next(string name) => tar.GetNextEntry() is { } entry && entry.Name == name ? TextOf(entry)
+        using IEnumerator<TarEntry> entries = Entries(file, phrase).GetEnumerator();
+        string Next(string name) => entries.MoveNext() && entries.Current.Name == name ? TextOf(entries.Current)
             : throw new InvalidDataException("the backup is incomplete");
         return (ReadFacts(Next(About)), ClusterState.FromJson(Encoding.UTF8.GetBytes(Next(State))));
     }
 
     /// <param name="etcdPort">The store's client port on this machine.</param>
     /// <param name="withVolumes">True to include the local-path volumes. Pods may write to them during the backup.</param>
+    /// <exception cref="UpException">The store does not answer, or may be stale.</exception>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
-        EtcdClientOptions store = new StoreMembers(layout, etcdPort, time).Options([$"https://127.0.0.1:{etcdPort}"]);
-        EtcdStatus status = await EtcdStatus.ReadAsync(store, time, stopping)
-            ?? throw new UpException("this server's store does not answer", "kapell status shows why");
+        StoreMembers members = new(layout, etcdPort, time);
+        StoreProgress own = await StoreProgress.ReadAsync(members, etcdPort, time, stopping);
+        DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");
         using FileDraft draft = new(file);
-        BackupFacts facts = new(time.GetUtcNow(), status.Revision,
-            File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "", withVolumes);
+        string cidr = File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "";
+        BackupFacts facts = new(at, own.Revision, cidr, withVolumes) { IsStale = own.ConfirmedAt is null };
+        EtcdClientOptions store = members.Options([$"https://127.0.0.1:{etcdPort}"]);
         await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
         IReadOnlyList<string> leftOut = await Task.Run(() => Write(draft.Stream, snapshot, facts), stopping);
         draft.Commit();
@@ -102,52 +139,52 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <param name="restoreStore">Called with the etcd snapshot file and the changes to apply to it.</param>
     /// <returns>The facts, with the time and the revision of the last change that was applied.</returns>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
+    /// <exception cref="UpException">The log is damaged before the requested time; see <see cref="AcceptDamage"/>.</exception>
     public async Task<BackupFacts> RestoreAsync(string file, string phrase, DateTimeOffset? at, IReadOnlyDictionary<string, string> flags,
         Func<string, IReadOnlyDictionary<string, byte[]?>, Task> restoreStore)
     {
         string snapshot = Path.Combine(layout.DataDir, Store);
-        BackupFacts facts = ReadHead(file, phrase).Facts;
+        (BackupFacts facts, ClusterState state) = ReadHead(file, phrase);
         Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
-        if (at < facts.Time)
+        if (at is { } until)
         {
-            throw new InvalidDataException($"the backup is from {KubeTime.Format(facts.Time)}, which is after the requested time");
+            facts = ReadLog(file, phrase, facts, until, changes);
         }
 
-        foreach (BackupLogRecord record in at is null ? [] : new BackupLog(file, phrase).Read(facts.Revision).TakeWhile(r => r.Time <= at))
-        {
-            facts = facts with { Time = record.Time, Revision = record.Revision };
-            foreach ((string key, byte[]? value) in record.Changes)
-            {
-                changes[key] = value;
-            }
-        }
-
-        await using FileStream source = File.OpenRead(file);
-        await using Stream plain = SealedFile.Read(source, phrase);
-        await using GZipStream unpacked = new(plain, CompressionMode.Decompress);
-        await using TarReader tar = new(unpacked);
-        VolumeArchive? volumes = Platform.IsLinux ? new VolumeArchive(layout.Volumes) : null;
-        while (await tar.GetNextEntryAsync() is { } entry)
-        {
-            switch (entry.Name)
-            {
-                case About:
-                    break;
-                case State:
-                    ClusterState.FromJson(Encoding.UTF8.GetBytes(TextOf(entry))).Write(layout, flags);
-                    break;
-                case Store:
-                    await entry.ExtractToFileAsync(snapshot, overwrite: true);
-                    break;
-                case not null when Platform.IsLinux:
-                    await volumes!.ExtractAsync(entry);
-                    break;
-            }
-        }
-
+        state.Write(layout, flags);
+        File.Delete(snapshot); // left by an interrupted restore
+        HashSet<string> volumes = await ExtractAsync(file, phrase, snapshot, layout.Volumes, _ => ExtractsVolumes);
         if (!File.Exists(snapshot))
         {
             throw new InvalidDataException("the backup is incomplete");
+        }
+
+        await restoreStore(snapshot, changes);
+        File.Delete(snapshot);
+        return facts with { Volumes = volumes };
+    }
+
+    /// <summary>Extracts the store's snapshot and the wanted volumes.</summary>
+    /// <param name="snapshot">The file for the snapshot; null to skip it.</param>
+    /// <param name="folder">The folder that gets a folder for each wanted volume.</param>
+    /// <returns>The names of all volumes of which the backup holds files.</returns>
+    /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
+    public static async Task<HashSet<string>> ExtractAsync(string file, string phrase, string? snapshot, string folder,
+        Func<string, bool> isWanted)
+    {
+        HashSet<string> found = [];
+        VolumeArchive? volumes = Platform.IsLinux ? new VolumeArchive(folder) : null;
+        foreach (TarEntry entry in Entries(file, phrase))
+        {
+            if (entry.Name == Store && snapshot is not null)
+            {
+                await entry.ExtractToFileAsync(snapshot, overwrite: true);
+            }
+            else if (Platform.IsLinux && VolumeArchive.PlaceOf(entry) is ({ Length: > 0 } volume, string within))
+            {
+                found.UnionWith(within.Length > 0 ? [volume] : []);
+                await (isWanted(volume) ? volumes!.ExtractAsync(entry) : Task.CompletedTask);
+            }
         }
 
         if (Platform.IsLinux)
@@ -155,9 +192,57 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             volumes!.Complete();
         }
 
-        await restoreStore(snapshot, changes);
-        File.Delete(snapshot);
+        return found;
+    }
+
+    /// <summary>Collects the log's changes up to a time, and returns the facts as of the last of them.</summary>
+    private BackupFacts ReadLog(string file, string phrase, BackupFacts facts, DateTimeOffset at, Dictionary<string, byte[]?> changes)
+    {
+        if (at < facts.Time)
+        {
+            throw new InvalidDataException($"the backup is from {KubeTime.Format(facts.Time)}, which is after the requested time");
+        }
+
+        try
+        {
+            foreach (BackupLogRecord record in new BackupLog(file, phrase).Read(facts.Revision).TakeWhile(r => r.Time <= at))
+            {
+                facts = facts with { Time = record.Time, Revision = record.Revision };
+                foreach ((string key, byte[]? value) in record.Changes)
+                {
+                    changes[key] = value;
+                }
+            }
+        }
+        catch (InvalidDataException e)
+        {
+            Shorten($"{Path.GetFileName(file)} reaches only {KubeTime.Format(facts.Time)}: {e.Message}", AcceptDamage);
+        }
+
         return facts;
+    }
+
+    private static void Shorten(string why, Action<string>? acceptDamage)
+    {
+        if (acceptDamage is null)
+        {
+            throw new UpException(why, $"use another server's backup; kapell restore --{AcceptDamageFlag} does without the later changes");
+        }
+
+        acceptDamage(why);
+    }
+
+    private static IEnumerable<TarEntry> Entries(string file, string phrase)
+    {
+        using FileStream source = File.OpenRead(file);
+        using Stream plain = SealedFile.Read(source, phrase);
+        using TarReader tar = new(new GZipStream(plain, CompressionMode.Decompress));
+        while (tar.GetNextEntry() is { } entry)
+        {
+            yield return entry;
+        }
+
+        plain.CopyTo(Stream.Null); // The archive can end before the last chunk, which must be authenticated too.
     }
 
     /// <returns>See <see cref="VolumeArchive.Write"/>.</returns>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Grpc.Core;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Protocol;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
 
@@ -9,7 +10,7 @@ namespace Kapell.Cluster.Backups;
 /// A snapshot of the store, read straight from the Snapshot call, so that it never lies unencrypted beside a backup. The stream claims to
 /// be seekable, because a tar writer asks only such a stream for its length.
 /// </summary>
-internal sealed class SnapshotStream : Stream
+internal sealed class SnapshotStream : OneWayStream
 {
     private readonly EtcdConnections _connections;
     private readonly AsyncServerStreamingCall<SnapshotResponse> _call;
@@ -17,18 +18,14 @@ internal sealed class SnapshotStream : Stream
     private long _length;
     private long _position;
 
-    private SnapshotStream(EtcdClientOptions store, CancellationToken stopping)
+    private SnapshotStream(EtcdClientOptions store, CancellationToken stopping) : base(FileAccess.Read)
     {
         _connections = new EtcdConnections(store);
         _call = new Maintenance.MaintenanceClient(_connections.Current.Channel).Snapshot(new SnapshotRequest(),
             cancellationToken: stopping);
     }
 
-    public override bool CanRead => true;
-
     public override bool CanSeek => true;
-
-    public override bool CanWrite => false;
 
     public override long Length => _length;
 
@@ -54,7 +51,7 @@ internal sealed class SnapshotStream : Stream
     }
 
     /// <exception cref="IOException">The store sent more or fewer bytes than it announced, or the call broke.</exception>
-    public override int Read(byte[] buffer, int offset, int count)
+    public override int Read(Span<byte> buffer)
     {
         while (_piece.IsEmpty && _position < _length)
         {
@@ -66,22 +63,12 @@ internal sealed class SnapshotStream : Stream
             throw new IOException("the store's snapshot is longer than announced");
         }
 
-        int read = Math.Min(count, _piece.Length);
-        _piece.Span[..read].CopyTo(buffer.AsSpan(offset));
+        int read = Math.Min(buffer.Length, _piece.Length);
+        _piece.Span[..read].CopyTo(buffer);
         _piece = _piece[read..];
         _position += read;
         return read;
     }
-
-    public override void Flush()
-    {
-    }
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
-
-    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
     protected override void Dispose(bool disposing)
     {

@@ -4,6 +4,7 @@ using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Unicode;
 using Kapell.Kubelet.Files;
+using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Cluster.Backups;
@@ -33,6 +34,10 @@ internal sealed class VolumeArchive(string root)
 
         return leftOut;
     }
+
+    /// <summary>Splits an entry's path into the volume's name and the path within it. Both are empty for other entries.</summary>
+    public static (string Volume, string Within) PlaceOf(TarEntry entry) =>
+        entry.Name.Split('/', 3) is ["volumes", var volume, .. var rest] ? (volume, rest.FirstOrDefault("")) : ("", "");
 
     /// <summary>Extracts one entry, unless its path is outside the volumes. Call <see cref="Complete"/> after the last entry.</summary>
     public async Task ExtractAsync(TarEntry entry)

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Core.Volumes;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
@@ -15,9 +16,14 @@ namespace Kapell.Cluster.Backups;
 /// </param>
 internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 {
-    public const string Prefix = "/registry/persistentvolumes/";
+    public static ReadOnlySpan<byte> Prefix => "/registry/persistentvolumes/"u8;
 
     public bool MayMoveAny => MovesAll || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
+
+    /// <summary>True if the local-path provisioner made the volume, and its folder still has the volume's name.</summary>
+    public static bool IsLocalPath(KubeObject volume) =>
+        volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathProvisioner.Provisioner
+        && Path.GetFileName(volume.Spec.Get("local").Text("path")) == volume.Name;
 
     /// <returns>The new value of a stored PersistentVolume; null if it stays as it is.</returns>
     public byte[]? Move(ReadOnlySpan<byte> stored)
@@ -29,8 +35,7 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 
         KubeObject volume = new(stored);
         string path = volume.Spec.Get("local").Text("path"), moved = Path.Combine(Folder, volume.Name);
-        if (volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) != "kapell.io/local-path"
-            || Path.GetFileName(path) != volume.Name || path == moved || !(MovesAll || Directory.Exists(moved)))
+        if (!IsLocalPath(volume) || path == moved || !(MovesAll || Directory.Exists(moved)))
         {
             return null;
         }

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cluster.Pki;
+using Kapell.Kubelet.LocalPath;
 
 namespace Kapell.Cluster.Objects;
 
@@ -29,8 +30,8 @@ internal static class ClusterStorage
             ["apiVersion"] = "storage.k8s.io/v1", ["kind"] = "StorageClass",
             ["metadata"] = new JsonObject { ["name"] = "local-path",
                 ["annotations"] = new JsonObject { ["storageclass.kubernetes.io/is-default-class"] = "true" } },
-            ["provisioner"] = "kapell.io/local-path", ["reclaimPolicy"] = "Delete", ["volumeBindingMode"] = "WaitForFirstConsumer",
-            ["allowVolumeExpansion"] = true,
+            ["provisioner"] = LocalPathProvisioner.Provisioner, ["reclaimPolicy"] = "Delete",
+            ["volumeBindingMode"] = "WaitForFirstConsumer", ["allowVolumeExpansion"] = true,
         }, stopping);
         return made ? null : text;
     }

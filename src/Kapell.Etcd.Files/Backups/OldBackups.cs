@@ -1,4 +1,5 @@
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files.Backups;
@@ -9,7 +10,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
 {
     private readonly HashSet<string> _unreadable = [];
 
-    /// <summary>Deletes each backup whose successor, in any history, was taken before the boundary.</summary>
+    /// <summary>Deletes the expired backups of all histories (see <see cref="BackupRetention"/>).</summary>
     /// <param name="boundary">The oldest time that must stay restorable.</param>
     /// <param name="history">The folder of the current history, which is kept.</param>
     /// <param name="current">The folder of the open backup, which is kept.</param>
@@ -37,12 +38,11 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
             }
         }
 
-        (BackupFolder Place, DateTimeOffset TakenAt)[] ordered = [.. whole.OrderBy(static w => w.TakenAt)];
-        for (int i = 0; i + 1 < ordered.Length && ordered[i + 1].TakenAt < boundary; i++)
+        foreach (BackupFolder place in BackupRetention.Expired(whole, boundary, keptMin: 1))
         {
-            if (Delete(ordered[i].Place, current))
+            if (Delete(place, current))
             {
-                FilesLog.BackupDeleted(logger, ordered[i].Place.Directory);
+                FilesLog.BackupDeleted(logger, place.Directory);
             }
         }
     }

@@ -1,4 +1,6 @@
 using System.Security.Cryptography;
+using Kapell.Etcd.Protocol;
+using Kapell.Mvcc;
 using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Snapshots;
@@ -26,8 +28,44 @@ internal static class SnapshotFile
             throw new InvalidDataException("snapshot missing hash but --skip-hash-check=false");
         }
 
+        byte[] expected = new byte[DigestBytes];
+        file.Read(file.Length - DigestBytes, expected);
+        byte[] found = Digest(file, DatabaseBytes(file));
+        if (!found.AsSpan().SequenceEqual(expected))
+        {
+            throw new InvalidDataException($"expected sha256 [{string.Join(' ', expected)}], got [{string.Join(' ', found)}]");
+        }
+    }
+
+    /// <summary>Reads a snapshot's content into memory. The caller must dispose of the store.</summary>
+    /// <exception cref="InvalidDataException">The digest is missing or does not match the content.</exception>
+    /// <exception cref="IOException">A disk operation failed, or the file is damaged.</exception>
+    public static (MvccStore Store, AuthTables Auth) Load(IDisk disk, string path, bool checksHash)
+    {
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        if (checksHash)
+        {
+            Verify(file);
+        }
+
+        DatabaseReader reader = new(file, path, DatabaseBytes(file));
+        MvccStore store = reader.ReadStore();
+        try
+        {
+            return (store, reader.ReadAuth());
+        }
+        catch
+        {
+            store.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Computes the SHA-256 of a file's first bytes.</summary>
+    public static byte[] Digest(IDiskFile file, long bytes)
+    {
         using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        long left = DatabaseBytes(file);
+        long left = bytes;
         byte[] piece = new byte[1 << 20];
         for (long offset = 0; left > 0;)
         {
@@ -42,12 +80,6 @@ internal static class SnapshotFile
             left -= count;
         }
 
-        byte[] expected = new byte[DigestBytes];
-        file.Read(file.Length - DigestBytes, expected);
-        byte[] found = hash.GetHashAndReset();
-        if (!found.AsSpan().SequenceEqual(expected))
-        {
-            throw new InvalidDataException($"expected sha256 [{string.Join(' ', expected)}], got [{string.Join(' ', found)}]");
-        }
+        return hash.GetHashAndReset();
     }
 }

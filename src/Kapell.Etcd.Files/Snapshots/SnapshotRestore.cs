@@ -50,15 +50,11 @@ internal static class SnapshotRestore
     public static void Run(IDisk disk, RestoreSettings settings)
     {
         VerifySettings(settings);
-        using IDiskFile file = disk.Open(settings.SnapshotPath, DiskOpen.Read);
-        if (!settings.SkipHashCheck)
+        (MvccStore store, AuthTables auth) = SnapshotFile.Load(disk, settings.SnapshotPath, !settings.SkipHashCheck);
+        using (store)
         {
-            SnapshotFile.Verify(file);
+            Write(disk, settings, store, auth);
         }
-
-        DatabaseReader reader = new(file, settings.SnapshotPath, SnapshotFile.DatabaseBytes(file));
-        using MvccStore store = reader.ReadStore();
-        Write(disk, settings, store, reader.ReadAuth());
     }
 
     /// <exception cref="InvalidDataException">The settings contradict each other, or the directory is not empty.</exception>

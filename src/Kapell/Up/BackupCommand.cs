@@ -2,23 +2,35 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.S3;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell backup</c>: saves, lists and uploads the cluster's encrypted backups, and shows the recovery phrase.</summary>
+/// <summary><c>kapell backup</c>: saves, lists, verifies and uploads the cluster's backups, and shows the recovery phrase.</summary>
 internal static class BackupCommand
 {
+    private const int LockDaysMax = 36_500;
+
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
-        FlagSet flags = new("kapell backup save|list|copy-to|phrase",
+        FlagSet flags = new("kapell backup save|list|verify|copy-to|phrase",
             "Every server saves the cluster every six hours into DIR/backups, and keeps a week: store, CAs, encryption keys and "
-                + "settings, and a log of the changes in between, all encrypted.\n" +
-            "  save [FILE]   save it now, into a file of your choice\n  list          the backups of this server, and the copies\n"
-                + "  copy-to URL   copy each backup of this server into a bucket of S3 or MinIO, https://HOST/BUCKET/FOLDER. The variables "
-                + "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION hold the credentials; \"none\" stops the copying\n"
-                + "  phrase        show the recovery phrase that decrypts all backups. Keep it apart from the machines");
+                + "settings, and a log of the changes in between, all encrypted.\n"
+                + "  save [FILE]     save it now, into a file of your choice\n"
+                + "  list            the backups of this server, and the copies\n"
+                + "  verify [FILE]   restore the newest backup, or FILE, into a scratch folder and compare it with the store\n"
+                + "  copy-to URL     copy each backup of this server into a bucket of S3 or MinIO; \"none\" stops the copying\n"
+                + "  phrase          show the recovery phrase that decrypts all backups. Keep it apart from the machines\n"
+                + "A bucket is https://HOST/BUCKET/FOLDER, or https://BUCKET.HOST/FOLDER at Amazon or with "
+                + $"{S3Settings.AddressingVariable}=virtual. The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and "
+                + $"AWS_REGION hold the credentials. {S3Settings.RoleVariable}=web-identity, container or instance uses a role instead, "
+                + "with the variables that AWS defines for it.");
         FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
         FlagValue<bool> volumes = flags.Bool("backup-volumes", false, "With save: include this machine's local-path volumes.");
+        FlagValue<int> lockDays = flags.Int("lock-days", 0, "With copy-to: protect each copy with S3 Object Lock for this many days.");
+        FlagValue<string> lockMode = flags.Choice("lock-mode", "governance", ["governance", "compliance"],
+            "With --lock-days: in the mode compliance, not even the account's owner can delete a locked copy.");
         flags.Examples.Add("kapell backup save /mnt/usb/cluster.backup --backup-volumes");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -27,80 +39,91 @@ internal static class BackupCommand
             return 0;
         }
 
+        if ((flags.WasSet("lock-days") || flags.WasSet("lock-mode"))
+            && !(flags.Arguments is ["copy-to", not "none"] && lockDays.Value is > 0 and <= LockDaysMax))
+        {
+            throw new FlagException($"Object Lock needs copy-to URL, and --lock-days from 1 to {LockDaysMax}");
+        }
+
         ClusterLayout layout = new(dataDir.Value);
+        BackupCopies copies = new(layout, time, BackupSource.OpenBucket);
         switch (flags.Arguments)
         {
             case ["save"] or ["save", _]:
-                JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
-                Directory.CreateDirectory(layout.Backups);
-                string file = Path.GetFullPath(
-                    flags.Arguments.Count > 1 ? flags.Arguments[1] : Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
-                // A server's ready file always has etcdPort.
-                BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(file, (int)facts["etcdPort"]!, volumes.Value, stopping);
-                output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} "
-                    + $"KiB{(volumes.Value ? ", with volumes" : "")}");
-                output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
-                if (flags.Arguments.Count == 1)
-                {
-                    await CopyAsync(layout, facts["nodeName"]!.ToString(), time, output, stopping);
-                }
-
-                output.Write(File.Exists(layout.PhraseShownFile) ? ""
-                    : "Only the recovery phrase opens it\n  next: kapell backup phrase\n");
+                await SaveAsync(layout, flags.Arguments.ElementAtOrDefault(1), volumes.Value, copies, time, output, stopping);
                 return 0;
             case ["list"]:
-                foreach (FileInfo backup in BackupKeeper.List(layout))
-                {
-                    output.WriteLine($"{backup.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z  {backup.Length >> 10,8} KiB  {backup.FullName}");
-                    if (new FileInfo(backup.FullName + BackupLog.Ending) is { Exists: true } log)
-                    {
-                        output.WriteLine($"{"",-17}  {log.Length >> 10,8} KiB  log until {log.LastWriteTimeUtc:yyyy-MM-dd HH:mm:ss}Z");
-                    }
-                }
-
-                await ListCopiesAsync(new BackupCopies(layout, time), output, stopping);
+                await ListAsync(layout, copies, output, stopping);
+                return 0;
+            case ["verify"] or ["verify", _]:
+                await new BackupVerification(layout, time, output).RunAsync(flags.Arguments.ElementAtOrDefault(1));
                 return 0;
             case ["copy-to", "none"]:
-                new BackupCopies(layout, time).End();
+                copies.End();
                 return 0;
-            case ["copy-to", _]:
+            case ["copy-to", string url]:
                 JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
-                if (!Uri.TryCreate(flags.Arguments[1], UriKind.Absolute, out Uri? place) || !S3Bucket.IsPlace(place))
+                Dictionary<string, string> settings = BackupSource.SettingsOf(BackupSource.UrlOf(url)
+                    ?? throw new FlagException($"\"{url}\" is not the URL of a bucket: write it like https://HOST/BUCKET/FOLDER"));
+                if (lockDays.Value > 0)
                 {
-                    throw new FlagException($"\"{flags.Arguments[1]}\" is not the URL of a bucket: write it like " +
-                        "https://HOST/BUCKET/FOLDER");
+                    (settings[S3Settings.LockDays], settings[S3Settings.LockMode]) = ($"{lockDays.Value}", lockMode.Value);
                 }
 
-                await new BackupCopies(layout, time).SetAsync(place, stopping);
-                output.WriteLine($"every backup of this server is copied to {place}\n  next: the same on another server, for the time when "
-                    + $"this one is lost");
-                await CopyAsync(layout, server["nodeName"]!.ToString(), time, output, stopping);
+                await copies.SetAsync(settings, stopping);
+                await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
+                output.WriteLine($"every backup of this server is copied to {url}"
+                    + (settings.ContainsKey(S3Settings.SessionToken) ? ", until the session token expires" : "")
+                    + "\n  next: the same on another server, for the time when this one is lost");
                 return 0;
             case ["phrase"]:
                 return ShowPhrase(layout, output);
             default:
                 throw new FlagException(
-                    flags.Arguments.Count == 0 ? "say save, list, copy-to or phrase"
+                    flags.Arguments.Count == 0 ? "say save, list, verify, copy-to or phrase"
                         : $"unknown argument \"{string.Join(' ', flags.Arguments)}\"");
         }
     }
 
-    private static async Task CopyAsync(ClusterLayout layout, string server, TimeProvider time, TextWriter output,
-        CancellationToken stopping)
+    /// <param name="named">The file that the user chose; null to add a backup to the server's own, and to copy it.</param>
+    private static async Task SaveAsync(ClusterLayout layout, string? named, bool withVolumes, BackupCopies copies, TimeProvider time,
+        TextWriter output, CancellationToken stopping)
     {
-        try
+        JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
+        Directory.CreateDirectory(layout.Backups);
+        string file = Path.GetFullPath(named ?? Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
+
+        // A survivor's store is worth saving before a recovery, but not under a name that dates it as current.
+        ClusterBackup backup = new(layout, time) { StaleTime = named is null ? null : () => BackupKeeper.LastConfirmed(layout, time) };
+        BackupFacts saved = await backup.SaveAsync(file, (int)server["etcdPort"]!, withVolumes, stopping); // always in a ready file
+        output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
+            + (withVolumes ? ", with volumes" : ""));
+        output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
+        output.Write(File.Exists(layout.PhraseShownFile) ? "" : "Only the recovery phrase opens it\n  next: kapell backup phrase\n");
+        if (saved.IsStale)
         {
-            await BackupKeeper.CopyAsync(layout, server, time, stopping);
+            throw new UpException($"the backup is saved, but may be stale: this server has no quorum. It is dated "
+                + $"{saved.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z, when the server last knew that it was current",
+                "kapell status shows the servers; save on one that has a quorum");
         }
-        catch (Exception e) when (e is IOException or HttpRequestException)
+
+        if (named is null)
         {
-            output.WriteLine($"the backup was not copied to the bucket: {e.Message}\n" +
-                "  next: kapell backup save tries again, or the server in ten minutes");
+            await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
         }
     }
 
-    private static async Task ListCopiesAsync(BackupCopies copies, TextWriter output, CancellationToken stopping)
+    private static async Task ListAsync(ClusterLayout layout, BackupCopies copies, TextWriter output, CancellationToken stopping)
     {
+        foreach (FileInfo backup in BackupKeeper.List(layout))
+        {
+            output.WriteLine($"{backup.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z  {backup.Length >> 10,8} KiB  {backup.FullName}");
+            if (new FileInfo(backup.FullName + BackupLog.Ending) is { Exists: true } log)
+            {
+                output.WriteLine($"{"",-17}  {log.Length >> 10,8} KiB  log until {log.LastWriteTimeUtc:yyyy-MM-dd HH:mm:ss}Z");
+            }
+        }
+
         if (copies.Place is not { } place)
         {
             return;
@@ -110,12 +133,13 @@ internal static class BackupCommand
         {
             foreach ((string name, long bytes) in await copies.ListAsync(stopping))
             {
-                output.WriteLine($"{"copy",-17}  {bytes >> 10,8} KiB  {place.ToString().TrimEnd('/')}/{name}");
+                output.WriteLine($"{"copy",-17}  {bytes >> 10,8} KiB  {place.ToString().TrimEnd('/')}/{VisibleText.Line(name)}");
             }
         }
-        catch (Exception e) when (e is IOException or HttpRequestException)
+        catch (IOException e)
         {
-            output.WriteLine($"the copies at {place} cannot be listed: {e.Message}");
+            throw new UpException($"the copies at {place} cannot be listed: {e.Message}",
+                "check the bucket; kapell backup copy-to URL sets new credentials");
         }
     }
 

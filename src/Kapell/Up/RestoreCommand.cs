@@ -6,6 +6,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Up;
@@ -14,7 +15,7 @@ namespace Kapell.Cli.Up;
 [SupportedOSPlatform("linux")]
 internal static class RestoreCommand
 {
-    public const string PhraseVariable = "KAPELL_RECOVERY_PHRASE";
+    private const string PhraseVariable = BackupSource.PhraseVariable;
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextReader input)
     {
@@ -31,6 +32,9 @@ internal static class RestoreCommand
         FlagValue<string> only = flags.String("only", "",
             "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. Existing objects " +
             "are not changed.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "With --only: show what would be restored and left out, and change nothing.");
+        FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
+            "With --at: restore up to the damage in a backup's log, and do without the later changes.");
         FlagValue<string> moment = flags.String("at", "",
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         FlagValue<bool> isCopy = flags.Bool("copy", false,
@@ -50,9 +54,15 @@ internal static class RestoreCommand
         DateTimeOffset? at = moment.Value.Length > 0 ? PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
         string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
             : throw new FlagException("name the one backup, or a moment with --at");
+        Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
         if (only.Value.Length > 0)
         {
-            return await RestoreObjectsCommand.RunAsync(layout, source, at, only.Value, time, output, input);
+            return await new RestoreObjectsCommand(layout, only.Value, dryRun.Value, acceptDamage, time, output).RunAsync(source, at);
+        }
+
+        if (dryRun.Value)
+        {
+            throw new FlagException("--dry-run needs --only; kapell backup verify FILE tries a whole restore in a scratch folder");
         }
 
         if ((Directory.Exists(layout.Etcd) && !File.Exists(layout.UnfinishedRestore)) || File.Exists(layout.JoinedFile))
@@ -63,18 +73,7 @@ internal static class RestoreCommand
 
         string phrase = Phrase(output, input);
         MachineCheck.Prepare(layout);
-        string file = source;
-        if (Uri.TryCreate(file, UriKind.Absolute, out Uri? copy) && copy.Scheme is "https" or "http")
-        {
-            file = Path.Combine(layout.DataDir, "copy" + ClusterBackup.Ending);
-            await new BackupCopies(layout, time).FetchAsync(copy!, file, CancellationToken.None);
-            if (at is not null)
-            {
-                await new BackupCopies(layout, time).FetchAsync(new Uri(copy + BackupLog.Ending), file + BackupLog.Ending,
-                    CancellationToken.None);
-            }
-        }
-
+        string file = await BackupSource.FetchAsync(source, layout.DataDir, withLog: at is not null, CancellationToken.None);
         Dictionary<string, string> own = new() { ["node-name"] = node.Value };
         if (address.Value.Length > 0)
         {
@@ -83,7 +82,7 @@ internal static class RestoreCommand
 
         try
         {
-            file = Chosen(file, phrase, at);
+            file = BackupSource.Choose(file, phrase, at, acceptDamage);
             ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
             if (!isCopy.Value)
             {
@@ -93,9 +92,10 @@ internal static class RestoreCommand
             // No cluster starts while the mark exists, so a store beside it is that of an interrupted restore.
             DurableFile.Write(layout.UnfinishedRestore, []);
             FolderTree.Delete(layout.Etcd);
-            BackupFacts facts = await new ClusterBackup(layout, time).RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
+            ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage };
+            BackupFacts facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
             {
-                await BackupReplay.RunAsync(snapshot, changes, time, new VolumeRelocation(layout.Volumes, isCopy.Value));
+                BackupReplay.Run(snapshot, changes, new VolumeRelocation(layout.Volumes, isCopy.Value));
                 ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
                 string host = new MachineNode(options, false, layout, time, output).Address(
                     Cluster.Objects.Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
@@ -118,6 +118,11 @@ internal static class RestoreCommand
                 output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");
             }
 
+            if (BackupSource.UrlOf(source) is { } copy && !isCopy.Value)
+            {
+                output.WriteLine($"  new backups go to no bucket until you run kapell backup copy-to {new Uri(copy, ".")}");
+            }
+
             return 0;
         }
         catch (InvalidDataException e)
@@ -126,12 +131,7 @@ internal static class RestoreCommand
         }
     }
 
-    public static string Chosen(string source, string phrase, DateTimeOffset? at) =>
-        File.Exists(source) ? source
-        : !Directory.Exists(source) ? throw new UpException($"there is no {source}", "kapell backup list, on a server, shows its backups")
-        : ClusterBackup.Choose(source, phrase, at ?? throw new FlagException($"{source} is a folder: name a backup in it, or add --at"));
-
-    public static string Phrase(TextWriter output, TextReader input) =>
+    private static string Phrase(TextWriter output, TextReader input) =>
         BackupPhrase.Parse(Environment.GetEnvironmentVariable(PhraseVariable) ?? Ask(output, input))
             ?? throw new UpException("this is not a recovery phrase, which has 32 letters and digits",
                 "kapell backup phrase, on a server of the cluster, shows it");

@@ -1,21 +1,19 @@
-using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Machinery;
-using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
 /// <summary><c>kapell restore --only</c>: copies objects from a backup into the running cluster.</summary>
-[SupportedOSPlatform("linux")]
-internal static class RestoreObjectsCommand
+/// <param name="only">NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME.</param>
+/// <param name="acceptDamage">See <see cref="ClusterBackup.AcceptDamage"/>.</param>
+internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, bool isDryRun, Action<string>? acceptDamage,
+    TimeProvider time, TextWriter output)
 {
-    public static async Task<int> RunAsync(ClusterLayout layout, string file, DateTimeOffset? at, string only,
-        TimeProvider time, TextWriter output, TextReader input)
+    public async Task<int> RunAsync(string source, DateTimeOffset? at)
     {
         string[] words = only.Split('/');
         if (words.Length > 3 || words.Any(static w => w.Length == 0))
@@ -23,31 +21,25 @@ internal static class RestoreObjectsCommand
             throw new FlagException($"--only=\"{only}\": write NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME");
         }
 
-        JsonNode facts = await InviteCommand.RunningAsync(layout, CancellationToken.None);
-        string folder = Path.Combine(layout.DataDir, "restore-aside");
-        FolderTree.Delete(folder); // left by an interrupted restore
-
-        try
+        JsonNode server = await InviteCommand.RunningAsync(layout, CancellationToken.None);
+        await AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
-            string phrase = Environment.GetEnvironmentVariable(RestoreCommand.PhraseVariable) is null ? BackupPhrase.Ensure(layout)
-                : RestoreCommand.Phrase(output, input);
+            string phrase = BackupSource.PhraseOn(layout);
+            string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, at is not null, stopping), phrase, at,
+                acceptDamage);
             await using AsideCluster aside =
-                await AsideCluster.OpenAsync(folder, RestoreCommand.Chosen(file, phrase, at), phrase, at, time, CancellationToken.None);
-            using KubeClient present = ServerDuties.Connect(layout, (int)facts["securePort"]!, time); // always in a server's ready file
-            int made = await new ObjectRestore(aside.Client, present, output).RunAsync(words[0], words.ElementAtOrDefault(1) ?? "",
-                words.ElementAtOrDefault(2) ?? "", CancellationToken.None);
-            output.WriteLine($"{CountedNoun.Of(made, "object")} restored, as of {aside.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z");
-            return 0;
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            throw new UpException($"the backup has no namespace {words[0]}", "kapell backup list shows others");
-        }
-        catch (InvalidDataException e)
-        {
-            throw new UpException($"{file} cannot be read: {e.Message}",
-                $"kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "
-                    + $"put its phrase into {RestoreCommand.PhraseVariable}");
-        }
+                await AsideCluster.OpenAsync(Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage);
+            RestoreReport report = new(output);
+            BackupObjects backup = await BackupObjects.ReadAsync(aside.Client, words[0], words.ElementAtOrDefault(1) ?? "",
+                words.ElementAtOrDefault(2) ?? "", report, stopping);
+
+            // A server's ready file always has its port and its node's name.
+            using KubeClient live = ServerDuties.Connect(layout, (int)server["securePort"]!, time);
+            using BackupVolumes files = new(layout.Volumes, file, phrase, aside.Facts.Volumes);
+            ClaimRestore claims = new(backup, live, files, server["nodeName"]!.ToString(), isDryRun);
+            await new ObjectRestore(backup, live, claims, report, isDryRun).RunAsync(stopping);
+            report.End(aside.Facts.Time, isDryRun);
+        });
+        return 0;
     }
 }

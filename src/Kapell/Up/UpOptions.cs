@@ -113,6 +113,7 @@ internal sealed record UpOptions
             Cluster = node with
             {
                 KeptFlags = keep, VirtualIp = ip?.ToString() ?? "", BackupVolumes = backupVolumes.Value,
+                OpenBucket = BackupSource.OpenBucket,
                 Voters = voters.Value, EtcdPort = etcd.Value, EtcdPeerPort = peer.Value, SecurePort = secure.Value,
                 ClusterCidr = cluster.Value, ServiceCidr = service.Value,
                 Disabled = disabled, AdmissionPlugins = plugins.Value, RuntimeConfig = runtime.Value, SeccompDefault = seccomp.Value,

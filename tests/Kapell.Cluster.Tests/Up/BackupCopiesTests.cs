@@ -1,7 +1,6 @@
-using System.Net;
-using System.Web;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage.Backups;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -99,37 +98,5 @@ public sealed class BackupCopiesTests : IDisposable
     }
 
     private Task CopyAsync(FileInfo backup) =>
-        new BackupCopies(_layout, _time, () => new Bucket(_bucket)).CopyAsync([backup], "one", TestContext.Current.CancellationToken);
-
-    /// <summary>A bucket in memory that lists three objects on a page.</summary>
-    private sealed class Bucket(SortedDictionary<string, byte[]> objects) : HttpMessageHandler
-    {
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
-        {
-            string key = request.RequestUri!.AbsolutePath["/b/".Length..];
-            HttpResponseMessage answer = new(HttpStatusCode.OK);
-            if (request.Method == HttpMethod.Put)
-            {
-                objects[key] = await request.Content!.ReadAsByteArrayAsync(cancellationToken);
-            }
-            else if (request.Method == HttpMethod.Delete)
-            {
-                Assert.True(objects.Remove(key));
-            }
-            else if (key.Length > 0)
-            {
-                answer.Content = new ByteArrayContent([.. objects[key].Take((int)request.Headers.Range!.Ranges.Single().To!.Value + 1)]);
-            }
-            else
-            {
-                string? after = HttpUtility.ParseQueryString(request.RequestUri.Query)["continuation-token"];
-                string[] page = [.. objects.Keys.Where(k => string.CompareOrdinal(k, after) > 0).Take(3)];
-                answer.Content = new StringContent(
-                    $"<List>{string.Concat(page.Select(k => $"<Contents><Key>{k}</Key><Size>{objects[k].Length}</Size></Contents>"))}"
-                    + $"<NextContinuationToken>{page.LastOrDefault()}</NextContinuationToken></List>");
-            }
-
-            return answer;
-        }
-    }
+        new BackupCopies(_layout, _time, _ => new MemoryBucket(_bucket)).CopyAsync([backup], "one", TestContext.Current.CancellationToken);
 }

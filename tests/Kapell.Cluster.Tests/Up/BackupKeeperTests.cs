@@ -7,6 +7,7 @@ using Kapell.Cluster.Servers;
 using Kapell.Core.Pods;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
+using Kapell.Storage.Backups;
 using Kapell.Testing;
 using Xunit;
 
@@ -106,6 +107,34 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_damaged_newest_backup_is_not_skipped_silently()
+    {
+        BackupKeeper keeper = Keeper();
+        await LookAsync(keeper, TimeSpan.FromDays(1));
+        await LookAsync(keeper, TimeSpan.FromDays(1));
+        IReadOnlyList<FileInfo> all = BackupKeeper.List(_layout);
+        byte[] bytes = await File.ReadAllBytesAsync(all[0].FullName, None);
+        bytes[100] ^= 1;
+        await File.WriteAllBytesAsync(all[0].FullName, bytes, None);
+
+        string phrase = BackupPhrase.Ensure(_layout);
+        Assert.Throws<UpException>(() => ClusterBackup.Choose(_layout.Backups, phrase, _clock.GetUtcNow()));
+        Assert.Equal(all[1].FullName, ClusterBackup.Choose(_layout.Backups, phrase, _clock.GetUtcNow(), _said.Add));
+        Assert.StartsWith($"{all[0].Name} cannot be read", Assert.Single(_said));
+    }
+
+    [Fact]
+    public async Task A_failed_backup_fails_each_round_until_one_is_saved()
+    {
+        BackupKeeper keeper = Keeper();
+        await File.WriteAllTextAsync(_layout.Backups, "not a folder", None);
+        await Assert.ThrowsAsync<UpException>(() => LookAsync(keeper, TimeSpan.FromMinutes(10)));
+        File.Delete(_layout.Backups);
+        await Assert.ThrowsAsync<UpException>(() => LookAsync(keeper, TimeSpan.FromMinutes(1)));
+        Assert.Equal(1, await LookAsync(keeper, TimeSpan.FromMinutes(10)));
+    }
+
+    [Fact]
     public async Task A_week_is_kept_with_volumes_and_logs_stay_within_their_limit()
     {
         BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, SayAsync, _clock) { WithVolumes = true, LogBytesMax = 20_000 };
@@ -170,7 +199,8 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     private async Task<int> LookAsync(BackupKeeper keeper, TimeSpan after)
     {
         _clock.Jump(after);
-        await keeper.LookAsync(None);
+        await keeper.ExtendLogAsync(None);
+        await keeper.SaveIfDueAsync(None);
         return BackupKeeper.List(_layout).Count;
     }
 

@@ -1,5 +1,5 @@
 using System.Text;
-using Kapell.Cluster.Backups;
+using Kapell.Storage.Backups;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -37,7 +37,7 @@ public sealed class BackupLogTests : IDisposable
         int end = (int)_ends[1] + written;
         File.WriteAllBytes(_log.File, [.. all[..end], .. new byte[zeros ? all.Length - end : 0]]);
         Assert.Equal(["7 one", "8 deleted"], Read());
-        Assert.Equal(8, _log.Repair()?.Revision);
+        Assert.Equal(8, _log.Repair(after: 5)?.Revision);
         Append(8, 10, "two");
         Assert.Equal(["7 one", "8 deleted", "10 two"], Read());
     }
@@ -51,6 +51,30 @@ public sealed class BackupLogTests : IDisposable
         all[_ends[0] - 1] ^= 1;
         File.WriteAllBytes(_log.File, all);
         Assert.EndsWith("damaged at its start", Assert.Throws<InvalidDataException>(Read).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Every_wrong_bit_is_damage_and_no_repair_cuts_it_off()
+    {
+        byte[] all = File.ReadAllBytes(_log.File);
+        for (int bit = 0; bit < all.Length * 8; bit++)
+        {
+            all[bit / 8] ^= (byte)(1 << (bit % 8));
+            File.WriteAllBytes(_log.File, all);
+            Assert.True(Record.Exception(() => _log.Repair(after: 5)) is InvalidDataException, $"bit {bit} of {all.Length} bytes");
+            all[bit / 8] ^= (byte)(1 << (bit % 8));
+        }
+    }
+
+    [Fact]
+    public void A_log_that_ends_at_any_byte_is_not_damaged()
+    {
+        byte[] all = File.ReadAllBytes(_log.File);
+        for (int length = 0; length <= all.Length; length++)
+        {
+            File.WriteAllBytes(_log.File, all[..length]);
+            Assert.Equal(_ends.Count(end => end <= length), Read().Length);
+        }
     }
 
     [Fact]

@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using Kapell.Cluster.Backups;
+using Kapell.Cli.Up;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Formats.Tar;
 using System.Net.Sockets;
 using Kapell.Cluster.Backups;
+using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 using Xunit;
 

@@ -15,7 +15,7 @@ public sealed partial class PrintedSecretsTests
     private static readonly string[] Harmless =
     [
         "EtcdOptions.ClusterToken", "RestoreSettings.ClusterToken", // only a salt for the cluster's ID
-        "ClusterFacts.AuthorityPem", "S3Credentials.KeyId", "S3Credentials.Region",
+        "ClusterFacts.AuthorityPem",
         "Token.Text", // of CEL's lexer; the kubelet's is TokenCache+Token
         "ContinueToken.StartKey", "BootstrapToken.Id",
     ];

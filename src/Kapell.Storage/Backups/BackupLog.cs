@@ -1,9 +1,8 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
 using System.Text;
-using Kapell.Storage;
 
-namespace Kapell.Cluster.Backups;
+namespace Kapell.Storage.Backups;
 
 /// <summary>The keys that changed in the revisions after <paramref name="After"/>, up to <paramref name="Revision"/>.</summary>
 /// <param name="Time">When the store had reached <paramref name="Revision"/>.</param>
@@ -23,6 +22,8 @@ internal sealed class BackupLog(string backup, string phrase)
     public const string Ending = ".log";
 
     private const byte Format = 1;
+    private const int SectorBytes = 512;
+    private const int ZerosMin = 4; // one record in 256 ends with a zero byte by chance, one in 2^32 with four
 
     public string File { get; } = backup + Ending;
 
@@ -72,10 +73,27 @@ internal sealed class BackupLog(string backup, string phrase)
         }
     }
 
-    /// <summary>Reads all records in order. A last record that was torn by a crash is skipped.</summary>
+    /// <summary>Reads all records in order. An end that was torn by a crash is skipped.</summary>
     /// <param name="after">The revision of the backup.</param>
-    /// <exception cref="InvalidDataException">An earlier record is damaged or missing, or the log belongs to another backup.</exception>
-    public IEnumerable<BackupLogRecord> Read(long after)
+    /// <exception cref="InvalidDataException">A record is damaged or missing, or the log belongs to another backup.</exception>
+    public IEnumerable<BackupLogRecord> Read(long after) => Scan(after).Select(static r => r.Record);
+
+    /// <summary>Truncates a torn end, so that records can be appended. A damaged log is left as it is.</summary>
+    /// <returns>The last whole record; null for an empty log.</returns>
+    /// <inheritdoc cref="Read"/>
+    public BackupLogRecord? Repair(long after)
+    {
+        (BackupLogRecord? last, long end) = Scan(after).LastOrDefault();
+        if (System.IO.File.Exists(File))
+        {
+            using FileStream file = new(File, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            file.SetLength(end);
+        }
+
+        return last;
+    }
+
+    private IEnumerable<(BackupLogRecord Record, long End)> Scan(long after)
     {
         if (!System.IO.File.Exists(File))
         {
@@ -83,74 +101,53 @@ internal sealed class BackupLog(string backup, string phrase)
         }
 
         using FileStream file = new(File, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-        List<(long Start, int Length)> places = Places(file);
+        long size = file.Length; // read once: the server may be appending
         string where = "at its start";
-        for (int i = 0; i < places.Count; i++)
+        byte[] head = new byte[sizeof(int)];
+        while (size - file.Position > head.Length)
         {
-            BackupLogRecord? record = TryRead(file, places[i]);
-            if (record is null && i == places.Count - 1)
+            file.ReadExactly(head);
+            (long start, uint length) = (file.Position, BinaryPrimitives.ReadUInt32LittleEndian(head));
+
+            // A sealed file marks its own end, so a whole record is recognized even if its length field is damaged.
+            BackupLogRecord? record = TryRead(file);
+            if (record is null && IsTorn(file, start, length, size))
             {
                 yield break;
             }
 
-            if (record?.After != after)
+            if (record?.After != after || file.Position - start != length)
             {
                 throw new InvalidDataException($"its log {File} is damaged {where}");
             }
 
-            yield return record;
+            yield return (record, file.Position);
             (after, where) = (record.Revision, $"after {record.Time.UtcDateTime:yyyy-MM-dd'T'HH:mm:ss}Z");
         }
     }
 
-    /// <summary>Truncates a torn write at the end of the log, so that records can be appended.</summary>
-    /// <returns>The last whole record; null for an empty log.</returns>
-    public BackupLogRecord? Repair()
+    /// <summary>
+    /// True if a crash explains an unreadable record: the file ends within it, is all zeros from within it on, or ends with it while one of
+    /// its sectors was never written. Ciphertext has no runs of zeros, so changed bits look like none of these.
+    /// </summary>
+    private static bool IsTorn(FileStream file, long start, uint length, long size)
     {
-        if (!System.IO.File.Exists(File))
-        {
-            return null;
-        }
-
-        using FileStream file = new(File, FileMode.Open, FileAccess.ReadWrite, FileShare.Read);
-        foreach ((long Start, int Length) place in Enumerable.Reverse(Places(file)))
-        {
-            if (TryRead(file, place) is { } last)
-            {
-                file.SetLength(place.Start + place.Length);
-                return last;
-            }
-        }
-
-        file.SetLength(0);
-        return null;
+        byte[] rest = new byte[Math.Min(size - start, Array.MaxLength)];
+        file.Position = start;
+        file.ReadExactly(rest);
+        ReadOnlySpan<byte> written = rest.AsSpan().TrimEnd((byte)0);
+        bool beginsRight = written.StartsWith(SealedFile.Magic) || SealedFile.Magic.StartsWith(written);
+        return written.IsEmpty || (beginsRight && (rest.Length < length || written.Length + ZerosMin <= length
+            || (written.Length <= length && written.IndexOf(new byte[SectorBytes]) >= 0)));
     }
 
-    private static List<(long Start, int Length)> Places(FileStream file)
+    /// <returns>Null for a damaged or incomplete record.</returns>
+    private BackupLogRecord? TryRead(FileStream file)
     {
-        List<(long, int)> places = [];
-        Span<byte> head = stackalloc byte[sizeof(int)];
-        long end = file.Length;
-        while (file.ReadAtLeast(head, head.Length, throwOnEndOfStream: false) == head.Length
-            && BinaryPrimitives.ReadInt32LittleEndian(head) is > 0 and var length && length <= end - file.Position)
-        {
-            places.Add((file.Position, length));
-            file.Position += length;
-        }
-
-        return places;
-    }
-
-    /// <returns>Null for a damaged record.</returns>
-    private BackupLogRecord? TryRead(FileStream file, (long Start, int Length) place)
-    {
-        byte[] bytes = new byte[place.Length];
-        file.Position = place.Start;
-        file.ReadExactly(bytes);
         using MemoryStream plain = new();
         try
         {
-            using GZipStream unpacked = new(SealedFile.Read(new MemoryStream(bytes), phrase), CompressionMode.Decompress);
+            using GZipStream unpacked = new(SealedFile.Read(file, phrase), CompressionMode.Decompress);
             unpacked.CopyTo(plain);
         }
         catch (InvalidDataException)

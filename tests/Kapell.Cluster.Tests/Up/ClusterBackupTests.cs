@@ -2,9 +2,10 @@ using System.Text;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
+using Kapell.Storage.Backups;
 using Xunit;
 
-namespace Kapell.Kube.Tests.Up;
+namespace Kapell.Cluster.Tests.Up;
 
 public sealed class ClusterBackupTests
 {

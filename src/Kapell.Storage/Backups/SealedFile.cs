@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace Kapell.Cluster.Backups;
+namespace Kapell.Storage.Backups;
 
 /// <summary>
 /// Encrypted files of any length. Format 1: the eight bytes <c>KAPELLS1</c>, 16 bytes of salt, then chunks: four bytes with the length of
@@ -24,7 +24,8 @@ internal static class SealedFile
     private const int PieceBytes = 1 << 20;
     private const uint Last = 1u << 31;
 
-    private static ReadOnlySpan<byte> Magic => "KAPELLS1"u8;
+    /// <summary>The first bytes of every sealed file.</summary>
+    public static ReadOnlySpan<byte> Magic => "KAPELLS1"u8;
 
     /// <summary>
     /// Returns a stream that encrypts into <paramref name="to"/>. The output is complete after <see cref="Stream.Dispose()"/>.
@@ -87,14 +88,12 @@ internal static class SealedFile
         return nonce;
     }
 
-    private sealed class Writer(Stream to, AesGcm key) : OneWayStream
+    private sealed class Writer(Stream to, AesGcm key) : OneWayStream(FileAccess.Write)
     {
         private readonly byte[] _piece = ArrayPool<byte>.Shared.Rent(PieceBytes);
         private int _filled;
         private ulong _number;
         private bool _closed;
-
-        public override bool CanWrite => true;
 
         public override void Write(ReadOnlySpan<byte> buffer)
         {
@@ -138,14 +137,12 @@ internal static class SealedFile
         }
     }
 
-    private sealed class Reader(Stream from, AesGcm key) : OneWayStream
+    private sealed class Reader(Stream from, AesGcm key) : OneWayStream(FileAccess.Read)
     {
         private byte[] _piece = [];
         private int _at;
         private ulong _number;
         private bool _ended;
-
-        public override bool CanRead => true;
 
         public override int Read(Span<byte> buffer)
         {
@@ -198,32 +195,5 @@ internal static class SealedFile
             (_piece, _at) = (piece, 0);
             _number++;
         }
-    }
-
-    /// <summary>Base class of the unseekable streams, which either read or write.</summary>
-    private abstract class OneWayStream : Stream
-    {
-        public override bool CanRead => false;
-
-        public override bool CanWrite => false;
-
-        public override bool CanSeek => false;
-
-        public override long Length => throw new NotSupportedException();
-
-        public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
-
-        public override void Flush()
-        {
-            // A chunk is written only when it is full, or on disposal.
-        }
-
-        public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
-
-        public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
-
-        public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-        public override void SetLength(long value) => throw new NotSupportedException();
     }
 }

@@ -1,0 +1,48 @@
+using System.Security.Cryptography;
+using System.Text;
+using Kapell.Etcd.Client;
+using Kapell.Etcd.Files.Snapshots;
+using Kapell.Storage;
+using Kapell.Storage.Backups;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>Applies the changes of a <see cref="BackupLog"/> to a snapshot file.</summary>
+internal static class BackupReplay
+{
+    /// <param name="snapshot">The snapshot file, which is replaced by one that includes the changes.</param>
+    /// <param name="changes">See <see cref="BackupLogRecord.Changes"/>.</param>
+    /// <param name="volumes">Null leaves the paths of volumes as they are.</param>
+    /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
+    public static void Run(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, VolumeRelocation? volumes = null)
+    {
+        if (changes.Count == 0 && volumes is not { MayMoveAny: true })
+        {
+            return;
+        }
+
+        using SnapshotEditor store = new(new FileDisk(), snapshot);
+        foreach ((string key, byte[]? value) in changes)
+        {
+            store.Set(Encoding.Latin1.GetBytes(key), value);
+        }
+
+        foreach ((byte[] key, byte[] value) in store.Range(VolumeRelocation.Prefix, EtcdRange.EndOfPrefix(VolumeRelocation.Prefix)))
+        {
+            if (volumes?.Move(value) is { } moved)
+            {
+                store.Set(key, moved);
+            }
+        }
+
+        store.Save();
+    }
+
+    /// <summary>The SHA-256 of each object in a snapshot, by its key in Latin-1.</summary>
+    public static Dictionary<string, byte[]> Digests(string snapshot)
+    {
+        using SnapshotEditor store = new(new FileDisk(), snapshot);
+        return store.Range(BackupLogWriter.Registry, EtcdRange.EndOfPrefix(BackupLogWriter.Registry))
+            .ToDictionary(static e => Encoding.Latin1.GetString(e.Key), static e => SHA256.HashData(e.Value));
+    }
+}

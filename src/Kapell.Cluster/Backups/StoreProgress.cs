@@ -1,0 +1,68 @@
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>The revision that this server's store has reached, and whether a quorum confirms that it is the newest.</summary>
+/// <param name="ConfirmedAt">When the revision was the cluster's newest. Null: the server is cut off or lags, so it may be stale.</param>
+internal sealed record StoreProgress(long Revision, bool IsLearner, DateTimeOffset? ConfirmedAt)
+{
+    private const int CatchUpPolls = 30;
+    private static readonly TimeSpan CatchUpPoll = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>An older answer dates nothing: the process may have been frozen since the quorum gave it.</summary>
+    private static readonly TimeSpan FreshFor = TimeSpan.FromSeconds(10);
+
+    public static UpException Stale(string refused) => new(
+        $"{refused}: no quorum confirms that this server's store is current, so it is cut off or lags",
+        "kapell status shows the servers; kapell backup save FILE saves the store as it is");
+
+    /// <exception cref="UpException">The store does not answer.</exception>
+    public static async Task<StoreProgress> ReadAsync(StoreMembers members, int port, TimeProvider time, CancellationToken stopping)
+    {
+        async Task<EtcdStatus> OwnAsync() => await members.OwnStatusAsync(stopping)
+            ?? throw new UpException("this server's store does not answer", "kapell status shows why");
+        EtcdStatus own = await OwnAsync();
+
+        // A learner serves no linearizable read, so it asks the other members and waits until it has their revision.
+        foreach (string url in own.IsLearner ? members.Known : [$"https://127.0.0.1:{port}"])
+        {
+            long began = time.GetTimestamp();
+            if (await NewestAsync(members.Options([url]), time, stopping) is not { } newest)
+            {
+                continue;
+            }
+
+            DateTimeOffset now = time.GetUtcNow();
+            bool isFresh = time.GetElapsedTime(began) < FreshFor;
+            for (int i = 0; own.IsLearner && own.Revision < newest && i < CatchUpPolls; i++)
+            {
+                await time.DelayAsync(CatchUpPoll, stopping);
+                own = await OwnAsync();
+            }
+
+            if (isFresh && (!own.IsLearner || own.Revision >= newest))
+            {
+                return new StoreProgress(newest, own.IsLearner, now);
+            }
+        }
+
+        return new StoreProgress(own.Revision, own.IsLearner, null);
+    }
+
+    /// <summary>Reads the revision linearizably; null if the member has no quorum.</summary>
+    private static async Task<long?> NewestAsync(EtcdClientOptions member, TimeProvider time, CancellationToken stopping)
+    {
+        await using EtcdClient store = new(member, time);
+        try
+        {
+            return (await store.RangeAsync(new EtcdRange("/"u8.ToArray()), stopping)).Revision;
+        }
+        catch (EtcdException)
+        {
+            return null;
+        }
+    }
+}

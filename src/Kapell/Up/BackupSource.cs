@@ -1,0 +1,106 @@
+using Kapell.Base;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.S3;
+using Kapell.Storage;
+using Kapell.Storage.Backups;
+
+namespace Kapell.Cli.Up;
+
+/// <summary>Finds the backup that a command names, in a folder or in a bucket, and the phrase that opens it.</summary>
+internal static class BackupSource
+{
+    public const string PhraseVariable = "KAPELL_RECOVERY_PHRASE";
+
+    public static IBucket OpenBucket(IReadOnlyDictionary<string, string> settings) => new S3Bucket(settings, TimeProvider.System);
+
+    /// <summary>The URL of a bucket or of a copy in it; null for a path.</summary>
+    public static Uri? UrlOf(string source) =>
+        Uri.TryCreate(source, UriKind.Absolute, out Uri? url) && S3Settings.IsPlace(url) ? url : null;
+
+    /// <summary>Reads a bucket's credentials from the environment.</summary>
+    /// <exception cref="UpException">A variable is missing or wrong, or the URL names no bucket.</exception>
+    public static Dictionary<string, string> SettingsOf(Uri place)
+    {
+        try
+        {
+            return S3Settings.Collect(place, Environment.GetEnvironmentVariable);
+        }
+        catch (InvalidDataException e)
+        {
+            throw new UpException(e.Message,
+                "kapell backup --help lists the variables and the forms of the URL; sudo needs -E to pass them");
+        }
+    }
+
+    /// <summary>Downloads a copy with the credentials from the environment, so this machine needs no cluster state.</summary>
+    /// <param name="source">The URL of a copy. A path is returned as it is.</param>
+    /// <returns>The path of the backup.</returns>
+    /// <exception cref="UpException">The copy does not exist, or access is denied.</exception>
+    public static async Task<string> FetchAsync(string source, string folder, bool withLog, CancellationToken stopping)
+    {
+        if (UrlOf(source) is not { } copy)
+        {
+            return source;
+        }
+
+        string file = Path.Combine(folder, "copy" + ClusterBackup.Ending), name = Uri.UnescapeDataString(copy.Segments[^1]);
+        using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
+        Directory.CreateDirectory(folder);
+        foreach (string ending in withLog ? (string[])["", BackupLog.Ending] : [""])
+        {
+            try
+            {
+                await using FileStream target = UnsyncedFile.Create(file + ending, DurableFile.Private);
+                await bucket.GetAsync(name + ending, target, stopping);
+            }
+            catch (IOException e)
+            {
+                throw new UpException($"{copy}{ending} cannot be read: {e.Message}",
+                    ending.Length > 0 ? "without --at, the backup needs no log" : "check the name, and that the credentials may read it");
+            }
+        }
+
+        return file;
+    }
+
+    /// <summary>The backup itself, or the one in a folder that is right for a time.</summary>
+    /// <param name="acceptDamage">See <see cref="ClusterBackup.AcceptDamage"/>.</param>
+    public static string Choose(string source, string phrase, DateTimeOffset? at, Action<string>? acceptDamage)
+    {
+        if (File.Exists(source))
+        {
+            return source;
+        }
+
+        if (!Directory.Exists(source))
+        {
+            throw new UpException($"there is no {source}", "kapell backup list, on a server, shows its backups");
+        }
+
+        DateTimeOffset until = at ?? throw new FlagException($"{source} is a folder: name a backup in it, or add --at");
+        return ClusterBackup.Choose(source, phrase, until, acceptDamage);
+    }
+
+    /// <summary>The phrase in <see cref="PhraseVariable"/>, or else this server's.</summary>
+    public static string PhraseOn(ClusterLayout layout)
+    {
+        if (Environment.GetEnvironmentVariable(PhraseVariable) is { } typed)
+        {
+            return BackupPhrase.Parse(typed) ?? throw new UpException(
+                $"{PhraseVariable} is not a recovery phrase, which has 32 letters and digits",
+                "kapell backup phrase, on a server of the cluster, shows it");
+        }
+
+        if (!Directory.Exists(layout.Etcd))
+        {
+            throw new UpException($"{layout.DataDir} holds no server", $"name its folder with --data-dir, or set {PhraseVariable}");
+        }
+
+        return BackupPhrase.Ensure(layout);
+    }
+
+    public static UpException Unreadable(string source, InvalidDataException reason) => new($"{source} cannot be read: {reason.Message}",
+        "kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "
+            + $"put its phrase into {PhraseVariable}");
+}

@@ -1,0 +1,105 @@
+using System.Security.Cryptography;
+using System.Text;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
+using Kapell.Machinery;
+
+namespace Kapell.Cli.Up;
+
+/// <summary><c>kapell backup verify</c>: restores a backup and its log into a scratch folder, and compares it with the store.</summary>
+internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time, TextWriter output)
+{
+    private const int PageKeys = 200, KeysNamed = 5;
+
+    /// <param name="source">A backup's path or URL; null for this server's newest. Of a copy in a bucket, the log is not read.</param>
+    /// <exception cref="UpException">The backup cannot be restored, or differs from the store.</exception>
+    public Task RunAsync(string? source)
+    {
+        string phrase = BackupSource.PhraseOn(layout);
+        source ??= ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).FirstOrDefault()?.FullName
+            ?? throw new UpException($"{layout.Backups} has no backup", "kapell backup save");
+        return AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
+        {
+            string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, withLog: false, stopping), phrase,
+                time.GetUtcNow(), null);
+            Dictionary<string, byte[]> digests = [];
+            BackupFacts facts;
+
+            // The digests are taken before the API server starts, because it writes objects of its own.
+            await using (AsideCluster aside = await AsideCluster.OpenAsync(Path.Combine(scratch, "cluster"), file, phrase,
+                DateTimeOffset.MaxValue, time, stopping, inspect: snapshot => digests = BackupReplay.Digests(snapshot)))
+            {
+                facts = aside.Facts;
+                KubeList secrets = await aside.Client.ListAsync(Resources.Secrets, "", stopping);
+                output.WriteLine($"{source} restores to revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z: "
+                    + $"{CountedNoun.Of(digests.Count, "key")}, {CountedNoun.Of(secrets.Items.Count, "Secret")} decrypted, "
+                    + $"{CountedNoun.Of(facts.Volumes.Count, "volume")} read");
+            }
+
+            output.WriteLine(await CompareAsync(ClusterBackup.ReadHead(file, phrase).State, facts.Revision, digests, stopping));
+        });
+    }
+
+    /// <summary>Checks that each object that has not changed since the backup's revision is the same in the backup.</summary>
+    /// <exception cref="UpException">An object differs or is missing.</exception>
+    internal async Task<string> CompareAsync(ClusterState saved, long revision, Dictionary<string, byte[]> digests,
+        CancellationToken stopping)
+    {
+        if (!Directory.Exists(layout.Etcd) || InstanceLock.Holder(layout) is null)
+        {
+            return "not compared: no server runs here";
+        }
+
+        if (!ClusterState.Read(layout).HasKeysAndEpochOf(saved))
+        {
+            return "not compared: it is of another cluster, or from before a key rotation, recovery or restore";
+        }
+
+        int port = (int)(await InviteCommand.RunningAsync(layout, stopping))["etcdPort"]!; // always in a server's ready file
+        await using EtcdClient store = new(new StoreMembers(layout, port, time).Options([$"https://127.0.0.1:{port}"])
+            with { CallTimeout = TimeSpan.FromSeconds(30) }, time);
+        EtcdRange range = EtcdRange.Prefix(BackupLogWriter.Registry.ToArray()) with { Limit = PageKeys, Serializable = true };
+        List<string> different = [];
+        (int same, int changed) = (0, 0);
+        for (bool more = true; more;)
+        {
+            EtcdRangeResult page = await store.RangeAsync(range, stopping);
+            if (page.Revision < revision)
+            {
+                throw new UpException($"the store is at revision {page.Revision}, behind the backup", "kapell status shows why");
+            }
+
+            foreach (EtcdEntry entry in page.Entries.Where(static e => BackupLogWriter.IsLogged(e.KeyText())))
+            {
+                byte[] digest = digests.GetValueOrDefault(Encoding.Latin1.GetString(entry.Key.Span), []);
+                if (entry.ModRevision > revision)
+                {
+                    changed++;
+                }
+                else if (SHA256.HashData(entry.Value.Span).SequenceEqual(digest))
+                {
+                    same++;
+                }
+                else
+                {
+                    different.Add(entry.KeyText());
+                }
+            }
+
+            more = page.More;
+            range = more ? range with { Key = (byte[])[.. page.Entries[^1].Key.Span, 0] } : range;
+        }
+
+        if (different.Count > 0)
+        {
+            throw new UpException($"the backup lacks or has changed {CountedNoun.Of(different.Count, "object")} of the store, such as "
+                + string.Join(", ", different.Take(KeysNamed)), "kapell backup save makes a new one; check this server's disk and memory");
+        }
+
+        return $"equal to the store in {CountedNoun.Of(same, "object")}; {changed} were written since";
+    }
+}

@@ -1,0 +1,109 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Core.Volumes;
+using Kapell.Machinery;
+
+namespace Kapell.Cli.Up;
+
+/// <summary>Finds the data of a restored claim: in its retained volume, on this machine's disk, or in the backup.</summary>
+/// <param name="node">The name of this server's node.</param>
+internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, BackupVolumes files, string node, bool isDryRun)
+{
+    /// <summary>The annotations of a finished binding. With them, the binder would take a new claim for lost.</summary>
+    private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
+        VolumeAnnotations.SelectedNode, VolumeAnnotations.Provisioner, VolumeAnnotations.OldProvisioner];
+
+    private RequestOptions Options => new() { DryRun = isDryRun };
+
+    /// <summary>Reserves a volume for a claim that is about to be created, and makes the claim bind to it.</summary>
+    /// <returns>Where the data comes from; empty for a claim that never had a volume.</returns>
+    /// <exception cref="UpException">The volume exists, but cannot be taken.</exception>
+    public async Task<string> PrepareAsync(JsonObject claim, CancellationToken stopping)
+    {
+        Array.ForEach(Binding, annotation => claim.Object("metadata", "annotations")?.Remove(annotation));
+        ObjectKey key = new("", claim["spec"].Text("volumeName"));
+        if (key.Name.Length == 0)
+        {
+            return "";
+        }
+
+        JsonObject reference = new()
+        {
+            ["apiVersion"] = "v1", ["kind"] = "PersistentVolumeClaim", ["namespace"] = backup.Namespace.Name,
+            ["name"] = claim["metadata"].Text("name"),
+        };
+        if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping) is { } retained)
+        {
+            await ReserveAsync(retained, reference, stopping);
+            return $"with its volume {key.Name}, which still exists";
+        }
+
+        KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping);
+        bool isHere = saved is not null && VolumeRelocation.IsLocalPath(saved) && (files.IsOnDisk(key.Name) || files.IsSaved(key.Name));
+        if (saved is null || (!isHere && IsDeletedWithClaim(saved)))
+        {
+            claim.ObjectOrNew("spec").Remove("volumeName");
+            return $"EMPTY: its volume {key.Name} was deleted, and the backup has none of its files (see --backup-volumes)";
+        }
+
+        JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
+        volume.ObjectOrNew("spec")["claimRef"] = reference;
+        string note = isHere ? await MoveHereAsync(key.Name, volume.ObjectOrNew("spec"))
+            : $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
+        await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
+        return note;
+    }
+
+    private static bool IsDeletedWithClaim(KubeObject volume) => volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
+        && volume.Annotations.ContainsKey(VolumeAnnotations.ProvisionedBy);
+
+    private async Task ReserveAsync(KubeObject volume, JsonObject reference, CancellationToken stopping)
+    {
+        JsonElement holder = volume.Spec.Get("claimRef");
+        ObjectKey held = new(holder.Text("namespace"), holder.Text("name"));
+        if (held.Name.Length > 0 && held != new ObjectKey(reference.Text("namespace"), reference.Text("name")))
+        {
+            throw new UpException($"its volume {volume.Name} now belongs to the claim {held}", "create this claim by hand");
+        }
+
+        // The provisioner may be halfway through deleting the files.
+        if (volume.IsDeleting || (holder.Text("uid").Length > 0 && IsDeletedWithClaim(volume)))
+        {
+            throw new UpException($"its volume {volume.Name} is being deleted",
+                "wait until it is gone, or set its reclaim policy to Retain");
+        }
+
+        (reference["uid"], reference["resourceVersion"]) = (null, null);
+        await live.PatchAsync(Resources.PersistentVolumes, volume.Key, PatchKind.Merge, new JsonObject
+        {
+            ["metadata"] = new JsonObject { ["resourceVersion"] = volume.ResourceVersion },
+            ["spec"] = new JsonObject { ["claimRef"] = reference },
+        }, Options, stopping);
+    }
+
+    /// <summary>Puts a local-path volume's files on this machine, and points the volume at them.</summary>
+    private async Task<string> MoveHereAsync(string name, JsonObject spec)
+    {
+        spec.ObjectOrNew("local")["path"] = files.PathOf(name);
+        foreach (JsonObject hostname in spec.Object("nodeAffinity", "required").Items("nodeSelectorTerms")
+            .SelectMany(static term => term.Items("matchExpressions")))
+        {
+            hostname["values"] = new JsonArray(node);
+        }
+
+        if (files.IsOnDisk(name))
+        {
+            return $"with the files that are still in {files.PathOf(name)}";
+        }
+
+        if (!isDryRun)
+        {
+            await files.RestoreAsync(name, backup.Selected.Select(static o => o.Value.Spec.Text("volumeName")));
+        }
+
+        return "with its files from the backup";
+    }
+}

@@ -1,0 +1,267 @@
+using System.Text.Json.Nodes;
+using Kapell.Cli;
+using Kapell.Cli.Up;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Machinery;
+using Kapell.Storage.Backups;
+using Kapell.Testing;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>Runs <c>kapell backup</c> and <c>kapell restore --only</c> against a server with controllers, but without a node.</summary>
+public sealed class BackupCommandTests : IAsyncLifetime
+{
+    private const string Pod = """ "containers":[{"name":"a","image":"a"}] """;
+    private const string Workload = $$"""
+        "replicas":0,"selector":{"matchLabels":{"a":"b"} },"template":{"metadata":{"labels":{"a":"b"} },"spec":{ {{Pod}} } }
+        """;
+
+    private static readonly CancellationToken None = TestContext.Current.CancellationToken;
+    private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
+    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-backup-");
+    private readonly Ports _ports = new(5);
+    private readonly ClusterLayout _layout;
+    private readonly ClusterOptions _options;
+    private readonly ClusterHost _host;
+    private KubeClient _client = null!; // set by InitializeAsync
+
+    public BackupCommandTests()
+    {
+        _layout = new ClusterLayout(_folder.FullName);
+        _options = ClusterOptions.OnLoopback(_layout.DataDir, "one") with
+        {
+            Durable = false, ApiServerOnly = false, LeaderElection = false, SecurePort = _ports.Numbers[0], EtcdPort = _ports.Numbers[1],
+            EtcdPeerPort = _ports.Numbers[2], KubeletPort = _ports.Numbers[3],
+        };
+        _host = new ClusterHost(_options, new AsideCluster.NoNodes(), TimeProvider.System, TextWriter.Null);
+    }
+
+    private string Backup => BackupKeeper.List(_layout)[0].FullName;
+
+    public async ValueTask InitializeAsync()
+    {
+        await _host.StartAsync(None);
+        _client = ServerDuties.Connect(_layout, _options.SecurePort, TimeProvider.System);
+        await CreateAsync(Resources.Namespaces, "Namespace", "shop", "");
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _client.Dispose();
+        await _host.DisposeAsync();
+        _ports.Dispose();
+        _folder.Delete(recursive: true);
+    }
+
+    [Fact]
+    public async Task A_deleted_namespace_works_again_and_nothing_runs_twice()
+    {
+        await UntilAsync(Resources.ServiceAccounts, "default", static o => o is not null);
+        await PatchAsync(Resources.ServiceAccounts, "default", """{"imagePullSecrets":[{"name":"registry"}]}""");
+        KubeObject db = await CreateAsync(Resources.StatefulSets, "StatefulSet", "db", $$""" "spec":{ {{Workload}} } """);
+        await CreateAsync(Resources.Secrets, "Secret", "password", """ "data":{"p":"eA=="} """,
+            $$""","ownerReferences":[{"apiVersion":"apps/v1","kind":"StatefulSet","name":"db","uid":"{{db.Uid}}","controller":true}]""");
+        foreach (string job in (string[])["charge", "running"])
+        {
+            await CreateAsync(Resources.Jobs, "Job", job, $$""" "spec":{"template":{"spec":{"restartPolicy":"Never",{{Pod}} } } } """);
+        }
+
+        await PatchAsync(Resources.Jobs, "charge", """{"status":{"conditions":[{"type":"Complete","status":"True"}]}}""", "status");
+        await CreateAsync(Resources.Pods, "Pod", "once", $$""" "spec":{"restartPolicy":"Never",{{Pod}} } """);
+        await PatchAsync(Resources.Pods, "once", """{"status":{"phase":"Succeeded"}}""", "status");
+        await ClaimAsync("saved", "Delete", "a row");
+        await ClaimAsync("elsewhere", "Delete", null);
+        await ClaimAsync("retained", "Retain", null);
+        await RunAsync(0, "backup", "save", "--backup-volumes");
+        await _client.DeleteAsync(Resources.Namespaces, new ObjectKey("", "shop"), DeleteOptions.None, None);
+        await UntilAsync(Resources.Namespaces, "shop", static o => o is null);
+        foreach (string volume in (string[])["pvc-saved", "pvc-elsewhere"]) // as the provisioner does
+        {
+            Storage.FolderTree.Delete(Path.Combine(_layout.Volumes, volume));
+            await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", volume), DeleteOptions.None, None);
+            await UntilAsync(Resources.PersistentVolumes, volume, static o => o is null);
+        }
+
+        string plan = await RunAsync(0, "restore", Backup, "--only", "shop", "--dry-run");
+        Assert.Null(await FindAsync(Resources.Namespaces, "shop"));
+        Assert.Empty(Directory.GetFileSystemEntries(_layout.Volumes));
+        string said = await RunAsync(0, "restore", Backup, "--only", "shop");
+        Assert.Equal(plan.Split('\n')[1..^2], said.Split('\n')[1..^2]);
+        Assert.Contains("pods/once is left out: it had finished", said);
+        Assert.Contains("persistentvolumeclaims/elsewhere: EMPTY", said);
+        Assert.Contains("jobs/running: suspended", said);
+
+        await UntilAsync(Resources.PersistentVolumeClaims, "saved", static o => o?.Status.Text("phase") == "Bound");
+        await UntilAsync(Resources.PersistentVolumeClaims, "retained", static o => o?.Status.Text("phase") == "Bound");
+        Assert.Equal("a row", await File.ReadAllTextAsync(Path.Combine(_layout.Volumes, "pvc-saved", "row"), None));
+        Assert.Equal([Path.Combine(_layout.Volumes, "pvc-saved")], Directory.GetFileSystemEntries(_layout.Volumes));
+        Assert.Equal((await FindAsync(Resources.StatefulSets, "db"))!.Uid,
+            (await FindAsync(Resources.Secrets, "password"))!.Metadata.Items("ownerReferences").Single().Text("uid"));
+        Assert.Single((await FindAsync(Resources.ServiceAccounts, "default"))!.Root.Items("imagePullSecrets"));
+        Assert.Contains("Complete", (await FindAsync(Resources.Jobs, "charge"))!.Status.Items("conditions").Select(c => c.Text("type")));
+        await UntilAsync(Resources.Jobs, "running", static o => o!.Status.Items("conditions").Any());
+        Assert.Empty((await _client.ListAsync(Resources.Pods, "shop", None)).Items);
+    }
+
+    [Fact]
+    public async Task A_short_name_selects_a_kind_and_a_refused_object_sets_the_exit_code()
+    {
+        foreach (string name in (string[])["a", "b"])
+        {
+            await CreateAsync(Resources.Deployments, "Deployment", name, $$""" "spec":{ {{Workload}} } """);
+        }
+
+        await RunAsync(0, "backup", "save");
+        await _client.DeleteCollectionAsync(Resources.Deployments, "shop", DeleteOptions.None, ListOptions.None, None);
+        await CreateAsync(Quotas, "ResourceQuota", "one", """ "spec":{"hard":{"count/deployments.apps":"1"}} """);
+        await UntilAsync(Quotas, "one", static o => o!.Status.TextMap("used").Values.SingleOrDefault() == "0");
+        string said = await RunAsync(1, "restore", Backup, "--only", "shop/deploy");
+        Assert.Contains("deployments/a\ndeployments/b was not restored: ", said);
+        Assert.Contains("1 object could not be restored\n  next: ", said);
+        Assert.Contains("has no nothing in", await RunAsync(1, "restore", Backup, "--only", "shop/nothing"));
+    }
+
+    [Fact]
+    public async Task A_wrong_bit_in_the_log_fails_verify_and_restore_until_a_person_accepts_it()
+    {
+        await RunAsync(0, "backup", "save");
+        await CreateAsync(Resources.Secrets, "Secret", "late", "");
+        BackupKeeper keeper = Keeper();
+        await keeper.ExtendLogAsync(None);
+        Assert.Matches("1 Secret decrypted(.|\n)*equal to the store in [0-9]{2,} objects", await RunAsync(0, "backup", "verify"));
+        Assert.False(Directory.Exists(Path.Combine(_layout.DataDir, "restore-aside")));
+        UpException differs = await Assert.ThrowsAsync<UpException>(() => new BackupVerification(_layout, TimeProvider.System,
+            TextWriter.Null).CompareAsync(Servers.ClusterState.Read(_layout), 5, [], None));
+        Assert.Contains("such as /registry/", differs.Message);
+
+        byte[] log = await File.ReadAllBytesAsync(Backup + BackupLog.Ending, None);
+        log[^9] ^= 1;
+        await File.WriteAllBytesAsync(Backup + BackupLog.Ending, log, None);
+        Assert.Contains("is damaged", await RunAsync(1, "backup", "verify"));
+        Assert.Contains("--accept-damage", await RunAsync(1, "restore", "--at", "now", "--only", "shop"));
+        Assert.Matches("warning: .* reaches only", await RunAsync(0, "restore", "--at", "now", "--only", "shop", "--accept-damage"));
+
+        keeper = Keeper();
+        await Assert.ThrowsAsync<UpException>(() => keeper.ExtendLogAsync(None));
+        await Assert.ThrowsAsync<UpException>(() => keeper.ExtendLogAsync(None)); // until a new backup exists
+        Assert.Equal(log, await File.ReadAllBytesAsync(Backup + BackupLog.Ending, None));
+    }
+
+    [Fact]
+    public async Task A_server_without_a_quorum_dates_nothing_as_current()
+    {
+        await RunAsync(0, "backup", "save");
+        BackupKeeper keeper = Keeper();
+        await keeper.ExtendLogAsync(None);
+        long length = new FileInfo(Backup + ".log").Length;
+        DateTimeOffset known = BackupKeeper.LastConfirmed(_layout, TimeProvider.System);
+        using (ClusterClient store = new(_layout, "etcd-ca", "apiserver-etcd-client", _options.EtcdPort))
+        {
+            // A second voter that never starts takes the quorum away.
+            (bool isAdded, string text) = await store.TryCreateAsync("/v3/cluster/member/add",
+                new JsonObject { ["peerURLs"] = new JsonArray($"https://127.0.0.1:{_ports.Numbers[4]}") }, None);
+            Assert.True(isAdded, text);
+        }
+
+        Assert.Contains("no quorum", (await Assert.ThrowsAsync<UpException>(() => keeper.ExtendLogAsync(None))).Message);
+        Assert.Equal(length, new FileInfo(Backup + ".log").Length);
+        Assert.Contains("no backup was saved", await RunAsync(1, "backup", "save"));
+        string file = Path.Combine(_folder.FullName, "survivor");
+        Assert.Contains("may be stale", await RunAsync(1, "backup", "save", file));
+        Assert.Equal(known.ToUnixTimeSeconds(), ClusterBackup.ReadHead(file, BackupPhrase.Ensure(_layout)).Facts.Time.ToUnixTimeSeconds());
+    }
+
+    [Fact]
+    public async Task A_failing_bucket_fails_the_command_and_each_round_until_it_works()
+    {
+        await File.WriteAllTextAsync(_layout.ConfFile("backup-copies"),
+            $$"""{"place":"http://127.0.0.1:{{_ports.Numbers[4]}}/b","keyId":"k","secret":"s","region":"r"}""", None);
+        Assert.NotNull(S3BucketTests.Metadata);
+        Assert.Contains("is on this server only", await RunAsync(1, "backup", "save"));
+
+        TestClock clock = new();
+        SortedDictionary<string, byte[]>? objects = null;
+        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, static _ => Task.CompletedTask, clock)
+        {
+            OpenBucket = _ => new MemoryBucket(objects ?? throw new IOException("no route")),
+        };
+        await Assert.ThrowsAsync<UpException>(() => keeper.CopyIfDueAsync(None));
+        objects = [];
+        await Assert.ThrowsAsync<UpException>(() => keeper.CopyIfDueAsync(None));
+        clock.Jump(TimeSpan.FromMinutes(1));
+        await keeper.CopyIfDueAsync(None);
+        Assert.Single(objects);
+    }
+
+    [Fact]
+    public async Task The_server_deletes_a_scratch_folder_once_its_command_is_gone()
+    {
+        string left;
+        using (ScratchFolder used = ScratchFolder.Take(_layout))
+        {
+            left = Directory.CreateDirectory(used.Path).FullName;
+            await Keeper().SaveIfDueAsync(None);
+            Assert.True(Directory.Exists(left));
+        }
+
+        Directory.CreateDirectory(left); // as after SIGKILL
+        await Keeper().SaveIfDueAsync(None);
+        Assert.False(Directory.Exists(left));
+    }
+
+    private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
+        new(resource.Resource is "namespaces" or "persistentvolumes" ? "" : "shop", name);
+
+    private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, static _ => Task.CompletedTask, TimeProvider.System);
+
+    private async Task<string> RunAsync(int code, string command, params string[] args)
+    {
+        using StringWriter output = new();
+        int found = await Program.RunAsync(command, [.. args, "--data-dir", _layout.DataDir], output, output);
+        Assert.True(found == code, $"exit code {found}: {output}");
+        return output.ToString();
+    }
+
+    private async Task ClaimAsync(string name, string policy, string? row)
+    {
+        string path = Path.Combine(_layout.Volumes, "pvc-" + name);
+        if (row is not null)
+        {
+            await File.WriteAllTextAsync(Path.Combine(Directory.CreateDirectory(path).FullName, "row"), row, None);
+        }
+
+        await CreateAsync(Resources.PersistentVolumes, "PersistentVolume", "pvc-" + name, $$"""
+            "spec":{"capacity":{"storage":"1Mi"},"accessModes":["ReadWriteOnce"],"persistentVolumeReclaimPolicy":"{{policy}}",
+              "local":{"path":"{{path}}"},"nodeAffinity":{"required":{"nodeSelectorTerms":[{"matchExpressions":[
+                {"key":"kubernetes.io/hostname","operator":"In","values":["one"]}]}]} } }
+            """, ""","annotations":{"pv.kubernetes.io/provisioned-by":"kapell.io/local-path"}""");
+        await CreateAsync(Resources.PersistentVolumeClaims, "PersistentVolumeClaim", name,
+            $$""" "spec":{"volumeName":"pvc-{{name}}","accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Mi"} } } """);
+        await UntilAsync(Resources.PersistentVolumeClaims, name, static o => o!.Status.Text("phase") == "Bound");
+    }
+
+    private Task<KubeObject> CreateAsync(GroupVersionResource resource, string kind, string name, string fields, string metadata = "") =>
+        _client.CreateAsync(resource, KeyOf(resource, name).Namespace, JsonNode.Parse($$"""
+            {"apiVersion":"{{resource.ApiVersion}}","kind":"{{kind}}","metadata":{"name":"{{name}}"{{metadata}} }{{(fields.Length > 0 ? "," : "")}}
+             {{fields}} }
+            """)!, None);
+
+    private Task<KubeObject> PatchAsync(GroupVersionResource resource, string name, string patch, string subresource = "") =>
+        _client.PatchAsync(resource, KeyOf(resource, name), PatchKind.Merge, JsonNode.Parse(patch)!, RequestOptions.For(subresource), None);
+
+    private Task<KubeObject?> FindAsync(GroupVersionResource resource, string name) =>
+        BackupObjects.FindAsync(_client, resource, KeyOf(resource, name), None);
+
+    private async Task UntilAsync(GroupVersionResource resource, string name, Func<KubeObject?, bool> holds)
+    {
+        for (int polls = 0; !holds(await FindAsync(resource, name)); polls++)
+        {
+            Assert.True(polls < 3000, $"{resource.Resource}/{name} is {(await FindAsync(resource, name))?.Root}");
+            await Task.Delay(20, None);
+        }
+    }
+}
