@@ -155,7 +155,9 @@ public sealed class S3BucketTests
                 await content.ReadAsByteArrayAsync(cancellationToken));
             test._asked.Add(asked);
             (int code, string text) = test._answer(asked) ?? (200, asked.Method == "POST" ? "<R><UploadId>u</UploadId></R>" : "");
-            return new HttpResponseMessage((HttpStatusCode)code) { Content = new StringContent(text), Headers = { ETag = new("\"e\"") } };
+            ByteArrayContent body = new(System.Text.Encoding.UTF8.GetBytes(text));
+            (body.Headers.ContentType, body.Headers.ContentLength) = (new("application/xml"), text.Length); // the SDK parses no other error
+            return new HttpResponseMessage((HttpStatusCode)code) { Content = body, Headers = { ETag = new("\"e\"") } };
         }
     }
 }
