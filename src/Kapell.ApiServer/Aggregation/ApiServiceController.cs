@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.ApiRegistration;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Aggregation;

@@ -18,7 +18,7 @@ using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
 using Kapell.Base;
 using Kapell.Etcd.Client;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
 using Microsoft.Extensions.Logging;

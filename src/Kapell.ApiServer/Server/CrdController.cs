@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.CustomResources;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
 

@@ -4,7 +4,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
 using Kapell.Kinds.CustomResources;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
 

@@ -3,7 +3,7 @@ using Kapell.ApiServer.Admission.Extensions;
 using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Storage;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 
 namespace Kapell.ApiServer.Server;
 

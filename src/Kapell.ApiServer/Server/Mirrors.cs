@@ -1,6 +1,6 @@
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Server;

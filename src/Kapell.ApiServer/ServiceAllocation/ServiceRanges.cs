@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using System.Threading.Channels;
 using Kapell.ApiServer.Http;
 using Kapell.Client;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.Networking;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.ServiceAllocation;

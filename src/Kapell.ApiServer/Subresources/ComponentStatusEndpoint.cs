@@ -4,7 +4,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
 using Kapell.Kinds;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.Coordination;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
 

@@ -1,5 +1,24 @@
 using Kapell.Kinds;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
+using Kapell.Kinds.Resources.ApiExtensions;
+using Kapell.Kinds.Resources.ApiRegistration;
+using Kapell.Kinds.Resources.Apps;
+using Kapell.Kinds.Resources.Autoscaling;
+using Kapell.Kinds.Resources.Batch;
+using Kapell.Kinds.Resources.Certificates;
+using Kapell.Kinds.Resources.Coordination;
+using Kapell.Kinds.Resources.Core;
+using Kapell.Kinds.Resources.Discovery;
+using Kapell.Kinds.Resources.Events;
+using Kapell.Kinds.Resources.FlowControl;
+using Kapell.Kinds.Resources.Networking;
+using Kapell.Kinds.Resources.Node;
+using Kapell.Kinds.Resources.Policy;
+using Kapell.Kinds.Resources.Rbac;
+using Kapell.Kinds.Resources.Resource;
+using Kapell.Kinds.Resources.Scheduling;
+using Kapell.Kinds.Resources.Storage;
+using Kapell.Kinds.Resources.StorageMigration;
 
 namespace Kapell.ApiServer.Registry;
 

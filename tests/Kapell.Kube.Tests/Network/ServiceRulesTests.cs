@@ -183,7 +183,7 @@ public sealed class ServiceRulesTests
     {
         KubeObject service = YamlObject.Of(
             $"metadata:\n  annotations:\n    service.beta.kubernetes.io/load-balancer-source-ranges: {ranges}\nspec:\n  type: {type}");
-        Assert.Equal(fault, string.Concat(Kapell.Kinds.Resources.ServiceValidation.Service(service.ToNode())
+        Assert.Equal(fault, string.Concat(Kapell.Kinds.Resources.Core.ServiceValidation.Service(service.ToNode())
             .Where(static e => e.Path.ToString().StartsWith("metadata", StringComparison.Ordinal))
             .Select(static e => e.Detail.Split(',')[0])));
     }

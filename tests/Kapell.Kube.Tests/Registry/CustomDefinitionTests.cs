@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.CustomResources;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
 using Xunit;
 

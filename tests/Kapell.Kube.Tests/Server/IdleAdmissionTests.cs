@@ -2,7 +2,6 @@ using Kapell.ApiServer.Admission.Extensions;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
-using Kapell.Kinds.Resources;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 

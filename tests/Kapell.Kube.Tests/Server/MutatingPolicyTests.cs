@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cel;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;

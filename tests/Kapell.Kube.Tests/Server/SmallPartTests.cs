@@ -3,7 +3,7 @@ using System.Net;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Subresources;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 

@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Settings;

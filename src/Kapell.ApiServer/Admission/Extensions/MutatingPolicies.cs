@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Cel;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;

@@ -1,5 +1,5 @@
 using Kapell.ApiServer.Http;
-using Kapell.Kinds.Resources;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;

@@ -1,0 +1,302 @@
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+using Kapell.Cel;
+using Kapell.Machinery;
+using Kapell.Machinery.Structural;
+
+namespace Kapell.Kinds.Resources.AdmissionRegistration;
+
+/// <summary>Validates admission policies, their bindings, and the matchConditions of webhooks.</summary>
+internal static partial class PolicyValidation
+{
+    private static readonly string[] Basic = ["object", "oldObject", "request", "authorizer", "namespaceObject"];
+
+    public static List<FieldError> Policy(JsonObject o)
+    {
+        List<FieldError> errors = [];
+        JsonObject spec = o.Object("spec") ?? [];
+        FieldPath path = FieldPath.New("spec");
+        Dictionary<string, CelDeclaration> known = Common(errors, spec, path);
+        if (!spec.HasItems("validations") && !spec.HasItems("auditAnnotations"))
+        {
+            errors.Add(FieldError.Required(path.Child("validations"), "validations or auditAnnotations must contain at least one item"));
+        }
+
+        int i = 0;
+        foreach (JsonObject validation in spec.Items("validations"))
+        {
+            FieldPath at = path.Child("validations").Index(i++);
+            Expression(errors, validation, "expression", at, known, required: true, "bool");
+            Expression(errors, validation, "messageExpression", at, known, required: false, "string");
+            if (validation.Has("reason"))
+            {
+                Validating.OneOf(errors, at.Child("reason"), validation.Text("reason"), "Forbidden", "Invalid", "RequestEntityTooLarge");
+            }
+        }
+
+        i = 0;
+        HashSet<string> keys = new(StringComparer.Ordinal);
+        foreach (JsonObject annotation in spec.Items("auditAnnotations"))
+        {
+            FieldPath at = path.Child("auditAnnotations").Index(i++);
+            string key = annotation.Text("key"), whole = $"{o.Object("metadata").Text("name")}/{key}";
+            Validating.Messages(errors, at.Child("key"), whole, Names.IsQualifiedName(whole));
+            if (!keys.Add(key))
+            {
+                errors.Add(FieldError.Duplicate(at.Child("key"), key));
+            }
+
+            Expression(errors, annotation, "valueExpression", at, known, required: true, "string", "one of [string null_type]");
+        }
+
+        return errors;
+    }
+
+    public static List<FieldError> MutatingPolicy(JsonObject o)
+    {
+        List<FieldError> errors = [];
+        JsonObject spec = o.Object("spec") ?? [];
+        FieldPath path = FieldPath.New("spec");
+        Dictionary<string, CelDeclaration> known = Common(errors, spec, path, "jsonpatch");
+        if (!spec.HasItems("mutations"))
+        {
+            errors.Add(FieldError.Required(path.Child("mutations"), "mutations must contain at least one item"));
+        }
+
+        int i = 0;
+        foreach (JsonObject mutation in spec.Items("mutations"))
+        {
+            FieldPath at = path.Child("mutations").Index(i++);
+            string type = mutation.Text("patchType");
+            Validating.OneOf(errors, at.Child("patchType"), type, "ApplyConfiguration", "JSONPatch");
+            foreach ((string field, string its) in ((string, string)[])[("applyConfiguration", "ApplyConfiguration"),
+                ("jsonPatch", "JSONPatch")])
+            {
+                if (mutation.Object(field) is { } change && type != its)
+                {
+                    errors.Add(FieldError.InvalidWithoutValue(at.Child(field), $"must only be set when patchType is {its}"));
+                }
+                else if (type == its)
+                {
+                    Expression(errors, mutation.Object(field) ?? [], "expression", at.Child(field), known, required: true);
+                }
+            }
+        }
+
+        if (spec.Text("reinvocationPolicy").Length == 0)
+        {
+            errors.Add(FieldError.Required(path.Child("reinvocationPolicy"), ""));
+        }
+        else
+        {
+            Validating.OneOf(errors, path.Child("reinvocationPolicy"), spec.Text("reinvocationPolicy"), "IfNeeded", "Never");
+        }
+
+        return errors;
+    }
+
+    public static List<FieldError> MutatingBinding(JsonObject o)
+    {
+        List<FieldError> errors = [];
+        JsonObject spec = o.Object("spec") ?? [];
+        FieldPath path = FieldPath.New("spec");
+        Validating.RequiredName(errors, path.Child("policyName"), spec.Text("policyName"), Names.IsDns1123Subdomain);
+        if (spec.Object("paramRef") is { } parameter)
+        {
+            Parameter(errors, parameter, path.Child("paramRef"));
+        }
+
+        Rules(errors, spec.Object("matchResources"), path.Child("matchResources"));
+        return errors;
+    }
+
+    public static List<FieldError> Binding(JsonObject o)
+    {
+        List<FieldError> errors = MutatingBinding(o);
+        JsonObject spec = o.Object("spec") ?? [];
+        FieldPath path = FieldPath.New("spec");
+        string[] actions = [.. spec.Texts("validationActions")];
+        if (actions.Length == 0)
+        {
+            errors.Add(FieldError.Required(path.Child("validationActions"), ""));
+        }
+
+        for (int i = 0; i < actions.Length; i++)
+        {
+            Validating.OneOf(errors, path.Child("validationActions").Index(i), actions[i], "Audit", "Deny", "Warn");
+            if (Array.IndexOf(actions, actions[i]) < i)
+            {
+                errors.Add(FieldError.Duplicate(path.Child("validationActions").Index(i), actions[i]));
+            }
+        }
+
+        if (actions.Contains("Deny") && actions.Contains("Warn"))
+        {
+            errors.Add(FieldError.Invalid(
+                path.Child("validationActions"), spec["validationActions"],
+                "must not contain both Deny and Warn (repeating the same validation failure information in the API response and headers "
+                    + "serves no purpose)"));
+        }
+
+        return errors;
+    }
+
+    /// <summary>Validates the fields that validating and mutating policies share.</summary>
+    /// <returns>The CEL variables that the policy's expressions may use.</returns>
+    private static Dictionary<string, CelDeclaration> Common(List<FieldError> errors, JsonObject spec, FieldPath path, params string[] more)
+    {
+        if (spec.Object("matchConstraints") is not { } match)
+        {
+            errors.Add(FieldError.Required(path.Child("matchConstraints"), ""));
+        }
+        else
+        {
+            if (!match.HasItems("resourceRules"))
+            {
+                errors.Add(FieldError.Required(path.Child("matchConstraints", "resourceRules"), ""));
+            }
+
+            Rules(errors, match, path.Child("matchConstraints"));
+        }
+
+        Dictionary<string, CelDeclaration> known = Basic.Concat(more).ToDictionary(n => n, _ => CelDeclaration.Any, StringComparer.Ordinal);
+        if (spec.Has("paramKind"))
+        {
+            Validating.RequiredName(errors, path.Child("paramKind", "apiVersion"), spec.Object("paramKind").Text("apiVersion"),
+                static v => v.Count(static c => c == '/') > 1 ? ["unexpected GroupVersion string: " + v]
+                    : Names.IsDns1035Label(v.Split('/')[^1]));
+            Validating.RequiredName(errors, path.Child("paramKind", "kind"), spec.Object("paramKind").Text("kind"),
+                static k => [.. Names.IsDns1035Label(k.ToLowerInvariant())
+                    .Select(static m => "may have mixed case, but should otherwise match: " + m)]);
+            known["params"] = CelDeclaration.Any;
+        }
+
+        int i = 0;
+        JsonObject declared = [];
+        foreach (JsonObject variable in spec.Items("variables"))
+        {
+            FieldPath at = path.Child("variables").Index(i++);
+            if (!Identifier().IsMatch(variable.Text("name")))
+            {
+                errors.Add(variable.Text("name").Length == 0 ? FieldError.Required(at.Child("name"), "name is not specified")
+                    : FieldError.Invalid(at.Child("name"), variable.Text("name"), "must be a valid CEL identifier"));
+            }
+
+            Expression(errors, variable, "expression", at, known, required: true);
+
+            // Later expressions may use this variable. It is declared as dynamically typed.
+            declared[variable.Text("name")] = new JsonObject { ["x-kubernetes-preserve-unknown-fields"] = true };
+            known["variables"] = new CelDeclaration(
+                StructuralSchema.Read(new JsonObject { ["type"] = "object", ["properties"] = declared.DeepClone() }));
+        }
+
+        Conditions(errors, spec, path, known.ContainsKey("params"));
+        Validating.OneOf(errors, path.Child("failurePolicy"), spec.Text("failurePolicy"), "Fail", "Ignore");
+        return known;
+    }
+
+    /// <summary>Validates the matchConditions of a webhook or policy.</summary>
+    public static void Conditions(List<FieldError> errors, JsonObject owner, FieldPath path, bool withParams = false)
+    {
+        Dictionary<string, CelDeclaration> known = Basic.Concat(withParams ? ["params"] : []).ToDictionary(n => n, _ => CelDeclaration.Any,
+            StringComparer.Ordinal);
+        int i = 0;
+        HashSet<string> names = new(StringComparer.Ordinal);
+        foreach (JsonObject condition in owner.Items("matchConditions"))
+        {
+            FieldPath at = path.Child("matchConditions").Index(i++);
+            if (condition.Text("name").Length == 0)
+            {
+                errors.Add(FieldError.Required(at.Child("name"), ""));
+            }
+            else if (!names.Add(condition.Text("name")))
+            {
+                errors.Add(FieldError.Duplicate(at.Child("name"), condition.Text("name")));
+            }
+            else
+            {
+                Validating.Messages(errors, at.Child("name"), condition.Text("name"), Names.IsQualifiedName(condition.Text("name")));
+            }
+
+            Expression(errors, condition, "expression", at, known, required: true, "bool");
+        }
+    }
+
+    private static void Parameter(List<FieldError> errors, JsonObject parameter, FieldPath path)
+    {
+        bool named = parameter.Text("name").Length > 0, selected = parameter.Has("selector");
+        if (named)
+        {
+            Validating.PathSegment(errors, path, parameter, "name");
+        }
+
+        if (named && selected)
+        {
+            errors.Add(FieldError.Forbidden(path.Child("name"), "name and selector are mutually exclusive"));
+            errors.Add(FieldError.Forbidden(path.Child("selector"), "name and selector are mutually exclusive"));
+        }
+        else if (!named && !selected)
+        {
+            errors.Add(FieldError.Required(path, "one of name or selector must be specified"));
+        }
+
+        if (parameter.Text("parameterNotFoundAction").Length == 0)
+        {
+            errors.Add(FieldError.Required(path.Child("parameterNotFoundAction"), ""));
+        }
+        else
+        {
+            Validating.OneOf(errors, path.Child("parameterNotFoundAction"), parameter.Text("parameterNotFoundAction"), "Allow", "Deny");
+        }
+    }
+
+    private static void Rules(List<FieldError> errors, JsonObject? match, FieldPath path)
+    {
+        WebhookValidation.Selectors(errors, match, path);
+        if (match.Has("matchPolicy"))
+        {
+            Validating.OneOf(errors, path.Child("matchPolicy"), match.Text("matchPolicy"), "Equivalent", "Exact");
+        }
+
+        foreach (string list in (string[])["resourceRules", "excludeResourceRules"])
+        {
+            int i = 0;
+            foreach (JsonObject rule in match.Items(list))
+            {
+                WebhookValidation.Rule(errors, rule, path.Child(list).Index(i++));
+            }
+        }
+    }
+
+    private static void Expression(List<FieldError> errors, JsonObject owner, string field, FieldPath path,
+        IReadOnlyDictionary<string, CelDeclaration> known, bool required, string kind = "",
+        string? shown = null)
+    {
+        string text = owner.Text(field).Trim();
+        if (text.Length == 0)
+        {
+            if (required)
+            {
+                errors.Add(FieldError.Required(path.Child(field), $"{field} is not specified"));
+            }
+
+            return;
+        }
+
+        try
+        {
+            CelProgram program = CelProgram.Compile(known.ContainsKey("jsonpatch") ? MutationText.ToMaps(text) : text, known);
+            if (kind.Length > 0 && program.Kind.Length > 0 && program.Kind != kind)
+            {
+                errors.Add(FieldError.Invalid(path.Child(field), text, $"must evaluate to {shown ?? kind} but got {program.Kind}"));
+            }
+        }
+        catch (CelException e)
+        {
+            errors.Add(FieldError.Invalid(path.Child(field), text, "compilation failed: " + e.Message));
+        }
+    }
+
+    [GeneratedRegex("^[_a-zA-Z][_a-zA-Z0-9]*$")]
+    private static partial Regex Identifier();
+}

@@ -1,0 +1,79 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.Tables;
+using Kapell.Machinery;
+
+namespace Kapell.Kinds.Resources.Batch;
+
+/// <summary>batch/v1 CronJob.</summary>
+internal static class CronJobResource
+{
+    public static ResourceDefinition Definition { get; } = new()
+    {
+        Group = "batch",
+        Version = "v1",
+        Kind = "CronJob",
+        Plural = "cronjobs",
+        Singular = "cronjob",
+        ShortNames = ["cj"],
+        Categories = ["all"],
+        Namespaced = true,
+        SchemaName = "io.k8s.api.batch.v1.CronJob",
+        StorageKey = "cronjobs",
+        Default = Default,
+        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject()),
+        PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
+        Validate = JobValidation.CronJob,
+        Warnings = Pods.PodWarnings.Template("spec", "jobTemplate", "spec", "template"),
+        Subresources = [Strategies.Status("batch/v1 CronJob")],
+        Columns =
+        [
+            Columns.Name,
+            Columns.Text("Schedule", "The schedule in cron format."),
+            Columns.Text("Timezone", "The time zone of the schedule."),
+            new("Suspend", "boolean", "Whether later runs are suspended."),
+            Columns.Number("Active", "Number of jobs that run now."),
+            Columns.Text("Last Schedule", "When a job was last scheduled."),
+            .. Columns.OfTemplate,
+        ],
+        Row = Row,
+    };
+
+    private static void Default(JsonObject o)
+    {
+        JsonObject spec = o.ObjectOrNew("spec");
+        spec.DefaultText("concurrencyPolicy", "Allow");
+        spec.Default("suspend", false);
+        spec.Default("successfulJobsHistoryLimit", 3);
+        spec.Default("failedJobsHistoryLimit", 1);
+        // In a job template only the pod template is defaulted, not the job's spec.
+        // Kubernetes: pkg/apis/batch/v1 SetObjectDefaults_CronJob
+        spec.ObjectOrNew("jobTemplate").ObjectOrNew("metadata");
+        JsonObject job = spec["jobTemplate"]!.AsObject().ObjectOrNew("spec");
+        job.Remove("scheduling"); // As upstream: its feature gate is off.
+        Pods.PodDefaults.Template(job);
+
+        o.ObjectOrNew("status");
+    }
+
+    private static object?[] Row(JsonElement o, DateTimeOffset now)
+    {
+        JsonElement spec = o.Get("spec");
+        JsonElement pod = spec.Get("jobTemplate", "spec", "template", "spec");
+        string last = o.Get("status").Text("lastScheduleTime");
+        return
+        [
+            Columns.NameOf(o),
+            spec.Text("schedule"),
+            Columns.OrNone(spec.Text("timeZone")),
+            spec.Bool("suspend") ? "True" : "False",
+            (long)o.Get("status").Items("active").Count(),
+            last.Length == 0 ? Columns.None : HumanDuration.Since(last, now),
+            HumanDuration.Age(o, now),
+            Columns.ContainerNames(pod),
+            Columns.ContainerImages(pod),
+            Columns.LabelSelector(spec.Get("jobTemplate", "spec", "selector")),
+        ];
+    }
+}

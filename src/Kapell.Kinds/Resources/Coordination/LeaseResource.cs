@@ -1,0 +1,34 @@
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.Tables;
+using Kapell.Machinery;
+
+namespace Kapell.Kinds.Resources.Coordination;
+
+/// <summary>coordination.k8s.io/v1 Lease.</summary>
+internal static class LeaseResource
+{
+    public static ResourceDefinition Definition { get; } = new()
+    {
+        Group = "coordination.k8s.io",
+        Version = "v1",
+        Kind = "Lease",
+        Plural = "leases",
+        Singular = "lease",
+        Namespaced = true,
+        SchemaName = "io.k8s.api.coordination.v1.Lease",
+        StorageKey = "leases",
+        CreateOnUpdate = true,
+        UnconditionalUpdate = false,
+        Default = static o =>
+        {
+            // Upstream clears these fields while the CoordinatedLeaderElection feature gate is off.
+            JsonObject spec = o.ObjectOrNew("spec");
+            spec.Remove("strategy");
+            spec.Remove("preferredHolder");
+        },
+        Validate = LeaseValidation.Lease,
+        Columns = [Columns.Name, Columns.Text("Holder", "Identity of the lease's holder."), Columns.Age],
+        Row = static (o, now) => [Columns.NameOf(o), o.Get("spec").Text("holderIdentity"), HumanDuration.Age(o, now)],
+    };
+}

@@ -1,0 +1,221 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.Registry;
+using Kapell.Core.Pods;
+using Kapell.Kinds.Pods;
+using Kapell.Machinery;
+
+namespace Kapell.Kinds.Resources.Core;
+
+/// <summary>core/v1 Pod.</summary>
+internal static class PodResource
+{
+    private static readonly string[] ProxyVerbs = ["create", "delete", "get", "patch", "update"];
+
+    public static ResourceDefinition Definition { get; } = new()
+    {
+        Group = "",
+        Version = "v1",
+        Kind = "Pod",
+        Plural = "pods",
+        Singular = "pod",
+        ShortNames = ["po"],
+        Categories = ["all"],
+        Namespaced = true,
+        SchemaName = "io.k8s.api.core.v1.Pod",
+        StorageKey = "pods",
+        GracePeriodSeconds = GracePeriod,
+        ReturnDeletedObject = true,
+        Default = PodDefaults.Pod,
+        PrepareForCreate = PrepareForCreate,
+        PrepareForUpdate = PrepareForUpdate,
+        Validate = PodValidation.Pod,
+        Warnings = PodWarnings.Pod,
+        ValidateCreate = PodValidation.PodCreate,
+        ValidateUpdate = PodValidation.PodUpdate,
+        Subresources =
+        [
+            Strategies.Elsewhere("attach", "v1 PodAttachOptions", "create", "get"),
+            Strategies.Elsewhere("binding", "v1 Binding", "create"),
+            new()
+            {
+                Name = "ephemeralcontainers",
+                Kind = new("", "v1", "Pod"),
+                Verbs = ["get", "patch", "update"],
+                PrepareForUpdate = UpdateEphemeralContainers,
+                ValidateUpdate = PodValidation.EphemeralContainersUpdate,
+            },
+            Strategies.Elsewhere("eviction", "policy/v1 Eviction", "create"),
+            Strategies.Elsewhere("exec", "v1 PodExecOptions", "create", "get"),
+            Strategies.Elsewhere("log", "v1 Pod", "get"),
+            Strategies.Elsewhere("portforward", "v1 PodPortForwardOptions", "create", "get"),
+            Strategies.Elsewhere("proxy", "v1 PodProxyOptions", ProxyVerbs),
+            new()
+            {
+                Name = "resize",
+                Kind = new("", "v1", "Pod"),
+                Verbs = ["get", "patch", "update"],
+                PrepareForUpdate = UpdateResources,
+                ValidateUpdate = ValidateResize,
+            },
+            Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate),
+        ],
+        SelectableFields = new Dictionary<string, Func<JsonElement, string>>
+        {
+            ["spec.nodeName"] = static o => o.Get("spec").Text("nodeName"),
+            ["spec.restartPolicy"] = static o => o.Get("spec").Text("restartPolicy"),
+            ["spec.schedulerName"] = static o => o.Get("spec").Text("schedulerName"),
+            ["spec.serviceAccountName"] = static o => o.Get("spec").Text("serviceAccountName"),
+            ["spec.hostNetwork"] = static o => o.Get("spec").Bool("hostNetwork") ? "true" : "false",
+            ["status.phase"] = static o => o.Get("status").Text("phase"),
+            ["status.podIP"] = static o => o.Get("status").Text("podIP"),
+            ["status.podIPs"] = static o => string.Join(',', o.Get("status").Items("podIPs").Select(i => i.Text("ip"))),
+            ["status.nominatedNodeName"] = static o => o.Get("status").Text("nominatedNodeName"),
+        },
+        Columns = PodPrinter.Columns,
+        Row = PodPrinter.Row,
+    };
+
+    /// <summary>Returns the deletion grace period: 0 for a pod that is unscheduled or has terminated.</summary>
+    /// <remarks>Kubernetes: pkg/registry/core/pod/strategy.go CheckGracefulDelete</remarks>
+    private static long GracePeriod(JsonObject pod, long? asked)
+    {
+        bool running = pod.Object("spec").Text("nodeName").Length > 0
+            && pod.Object("status").Text("phase") is not ("Failed" or "Succeeded");
+        long grace = asked ?? pod.Object("spec").Long("terminationGracePeriodSeconds");
+        return !running ? 0 : grace < 0 ? 1 : grace;
+    }
+
+    private static void PrepareForCreate(JsonObject pod, RequestFacts facts)
+    {
+        DisabledPodFields.Clear(pod);
+        PodLevelResources.Default(pod.Object("spec"));
+        pod.ObjectOrNew("metadata")["generation"] = 1L;
+        if (pod.Object("spec").LongOrNull("terminationGracePeriodSeconds") < 0)
+        {
+            pod.Object("spec")!["terminationGracePeriodSeconds"] = 1L;
+        }
+
+        JsonObject status = new() { ["phase"] = "Pending", ["qosClass"] = QosClasses.Of(KubeObject.From(pod).Spec).ToString() };
+        if (pod.Object("spec").HasItems("schedulingGates"))
+        {
+            status["conditions"] = new JsonArray(new JsonObject
+            {
+                ["type"] = "PodScheduled",
+                ["status"] = "False",
+                ["lastProbeTime"] = null,
+                ["lastTransitionTime"] = KubeTime.Format(facts.Now),
+                ["reason"] = "SchedulingGated",
+                ["message"] = "Scheduling is blocked due to non-empty scheduling gates",
+            });
+        }
+
+        pod["status"] = status;
+    }
+
+    private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        KeepIfOmitted(updated.Object("spec"), old.Object("spec"), "resources");
+        Strategies.UpdateWithSpecAndStatus(updated, old, facts);
+    }
+
+    /// <summary>Restores a field that a client with older API types dropped when it decoded the pod.</summary>
+    private static void KeepIfOmitted(JsonObject? updated, JsonObject? old, string field)
+    {
+        if (updated is not null && !updated.Has(field) && old?[field] is { } value)
+        {
+            updated[field] = value.DeepClone();
+        }
+    }
+
+    private static void UpdateStatus(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        Strategies.UpdateStatus(updated, old, facts);
+        JsonObject metadata = updated.ObjectOrNew("metadata");
+        JsonObject before = old.Object("metadata") ?? [];
+        metadata.TakeFrom("deletionTimestamp", before);
+        metadata.TakeFrom("ownerReferences", before);
+        KeepIfOmitted(updated.Object("status"), old.Object("status"), "resourceClaimStatuses");
+        KeepIfOmitted(updated.Object("status"), old.Object("status"), "extendedResourceClaimStatus");
+        // The QoS class is immutable: keep it if the kubelet's status update omits it.
+        if (updated.ObjectOrNew("status").Text("qosClass").Length == 0 && old.Object("status").Text("qosClass") is { Length: > 0 } qos)
+        {
+            updated["status"]!["qosClass"] = qos;
+        }
+    }
+
+    private static void UpdateEphemeralContainers(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        JsonNode? containers = updated.Object("spec").Array("ephemeralContainers")?.DeepClone();
+        ReplaceAllBut(updated, old);
+        updated.ObjectOrNew("spec")["ephemeralContainers"] = containers;
+        Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
+    }
+
+    /// <summary>The resize subresource changes only the resources of pod and containers, and their resizePolicy (KEP-1287).</summary>
+    private static void UpdateResources(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        JsonObject asked = updated.Object("spec")?.DeepClone().AsObject() ?? [];
+        ReplaceAllBut(updated, old);
+        foreach (string list in new[] { "containers", "initContainers" })
+        {
+            if (!HaveSameNames(asked, old.Object("spec"), list))
+            {
+                updated.ObjectOrNew("spec").TakeFrom(list, asked); // for ValidateResize to refuse
+                continue;
+            }
+
+            foreach (JsonObject container in updated.Object("spec").Items(list))
+            {
+                if (asked.Items(list).FirstOrDefault(c => c.Text("name") == container.Text("name")) is { } wanted)
+                {
+                    container.TakeFrom("resources", wanted);
+                    container.TakeFrom("resizePolicy", wanted);
+                }
+            }
+        }
+
+        if (asked.Has("resources") && !asked["resources"].SameAs(old.Object("spec")?["resources"]))
+        {
+            updated.ObjectOrNew("spec").TakeFrom("resources", asked);
+            PodLevelResources.Default(updated.Object("spec"));
+        }
+
+        Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
+    }
+
+    /// <summary>A resize must not change the QoS class, because the class determines the pod's cgroup.</summary>
+    private static List<FieldError> ValidateResize(JsonObject updated, JsonObject old)
+    {
+        if (!HaveSameNames(updated.Object("spec"), old.Object("spec"), "containers")
+            || !HaveSameNames(updated.Object("spec"), old.Object("spec"), "initContainers"))
+        {
+            return [FieldError.Forbidden(FieldPath.New("spec"), "a resize may not add, remove or rename containers")];
+        }
+
+        List<FieldError> errors = PodValidation.Pod(updated);
+        PodLevelResources.Validate(errors, updated.Object("spec") ?? [], FieldPath.New("spec"));
+        if (errors.Count == 0 && QosClasses.Of(KubeObject.From(updated).Spec) != QosClasses.Of(KubeObject.From(old).Spec))
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("spec"), old.Object("status").Text("qosClass"),
+                "Pod QOS Class may not change as a result of resizing"));
+        }
+
+        return errors;
+    }
+
+    private static bool HaveSameNames(JsonObject? spec, JsonObject? other, string list) =>
+        spec.Items(list).Select(static c => c.Text("name")).ToHashSet().SetEquals(other.Items(list).Select(static c => c.Text("name")));
+
+    /// <summary>Resets the updated pod to the old one, keeping only the request's resourceVersion.</summary>
+    private static void ReplaceAllBut(JsonObject updated, JsonObject old)
+    {
+        JsonNode? version = updated.Object("metadata")?["resourceVersion"]?.DeepClone();
+        foreach (string part in new[] { "metadata", "spec", "status" })
+        {
+            updated.TakeFrom(part, old);
+        }
+
+        updated.ObjectOrNew("metadata")["resourceVersion"] = version;
+    }
+}
