@@ -19,7 +19,7 @@ public sealed class KubeOperatorOptions
     public TimeSpan LeaseDuration { get; set; } = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// True applies the generated CustomResourceDefinitions at the start. A different one that somebody else wrote is not overwritten.
+    /// True applies the generated CustomResourceDefinitions at the start. A differing one of another field manager is not overwritten.
     /// </summary>
     public bool InstallDefinitions { get; set; }
 }

@@ -125,7 +125,7 @@ internal sealed class OperatorService : BackgroundService, IHealthCheck, IKubeEv
         await TogetherAsync(_controllers.Select(static c => (Func<CancellationToken, Task>)c.RunAsync), leading).ConfigureAwait(false);
     }
 
-    // The apply is not forced: a definition with other content that somebody else manages is a conflict.
+    // The apply is not forced: a differing definition of another field manager is a conflict.
     private Task<string?> InstallAsync(CancellationToken cancellation) => FailureOfAsync(_definitions.Select(definition =>
         _client.PatchAsync(new GroupVersionResource("apiextensions.k8s.io", "v1", "customresourcedefinitions"),
             new ObjectKey("", definition["metadata"].Text("name")), PatchKind.Apply, definition,

@@ -125,7 +125,7 @@ public sealed class Kubeconfig
                     + $"\"{clusterName}\"");
         }
 
-        // Like Go's HTTP client, use a user name and password in the URL if there are no others.
+        // Like Go's HTTP client, use the URL's user name and password unless credentials are configured.
         string[] login = user.Text("username").Length > 0 ? [user.Text("username"), user.Text("password")]
             : [.. uri.UserInfo.Split(':', 2).Select(Uri.UnescapeDataString), ""];
         uri = uri.UserInfo.Length > 0 ? new UriBuilder(uri) { UserName = "", Password = "" }.Uri : uri;

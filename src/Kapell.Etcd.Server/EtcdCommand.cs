@@ -328,7 +328,7 @@ public static class EtcdCommand
     {
         string fixtures = Path.Combine(options.DataDirectory, "fixtures");
         ServerTls Own(string name, IEnumerable<string> urls, ServerTls rules) =>
-            SelfSigned.Ensure(Path.Combine(fixtures, name), urls, options.SelfSignedYears, rules, time.GetUtcNow());
+            AutoTls.Ensure(Path.Combine(fixtures, name), urls, options.SelfSignedYears, rules, time.GetUtcNow());
         return options with
         {
             Tls = options.AutoTls ? Own("client", options.ListenClientUrls.Concat(options.AdvertiseClientUrls), options.Tls) : options.Tls,

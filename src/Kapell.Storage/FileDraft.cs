@@ -33,7 +33,7 @@ public sealed class FileDraft : IDisposable
             throw new DirectoryNotFoundException($"cannot write {path}: there is no directory {directory}");
         }
 
-        // The name is unique, so concurrent writers do not share a draft and nobody else's file is overwritten.
+        // The name is unique, so concurrent writers do not share a draft and no existing file is overwritten.
         _partial = Path.Combine(directory, $".kapell-{Guid.NewGuid():n}.partial");
         _handle = (Platform.IsLinux ? Native.OpenUnnamed(directory) : null) ?? (_named = UnsyncedFile.CreateNew(_partial)).SafeFileHandle;
         if (!OperatingSystem.IsWindows() && File.GetUnixFileMode(_handle) != mode)

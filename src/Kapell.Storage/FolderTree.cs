@@ -18,7 +18,7 @@ public static class FolderTree
     private const int NotThere = 2, Busy = 16, Exists = 17, IsDirectory = 21, NotEmpty = 39; // errno on Linux
 
     /// <summary>
-    /// Deletes a directory with its content, or a file or link. A missing path is no error. Links among the path's ancestors are followed.
+    /// Deletes a directory with its content, or a file or link. A missing path is ignored. Links among the path's ancestors are followed.
     /// </summary>
     /// <exception cref="IOException">The path is or contains a mount point, or an entry cannot be deleted. Some may be gone.</exception>
     public static void Delete(string path)

@@ -100,6 +100,13 @@ public sealed partial class SourceTests
             .Except(["RequestBodies.cs", "PatchEngine.cs", "ClusterFinder.cs", "ManifestFiles.cs"]));
     }
 
+    [Theory]
+    [InlineData("CreateTracerProviderBuilder", "SpanPipeline.cs")]
+    [InlineData("MeterListener", "MeterText.cs")]
+    public void One_file_sets_up_each_kind_of_telemetry(string call, string file) => Assert.Equal(
+        [file],
+        Repository.Files("*.cs", "src").Where(f => File.ReadAllText(f).Contains(call, StringComparison.Ordinal)).Select(Path.GetFileName));
+
     [Fact]
     public void No_tests_sleep()
     {

@@ -23,7 +23,7 @@ internal abstract record Route(RequestInfo Info)
     /// <summary>A path of an aggregated API server.</summary>
     public sealed record Aggregated(RequestInfo Info, AggregatedApi Api) : Route(Info);
 
-    /// <summary>A path that is no resource: health, discovery, OpenAPI or an <see cref="IPathEndpoint"/>.</summary>
+    /// <summary>Serves a non-resource URL: health, discovery, OpenAPI or an <see cref="IPathEndpoint"/>.</summary>
     public sealed record Page(RequestInfo Info) : Route(Info);
 
     /// <summary>A request that no handler serves. It is authorized first, so that the refusal tells a stranger nothing.</summary>

@@ -54,7 +54,7 @@ internal sealed class PodTunnelEndpoint(string subresource, string kind, Kubelet
             .Where(name => query.ContainsKey(name) ? query.Flag(name) : subresource == "attach" && name is "stdout" or "stderr");
 
     /// <summary>The ports in the query of a portforward request.</summary>
-    /// <exception cref="StatusException">400 for a port that is no number.</exception>
+    /// <exception cref="StatusException">400 if the port is not a number.</exception>
     public static List<int> Ports(IQueryCollection query) =>
     [
         .. query["ports"].Concat(query["port"]).OfType<string>().SelectMany(static p => p.Split(',', StringSplitOptions.RemoveEmptyEntries))

@@ -1,39 +1,29 @@
 using System.Diagnostics;
 using Kapell.ApiServer.Http;
+using Kapell.Tracing;
 using Microsoft.AspNetCore.Http;
-using OpenTelemetry;
-using OpenTelemetry.Exporter;
 using OpenTelemetry.Resources;
 using OpenTelemetry.Trace;
 
 namespace Kapell.ApiServer.Tracing;
 
-/// <summary>
-/// Creates a span for each authenticated request, and exports the spans in batches over OTLP. No request waits for the collector; spans
-/// that it does not accept are dropped. Names and attributes are upstream's.
-/// </summary>
+/// <summary>Creates a span for each authenticated request, with upstream's names and attributes.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/traces.go</remarks>
-/// <remarks>Names and attributes are upstream's: endpoints/filters/traces.go.</remarks>
 internal sealed class RequestTraces : IDisposable
 {
-    private const string SourceName = "Kapell.ApiServer";
-    private readonly ActivitySource _source = new(SourceName);
-    private readonly TracerProvider _provider;
+    private readonly SpanPipeline _spans;
 
     /// <param name="instance">The service instance ID, which distinguishes this API server's spans from those of the others.</param>
     public RequestTraces(TracingSettings settings, string instance)
-        : this(settings.SamplingPerMillion, instance, builder => builder.AddOtlpExporter(
-            exporter => (exporter.Endpoint, exporter.Protocol) = (settings.Collector, OtlpExportProtocol.Grpc)))
+        : this(settings.SamplingPerMillion, instance, SpanPipeline.ExportTo(settings.Collector))
     {
     }
 
     /// <param name="export">Adds the exporter.</param>
     internal RequestTraces(long samplingPerMillion, string instance, Func<TracerProviderBuilder, TracerProviderBuilder> export) =>
-        _provider = export(Sdk.CreateTracerProviderBuilder()
-            .AddSource(SourceName)
-            .SetResourceBuilder(ResourceBuilder.CreateEmpty().AddService("apiserver", serviceInstanceId: instance))
-            .SetSampler(new ParentBasedSampler(new TraceIdRatioBasedSampler((double)samplingPerMillion / TracingSettings.Million))))
-            .Build();
+        _spans = new SpanPipeline(
+            "Kapell.ApiServer", ResourceBuilder.CreateEmpty().AddService("apiserver", serviceInstanceId: instance), samplingPerMillion,
+            export);
 
     /// <summary>Starts the request's span, and makes it the current one of the calling task.</summary>
     /// <param name="arrived">The request's arrival, before authentication.</param>
@@ -46,7 +36,7 @@ internal sealed class RequestTraces : IDisposable
         // Only privileged clients may continue their trace; any other could force sampling of all its requests, so its span is linked.
         bool continues = hasParent && (user.Groups.Contains("system:masters") || user.Groups.Contains("system:monitoring"));
         Activity.Current = null; // Kestrel's own activity has adopted the header already
-        Activity? span = _source.StartActivity(
+        Activity? span = _spans.Source.StartActivity(
             ActivityKind.Server, continues ? parent : default, null, hasParent && !continues ? [new ActivityLink(parent)] : null, arrived,
             $"{request.Method} {RouteOf(info)}");
         if (span is { Recorded: true })
@@ -74,15 +64,10 @@ internal sealed class RequestTraces : IDisposable
 
     /// <summary>Starts the span of a call that a sampled request makes; null for calls of other requests and of background tasks.</summary>
     public Activity? BeginCall(string name) =>
-        Activity.Current is { Recorded: true } current && current.Source == _source
-            ? _source.StartActivity(name, ActivityKind.Client) : null;
+        Activity.Current is { Recorded: true } current && current.Source == _spans.Source
+            ? _spans.Source.StartActivity(name, ActivityKind.Client) : null;
 
-    /// <summary>Flushes the remaining spans, waiting a few seconds at most.</summary>
-    public void Dispose()
-    {
-        _provider.Dispose();
-        _source.Dispose();
-    }
+    public void Dispose() => _spans.Dispose();
 
     /// <summary>The route template of a request, which keeps the cardinality of span names low.</summary>
     private static string RouteOf(RequestInfo info) => !info.IsResourceRequest ? info.Path

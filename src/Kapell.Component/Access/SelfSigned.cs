@@ -1,4 +1,3 @@
-using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Kapell.Base;
@@ -15,7 +14,8 @@ public static class SelfSigned
     public static X509Certificate2 Make(string subject, IEnumerable<string> names, DateTimeOffset now)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        return TlsCertificate.Prepare(Request(subject, names, key).CreateSelfSigned(now.AddHours(-1), now.AddYears(1)));
+        CertificateRequest request = ServingCertificate.Request($"CN={subject}", names, key, isAuthority: false);
+        return TlsCertificate.Prepare(request.CreateSelfSigned(now.AddHours(-1), now.AddYears(1)));
     }
 
     /// <summary>
@@ -32,8 +32,7 @@ public static class SelfSigned
         }
 
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        CertificateRequest request = Request(subject, names, key);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        CertificateRequest request = ServingCertificate.Request($"CN={subject}", names, key, isAuthority: true);
         using X509Certificate2 made = request.CreateSelfSigned(now.AddHours(-1), now.AddYears(1));
         try
         {
@@ -46,25 +45,5 @@ public static class SelfSigned
         {
             throw new FlagException($"--cert-dir: {e.Message.TrimEnd('.')}; name a writable folder, or give --tls-cert-file");
         }
-    }
-
-    private static CertificateRequest Request(string subject, IEnumerable<string> names, ECDsa key)
-    {
-        CertificateRequest request = new($"CN={subject}", key, HashAlgorithmName.SHA256);
-        SubjectAlternativeNameBuilder alternatives = new();
-        foreach (string name in names)
-        {
-            if (IPAddress.TryParse(name, out IPAddress? address))
-            {
-                alternatives.AddIpAddress(address);
-            }
-            else
-            {
-                alternatives.AddDnsName(name);
-            }
-        }
-
-        request.CertificateExtensions.Add(alternatives.Build());
-        return request;
     }
 }

@@ -74,7 +74,7 @@ internal sealed class PortSet(string endpoint, TlsSettings? tls, ILogger logger,
             if (port.Point is UnixEndPoint unix)
             {
                 // Remove a socket file left by a killed process, as etcd does. The lock on the data directory shows that it is not in use.
-                // A file with content is no socket: it stays, and listening fails.
+                // A non-empty file is not a socket: keep it, and let the bind fail.
                 if (new FileInfo(unix.Path) is { Exists: true, Length: 0 } stale)
                 {
                     stale.Delete();

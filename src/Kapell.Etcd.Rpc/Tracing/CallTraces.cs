@@ -1,36 +1,25 @@
 using System.Diagnostics;
 using Kapell.Etcd.Rpc.Http2;
-using OpenTelemetry;
-using OpenTelemetry.Exporter;
+using Kapell.Tracing;
 using OpenTelemetry.Resources;
-using OpenTelemetry.Trace;
 using StatusCode = Grpc.Core.StatusCode;
 
 namespace Kapell.Etcd.Rpc.Tracing;
 
 /// <summary>
 /// Records an OpenTelemetry span for each call, in the trace of the client's <c>traceparent</c> header, with the names and attributes of
-/// Go's otelgrpc. Spans are exported in batches and dropped if the collector fails; no call waits for the export.
+/// Go's otelgrpc.
 /// </summary>
 internal sealed class CallTraces : IDisposable
 {
-    private const string SourceName = "Kapell.Etcd.Server";
-    private const double Million = 1_000_000;
-
-    private readonly ActivitySource _source = new(SourceName);
-    private readonly TracerProvider _provider;
+    private readonly SpanPipeline _spans;
 
     public CallTraces(TracingOptions options)
     {
         ResourceBuilder resource = ResourceBuilder.CreateEmpty().AddService(
             options.ServiceName, autoGenerateServiceInstanceId: false,
             serviceInstanceId: options.InstanceId.Length > 0 ? options.InstanceId : null);
-        _provider = Sdk.CreateTracerProviderBuilder()
-            .AddSource(SourceName)
-            .SetResourceBuilder(resource)
-            .SetSampler(new ParentBasedSampler(new TraceIdRatioBasedSampler(options.SamplingPerMillion / Million)))
-            .AddOtlpExporter(exporter => (exporter.Endpoint, exporter.Protocol) = (options.Address, OtlpExportProtocol.Grpc))
-            .Build();
+        _spans = new SpanPipeline("Kapell.Etcd.Server", resource, options.SamplingPerMillion, SpanPipeline.ExportTo(options.Address));
     }
 
     /// <summary>Starts the span of a call; null if the call is not sampled.</summary>
@@ -47,7 +36,7 @@ internal sealed class CallTraces : IDisposable
         Activity? around = Activity.Current;
         string name = method[1..];
         int slash = name.IndexOf('/', StringComparison.Ordinal);
-        Activity? span = _source.StartActivity(ActivityKind.Server, parent, name: name);
+        Activity? span = _spans.Source.StartActivity(ActivityKind.Server, parent, name: name);
 
         // Restore the current activity, because this thread goes on to serve other calls.
         Activity.Current = around;
@@ -70,10 +59,5 @@ internal sealed class CallTraces : IDisposable
         Activity.Current = around;
     }
 
-    /// <summary>Exports the remaining spans, waiting a few seconds at most.</summary>
-    public void Dispose()
-    {
-        _provider.Dispose();
-        _source.Dispose();
-    }
+    public void Dispose() => _spans.Dispose();
 }

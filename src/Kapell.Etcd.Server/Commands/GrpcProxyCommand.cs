@@ -76,7 +76,7 @@ internal static class GrpcProxyCommand
 
         await using Upstreams upstreams = new(options, endpoints, time, logger);
         TlsSettings? tls = TlsSettings.Load(options.AutoTls
-            ? SelfSigned.Ensure(
+            ? AutoTls.Ensure(
                 Path.Combine(options.DataDirectory, "fixtures", "proxy"), ["https://" + options.ListenAddress], options.SelfSignedYears,
                 options.Tls, time.GetUtcNow())
             : options.Tls);

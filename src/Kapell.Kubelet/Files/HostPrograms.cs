@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using Kapell.Client;
+using Kapell.Storage;
 
 namespace Kapell.Kubelet.Files;
 
@@ -14,18 +15,9 @@ internal sealed class HostPrograms(string folder, TimeProvider time)
     /// <exception cref="IOException">The program cannot be started.</exception>
     public Process Start(string name, IEnumerable<string> arguments, IEnumerable<KeyValuePair<string, string>>? variables = null)
     {
-        ProcessStartInfo start = new(Path.Combine(folder, name), arguments)
-        {
-            RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
-        };
-        foreach ((string variable, string value) in variables ?? [])
-        {
-            start.Environment[variable] = value;
-        }
-
         try
         {
-            return Process.Start(start)!;
+            return ChildProcess.Start(Path.Combine(folder, name), arguments, variables);
         }
         catch (Win32Exception e)
         {
@@ -44,33 +36,13 @@ internal sealed class HostPrograms(string folder, TimeProvider time)
         using Process process = Start(name, arguments, variables);
         try
         {
-            Task<string> output = process.StandardOutput.ReadToEndAsync(either.Token);
-            Task<string> errors = process.StandardError.ReadToEndAsync(either.Token);
-            await FeedAsync(process, input, either.Token);
-            await Task.WhenAll(output, errors, process.WaitForExitAsync(either.Token));
-            return process.ExitCode == 0 ? await output
-                : throw new IOException($"{name} exited with code {process.ExitCode}: {(await errors).Trim()}");
+            ProcessResult result = await ChildProcess.FinishAsync(process, input, either.Token);
+            return result.ExitCode == 0 ? result.Output
+                : throw new IOException($"{name} exited with code {result.ExitCode}: {result.Error.Trim()}");
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
             throw new IOException($"{name} did not exit within {Patience.TotalSeconds:0} s");
-        }
-        finally
-        {
-            process.Kill();
-        }
-    }
-
-    private static async Task FeedAsync(Process process, string input, CancellationToken cancellation)
-    {
-        try
-        {
-            await using StreamWriter pipe = process.StandardInput;
-            await pipe.WriteAsync(input.AsMemory(), cancellation);
-        }
-        catch (IOException)
-        {
-            // The program exited without reading its input; the caller checks its exit code and output.
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Processes;
 
@@ -25,37 +26,22 @@ public static class Tool
     /// <returns>The exit code, and the standard output followed by the standard error.</returns>
     public static (int Code, string Said) Try(IReadOnlyList<string> command, string? input = null)
     {
-        ProcessStartInfo info = new(command[0], command.Skip(1)) { RedirectStandardOutput = true, RedirectStandardError = true,
-            RedirectStandardInput = true };
-        Process process;
         try
         {
-            process = Process.Start(info)!; // never null without UseShellExecute
+            using Process process = ChildProcess.Start(command[0], command.Skip(1));
+            using CancellationTokenSource timeout = new(Limit);
+            ProcessResult result = ChildProcess.FinishAsync(process, input ?? "", timeout.Token).GetAwaiter().GetResult();
+            return (result.ExitCode, $"{result.Output.Trim()}\n{result.Error.Trim()}".Trim());
         }
         catch (Win32Exception)
         {
             throw new LabException($"the program {command[0]} is not on this machine",
                 "on Debian: apt-get install iproute2 nftables util-linux e2fsprogs");
         }
-
-        using (process)
+        catch (OperationCanceledException)
         {
-            if (input is not null)
-            {
-                process.StandardInput.Write(input);
-            }
-
-            process.StandardInput.Close();
-            Task<string> errors = process.StandardError.ReadToEndAsync();
-            Task<string> output = process.StandardOutput.ReadToEndAsync();
-            if (!process.WaitForExit(Limit))
-            {
-                process.Kill();
-                throw new LabException($"`{string.Join(' ', command)}` did not end within {Limit.TotalSeconds:0} s",
-                    "is this machine very busy? Run the command again");
-            }
-
-            return (process.ExitCode, $"{output.GetAwaiter().GetResult().Trim()}\n{errors.GetAwaiter().GetResult().Trim()}".Trim());
+            throw new LabException($"`{string.Join(' ', command)}` did not end within {Limit.TotalSeconds:0} s",
+                "is this machine very busy? Run the command again");
         }
     }
 }

@@ -17,7 +17,7 @@ internal sealed class IngressGate(int securePort) : IDisposable
     // Maps a password hash to the SHA-256 of the login that matched it, so that only the first request pays for bcrypt.
     private readonly ConcurrentDictionary<string, byte[]> _verified = new(StringComparer.Ordinal);
 
-    // One hash at a time: somebody who guesses passwords must not occupy all processors.
+    // One hash at a time: a brute-force attack must not occupy all processors.
     private readonly SemaphoreSlim _hashing = new(1);
 
     /// <summary>Returns null if the request may pass. Else returns the response's status and text, and has set its headers.</summary>

@@ -22,7 +22,7 @@ internal sealed class IngressGuard
 
     public bool NeedsHttps { get; private set; }
 
-    /// <summary>The users of basic authentication; null if there is none.</summary>
+    /// <summary>The users of basic authentication; null if the route needs no password.</summary>
     public PasswordFile? Passwords { get; private set; }
 
     /// <param name="owner">An Ingress or Service.</param>

@@ -1,34 +1,20 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Kapell.Storage;
 
 namespace Kapell.Network.Proxy;
 
-/// <summary>Runs a host program to completion and captures its output.</summary>
+/// <summary>Runs the host's network tools. The error for a missing one names its package.</summary>
 internal static class MachineProgram
 {
     /// <exception cref="RulesetException">The program cannot be started.</exception>
-    public static async Task<(int Code, string Output, string Errors)> RunAsync(string program, IReadOnlyList<string> arguments,
-        string input, CancellationToken cancellation)
+    public static async Task<ProcessResult> RunAsync(
+        string program, IReadOnlyList<string> arguments, string input, CancellationToken cancellation)
     {
-        ProcessStartInfo start = new(program, arguments) { RedirectStandardInput = true, RedirectStandardError = true,
-            RedirectStandardOutput = true };
         try
         {
-            using Process process = Process.Start(start)!;
-            Task<string> errors = process.StandardError.ReadToEndAsync(cancellation);
-            Task<string> output = process.StandardOutput.ReadToEndAsync(cancellation);
-            try
-            {
-                await process.StandardInput.WriteAsync(input.AsMemory(), cancellation);
-                process.StandardInput.Close();
-            }
-            catch (IOException)
-            {
-                // The program exited before reading all input; its exit code and stderr give the reason.
-            }
-
-            await process.WaitForExitAsync(cancellation);
-            return (process.ExitCode, await output, await errors);
+            using Process process = ChildProcess.Start(program, arguments);
+            return await ChildProcess.FinishAsync(process, input, cancellation);
         }
         catch (Win32Exception e)
         {

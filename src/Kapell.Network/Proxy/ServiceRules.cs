@@ -196,7 +196,7 @@ internal sealed class ServiceRules
         }
 
         /// <summary>
-        /// Restricts the load balancer's addresses to the source ranges. An invalid range, or one of the other family, admits nobody.
+        /// Restricts the load balancer's addresses to the source ranges. An invalid range, or one of the other family, admits no client.
         /// </summary>
         private void Guard(string[] balancers)
         {

@@ -34,7 +34,7 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
         {
             try
             {
-                // Asked before each watch, because the API server may have restarted with another configuration.
+                // Ask before each watch, because the API server may have restarted with another configuration.
                 bool isEncrypted = await IsEncryptedAsync(cancellation);
                 if (version is not null && isEncrypted != _resource.IsEncrypted)
                 {

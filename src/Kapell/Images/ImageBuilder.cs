@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cli.Node;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 

@@ -1,58 +1,27 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
-
-internal sealed record ProcessResult(int ExitCode, string Output, string Error);
 
 /// <summary>An external program is missing or has failed. The message has the command, its output and the next step.</summary>
 internal sealed class CommandFailedException(string message) : Exception(message);
 
-/// <summary>Runs external programs to completion and captures their output.</summary>
+/// <summary>Finds and runs the host's programs. A missing program has the exit code 127, as in a shell.</summary>
 internal static class HostProcess
 {
     public static async Task<ProcessResult> RunAsync(
         string program, IReadOnlyList<string> arguments, CancellationToken stopping, string? directory = null,
         IReadOnlyDictionary<string, string>? environment = null, string input = "")
     {
-        ProcessStartInfo start = new(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true,
-            RedirectStandardInput = true };
-        if (directory is not null)
-        {
-            start.WorkingDirectory = directory;
-        }
-
-        foreach ((string key, string value) in environment ?? new Dictionary<string, string>())
-        {
-            start.Environment[key] = value;
-        }
-
-        Process process;
         try
         {
-            process = Process.Start(start)!;
+            using Process process = ChildProcess.Start(program, arguments, environment, directory);
+            return await ChildProcess.FinishAsync(process, input, stopping);
         }
         catch (Win32Exception)
         {
             return new ProcessResult(127, "", $"{program}: not found");
-        }
-
-        using (process)
-        {
-            Task<string> output = process.StandardOutput.ReadToEndAsync(stopping);
-            Task<string> error = process.StandardError.ReadToEndAsync(stopping);
-            await process.StandardInput.WriteAsync(input.AsMemory(), stopping);
-            process.StandardInput.Close();
-            try
-            {
-                await process.WaitForExitAsync(stopping);
-                return new ProcessResult(process.ExitCode, await output, await error);
-            }
-            catch (OperationCanceledException)
-            {
-                process.Kill();
-                throw;
-            }
         }
     }
 

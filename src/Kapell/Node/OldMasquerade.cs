@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.NetworkInformation;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
 

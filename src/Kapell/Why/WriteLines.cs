@@ -10,7 +10,7 @@ internal static class WriteLines
     private const int LinesMax = 40;
     private const int FieldsMax = 3;
 
-    /// <summary>What the history does not know of an object, then its newest writes below a heading.</summary>
+    /// <summary>Lists the gaps in an object's history, then its newest writes below a heading.</summary>
     public static IEnumerable<string> Of(WhyAnswer answer, DateTimeOffset now) =>
     [
         .. answer.IsOlder || answer.Begin is null ? (string[])[BeginOf(answer.Begin)] : [], .. answer.Gaps.Select(static g => g.Text),

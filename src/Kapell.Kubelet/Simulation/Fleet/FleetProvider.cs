@@ -60,7 +60,7 @@ internal sealed class FleetProvider : IAsyncDisposable
     {
         if (address.StartsWith(UnixScheme + "/", StringComparison.Ordinal))
         {
-            // Delete a stale socket of an earlier run. A file with content is no socket: it stays, and listening fails.
+            // Delete a stale socket of an earlier run. A non-empty file is not a socket: keep it, and let the bind fail.
             if (new FileInfo(address[UnixScheme.Length..]) is { Exists: true, Length: 0 } stale)
             {
                 stale.Delete();

@@ -1,6 +1,6 @@
-using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Kapell.Base;
 using Kapell.Storage;
 
 namespace Kapell.Etcd.Rpc.Tls;
@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Rpc.Tls;
 /// while valid.
 /// </summary>
 /// <remarks>etcd: client/pkg/transport/listener.go SelfCert</remarks>
-internal static class SelfSigned
+internal static class AutoTls
 {
     private static readonly TimeSpan RenewBefore = TimeSpan.FromDays(1);
 
@@ -44,23 +44,9 @@ internal static class SelfSigned
 
     private static X509Certificate2 Make(ECDsa key, IEnumerable<string> urls, int years, DateTimeOffset now)
     {
-        CertificateRequest request = new("O=etcd", key, HashAlgorithmName.SHA256);
-        SubjectAlternativeNameBuilder names = new();
-        foreach (string host in urls.Where(static u => ListenAddress.SocketPath(u) is null)
-            .Select(static u => new Uri(u).Host.Trim('[', ']')).Distinct())
-        {
-            if (IPAddress.TryParse(host, out IPAddress? address))
-            {
-                names.AddIpAddress(address);
-            }
-            else
-            {
-                names.AddDnsName(host);
-            }
-        }
-
-        request.CertificateExtensions.Add(names.Build());
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(certificateAuthority: true, false, 0, critical: true));
+        IEnumerable<string> hosts = urls.Where(static u => ListenAddress.SocketPath(u) is null)
+            .Select(static u => new Uri(u).Host.Trim('[', ']')).Distinct();
+        CertificateRequest request = ServingCertificate.Request("O=etcd", hosts, key, isAuthority: true);
         request.CertificateExtensions.Add(new X509KeyUsageExtension(
             X509KeyUsageFlags.DigitalSignature | X509KeyUsageFlags.KeyEncipherment | X509KeyUsageFlags.KeyCertSign, critical: true));
         request.CertificateExtensions.Add(

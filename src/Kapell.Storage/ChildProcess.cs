@@ -1,0 +1,64 @@
+using System.ComponentModel;
+using System.Diagnostics;
+
+namespace Kapell.Storage;
+
+/// <summary>The exit code, standard output and standard error of a program that has exited.</summary>
+public readonly record struct ProcessResult(int ExitCode, string Output, string Error);
+
+/// <summary>Runs other programs with their standard streams redirected.</summary>
+public static class ChildProcess
+{
+    /// <summary>Starts a program. The caller reads its output and disposes it.</summary>
+    /// <param name="environment">Variables that are added to those of this process.</param>
+    /// <param name="directory">The working directory; null for that of this process.</param>
+    /// <exception cref="Win32Exception">The program cannot be started.</exception>
+    public static Process Start(
+        string program, IEnumerable<string> arguments, IEnumerable<KeyValuePair<string, string>>? environment = null,
+        string? directory = null)
+    {
+        ProcessStartInfo start = new(program, arguments)
+        {
+            RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true, WorkingDirectory = directory,
+        };
+        foreach ((string name, string value) in environment ?? [])
+        {
+            start.Environment[name] = value;
+        }
+
+        return Process.Start(start)!; // never null without UseShellExecute
+    }
+
+    /// <summary>Writes the input to a process from <see cref="Start"/>, and waits for its exit. Cancellation kills the process.</summary>
+    public static async Task<ProcessResult> FinishAsync(Process process, string input, CancellationToken cancellation)
+    {
+        try
+        {
+            // Read while writing: a program blocks when a pipe is full. No context is captured, so a caller may block on the task.
+            Task<string> output = process.StandardOutput.ReadToEndAsync(cancellation);
+            Task<string> error = process.StandardError.ReadToEndAsync(cancellation);
+            await FeedAsync(process, input, cancellation).ConfigureAwait(false);
+            await Task.WhenAll(output, error, process.WaitForExitAsync(cancellation)).ConfigureAwait(false);
+            return new ProcessResult(process.ExitCode, await output.ConfigureAwait(false), await error.ConfigureAwait(false));
+        }
+        catch (OperationCanceledException)
+        {
+            process.Kill();
+            throw;
+        }
+    }
+
+    private static async Task FeedAsync(Process process, string input, CancellationToken cancellation)
+    {
+        try
+        {
+            // After a cancellation the pipe stays open, so that the program never takes a part of the input for all of it.
+            await process.StandardInput.WriteAsync(input.AsMemory(), cancellation).ConfigureAwait(false);
+            process.StandardInput.Close();
+        }
+        catch (IOException)
+        {
+            // The program exited without reading all input; its exit code and standard error give the reason.
+        }
+    }
+}
