@@ -64,11 +64,18 @@ internal sealed class PeerComparison(SharedStore shared, PeerTransport transport
         return answer;
     }
 
+    /// <summary>
+    /// The member's peer URLs. The transport learns of a member only after the entry that adds it is applied, so just after a start it may
+    /// know none, and the initial check would pass without comparing anything.
+    /// </summary>
+    private IReadOnlyList<string> UrlsOf(ulong id) => transport.UrlsOf(id) is { Count: > 0 } known ? known
+        : shared.Reading(() => shared.Replica.Applier.Members.All.Where(m => m.ID == id).SelectMany(static m => m.PeerURLs).ToArray());
+
     private async Task<CompareAnswer?> AskOnceAsync(ulong id, CompareRequest request, CancellationToken cancellation)
     {
         using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         late.CancelAfter(AskTimeout);
-        foreach (string url in transport.UrlsOf(id))
+        foreach (string url in UrlsOf(id))
         {
             try
             {
