@@ -21,6 +21,9 @@ internal static class Program
             string count] => RunSeeds(ulong.Parse(first, CultureInfo.InvariantCulture), ulong.Parse(count, CultureInfo.InvariantCulture)),
         ["--trace", string seed] => RunSeed(ulong.Parse(seed, CultureInfo.InvariantCulture), verbose: true, Console.WriteLine) ? 0 : 1,
         ["--seed", string seed] => RunSeed(ulong.Parse(seed, CultureInfo.InvariantCulture), verbose: true) ? 0 : 1,
+        // "dotnet test" starts a test program as a server of Microsoft.Testing.Platform.
+        _ when args.Contains("--server") => Xunit.MicrosoftTestingPlatform.TestPlatformTestFramework
+            .RunAsync(args, SelfRegisteredExtensions.AddSelfRegisteredExtensions).GetAwaiter().GetResult(),
         _ => Xunit.Runner.InProc.SystemConsole.ConsoleRunner.Run(args).GetAwaiter().GetResult(),
     };
 
