@@ -57,9 +57,10 @@ public sealed class LeaderlessTests
         RangeRequest read = new() { Key = ByteString.CopyFromUtf8("a"), Serializable = true };
         Task? killed = null;
 
-        // Stay below the election timeout, during which an etcd follower still assumes that its leader is alive.
-        Stopwatch since = Stopwatch.StartNew();
-        for (int i = 0; since.Elapsed < TimeSpan.FromMilliseconds(700); i++)
+        // Stay below the election timeout, during which an etcd follower still assumes that its leader is alive. The time counts
+        // from the kill, because the rounds before it can take any time on a busy machine.
+        Stopwatch since = new();
+        for (int i = 0; since.Elapsed < TimeSpan.FromMilliseconds(500); i++)
         {
             int survivor = (leader + 1 + i % 2) % 3;
             await cluster.Kv(survivor).RangeAsync(read, wants, cancellationToken: Cancellation);
@@ -68,6 +69,7 @@ public sealed class LeaderlessTests
             await BeginAsync(watch);
             if (i == 10)
             {
+                since.Start();
                 killed = Task.Run(() => cluster.Kill(leader), Cancellation);
             }
         }
