@@ -53,8 +53,11 @@ internal sealed class RoleCredentials(S3Settings settings, Func<bool, HttpMessag
     {
         using FormUrlEncodedContent form = new(new Dictionary<string, string>
         {
-            ["Action"] = "AssumeRoleWithWebIdentity", ["Version"] = "2011-06-15", ["RoleArn"] = settings[S3Settings.RoleArn],
-            ["RoleSessionName"] = "kapell", ["WebIdentityToken"] = await TokenAsync(),
+            ["Action"] = "AssumeRoleWithWebIdentity",
+            ["Version"] = "2011-06-15",
+            ["RoleArn"] = settings[S3Settings.RoleArn],
+            ["RoleSessionName"] = "kapell",
+            ["WebIdentityToken"] = await TokenAsync(),
         });
         XElement answer = XElement.Parse(await AskAsync(http, HttpMethod.Post, Endpoint, null, form));
         return Parse(name => answer.Descendants().FirstOrDefault(e => e.Name.LocalName == name)?.Value, "SessionToken");

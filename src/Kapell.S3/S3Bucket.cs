@@ -25,7 +25,9 @@ internal sealed class S3Bucket : IBucket
     {
         connect ??= static proxy => new SocketsHttpHandler
         {
-            UseProxy = proxy, AllowAutoRedirect = false, ConnectTimeout = TimeSpan.FromSeconds(10),
+            UseProxy = proxy,
+            AllowAutoRedirect = false,
+            ConnectTimeout = TimeSpan.FromSeconds(10),
         };
         (_settings, _time) = (new S3Settings(settings), time);
         (Uri service, _bucket, _folder, bool isVirtual) = _settings.Locate();
@@ -41,8 +43,11 @@ internal sealed class S3Bucket : IBucket
         _client = new AmazonS3Client(credentials, new AmazonS3Config
         {
             DefaultConfigurationMode = DefaultConfigurationMode.Standard,
-            ServiceURL = service.ToString(), AuthenticationRegion = _settings.Region, ForcePathStyle = !isVirtual,
-            HttpClientFactory = new OneClient(_http), MaxErrorRetry = 2,
+            ServiceURL = service.ToString(),
+            AuthenticationRegion = _settings.Region,
+            ForcePathStyle = !isVirtual,
+            HttpClientFactory = new OneClient(_http),
+            MaxErrorRetry = 2,
             // Many compatible servers lack the SDK's default checksums. Each upload carries Content-MD5 instead.
             RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
             ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
@@ -68,8 +73,13 @@ internal sealed class S3Bucket : IBucket
         (MemoryStream body, string md5) = await ReadAsync(content, new byte[length], (int)length, stopping);
         return (AmazonWebServiceResponse)await _client.PutObjectAsync(new PutObjectRequest
         {
-            BucketName = _bucket, Key = _folder + name, InputStream = body, MD5Digest = md5, UseChunkEncoding = false,
-            ObjectLockMode = LockMode, ObjectLockRetainUntilDate = LockedUntil,
+            BucketName = _bucket,
+            Key = _folder + name,
+            InputStream = body,
+            MD5Digest = md5,
+            UseChunkEncoding = false,
+            ObjectLockMode = LockMode,
+            ObjectLockRetainUntilDate = LockedUntil,
         }, stopping);
     }, stopping);
 
@@ -117,7 +127,10 @@ internal sealed class S3Bucket : IBucket
         byte[] buffer = new byte[Math.Max(PartBytes, (length / PartsMax) + 1)];
         string upload = (await _client.InitiateMultipartUploadAsync(new InitiateMultipartUploadRequest
         {
-            BucketName = _bucket, Key = key, ObjectLockMode = LockMode, ObjectLockRetainUntilDate = LockedUntil,
+            BucketName = _bucket,
+            Key = key,
+            ObjectLockMode = LockMode,
+            ObjectLockRetainUntilDate = LockedUntil,
         }, stopping)).UploadId;
         try
         {
@@ -127,7 +140,12 @@ internal sealed class S3Bucket : IBucket
                 (MemoryStream body, string md5) = await ReadAsync(content, buffer, (int)Math.Min(left, buffer.Length), stopping);
                 UploadPartResponse part = await _client.UploadPartAsync(new UploadPartRequest
                 {
-                    BucketName = _bucket, Key = key, UploadId = upload, PartNumber = parts.Count + 1, InputStream = body, MD5Digest = md5,
+                    BucketName = _bucket,
+                    Key = key,
+                    UploadId = upload,
+                    PartNumber = parts.Count + 1,
+                    InputStream = body,
+                    MD5Digest = md5,
                     UseChunkEncoding = false,
                 }, stopping);
                 parts.Add(new PartETag(parts.Count + 1, part.ETag));

@@ -33,12 +33,14 @@ internal sealed partial class S3Settings(IReadOnlyDictionary<string, string> val
         {
             null => new()
             {
-                [KeyId] = Required("AWS_ACCESS_KEY_ID"), [Secret] = Required("AWS_SECRET_ACCESS_KEY"),
+                [KeyId] = Required("AWS_ACCESS_KEY_ID"),
+                [Secret] = Required("AWS_SECRET_ACCESS_KEY"),
                 [SessionToken] = Variable("AWS_SESSION_TOKEN"),
             },
             WebIdentity => new()
             {
-                [RoleArn] = Required("AWS_ROLE_ARN"), [TokenFile] = Path.GetFullPath(Required("AWS_WEB_IDENTITY_TOKEN_FILE")),
+                [RoleArn] = Required("AWS_ROLE_ARN"),
+                [TokenFile] = Path.GetFullPath(Required("AWS_WEB_IDENTITY_TOKEN_FILE")),
                 [Endpoint] = Variable("AWS_ENDPOINT_URL_STS") ?? $"https://sts.{region}.amazonaws.com",
             },
             Container => new()

@@ -32,7 +32,9 @@ internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, Backup
 
         JsonObject reference = new()
         {
-            ["apiVersion"] = "v1", ["kind"] = "PersistentVolumeClaim", ["namespace"] = backup.Namespace.Name,
+            ["apiVersion"] = "v1",
+            ["kind"] = "PersistentVolumeClaim",
+            ["namespace"] = backup.Namespace.Name,
             ["name"] = claim["metadata"].Text("name"),
         };
         if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping) is { } retained)

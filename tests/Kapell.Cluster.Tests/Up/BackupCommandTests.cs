@@ -34,8 +34,13 @@ public sealed class BackupCommandTests : IAsyncLifetime
         _layout = new ClusterLayout(_folder.FullName);
         _options = ClusterOptions.OnLoopback(_layout.DataDir, "one") with
         {
-            Durable = false, ApiServerOnly = false, LeaderElection = false, SecurePort = _ports.Numbers[0], EtcdPort = _ports.Numbers[1],
-            EtcdPeerPort = _ports.Numbers[2], KubeletPort = _ports.Numbers[3],
+            Durable = false,
+            ApiServerOnly = false,
+            LeaderElection = false,
+            SecurePort = _ports.Numbers[0],
+            EtcdPort = _ports.Numbers[1],
+            EtcdPeerPort = _ports.Numbers[2],
+            KubeletPort = _ports.Numbers[3],
         };
         _host = new ClusterHost(_options, new AsideCluster.NoNodes(), TimeProvider.System, TextWriter.Null);
     }
