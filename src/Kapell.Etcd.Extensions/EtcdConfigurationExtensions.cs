@@ -12,7 +12,7 @@ public static class EtcdConfigurationExtensions
     /// unreachable; during later outages the last values stay.
     /// </summary>
     /// <param name="connectionString">The store, as <see cref="EtcdClientOptions.Parse"/> reads it.</param>
-    /// <param name="prefix">The key prefix, stripped from the settings' names. <c>shop</c> does not cover <c>shopping/</c>.</param>
+    /// <param name="prefix">The key prefix, stripped from the settings' names. <c>shop</c> also covers <c>shopping/</c>.</param>
     /// <param name="onFailure">Gets a refused watch or an exception of a change listener. The default writes to standard error.</param>
     public static IConfigurationBuilder AddEtcd(this IConfigurationBuilder configuration, string connectionString, string prefix,
         Action<Exception>? onFailure = null)

@@ -71,13 +71,7 @@ internal sealed class EtcdConfigurationProvider(EtcdClient client, string prefix
         Dictionary<string, string?> settings = new(StringComparer.OrdinalIgnoreCase);
         foreach ((string key, EtcdEntry entry) in snapshot.Entries)
         {
-            // The prefix "shop" covers shop/a and shopName, but not the folder shopping/.
-            string name = key[prefix.Length..];
-            bool isInOtherFolder = char.IsLetterOrDigit(prefix.LastOrDefault()) && name.IndexOf('/', StringComparison.Ordinal) > 0;
-            if (!isInOtherFolder)
-            {
-                settings[name.TrimStart('/').Replace('/', ':')] = entry.ValueText();
-            }
+            settings[key[prefix.Length..].TrimStart('/').Replace('/', ':')] = entry.ValueText();
         }
 
         bool isChanged = settings.Count != Data.Count || settings.Except(Data).Any();

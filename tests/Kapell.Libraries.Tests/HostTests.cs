@@ -42,22 +42,6 @@ public sealed class HostTests : StoreTest
         Assert.Matches($"{Store.Endpoint}: (Connection refused|no answer)", report.Entries["etcd"].Description);
     }
 
-    [Theory]
-    [InlineData("shop", "Limits:Orders Name")]
-    [InlineData("shop/", "Limits:Orders")]
-    [InlineData("shop-", "eu:Limits")]
-    public async Task Configuration_does_not_read_a_folder_whose_name_only_begins_with_the_prefix(string prefix, string settings)
-    {
-        foreach (string key in (string[])["shop/Limits/Orders", "shopping/Cart", "shop-eu/Limits", "shopName"])
-        {
-            await Etcd.PutAsync(key, "1", Late);
-        }
-
-        using ConfigurationRoot configuration = (ConfigurationRoot)new ConfigurationBuilder().AddEtcd(Store.Endpoint, prefix).Build();
-        Assert.Equal(settings.Split(' '),
-            configuration.AsEnumerable().Where(static s => s.Value is not null).Select(static s => s.Key).Order());
-    }
-
     [Fact]
     public async Task Locks_work_through_the_interfaces_of_DistributedLock()
     {
