@@ -214,7 +214,15 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
 
                 // The store checks the token before it applies a request, so a write may be repeated with a new one.
                 bool isTokenStale = connection.Login?.ForgetIfStale(e) == true;
-                bool isSafe = isTokenStale || (failure.IsOfMember && (idempotent || failure.NothingSent));
+
+                // A Kapell member whose disk is full gives way: it has proposed nothing, and the others may have room.
+                bool givesWay = e.Trailers.Get("kapell-disk-full") is not null && attempt + 1 < _connections.Count;
+                if (givesWay)
+                {
+                    _connections.LeaveFailed(connection);
+                }
+
+                bool isSafe = isTokenStale || givesWay || (failure.IsOfMember && (idempotent || failure.NothingSent));
                 if (!isSafe || !(_options.WaitForReady || attempt < 2 * _connections.Count))
                 {
                     throw failure;

@@ -29,6 +29,9 @@ namespace Kapell.Etcd.Server;
 /// </summary>
 public static class EtcdCommand
 {
+    /// <summary>The exit code inside another process if the member must join anew, because its log lacks committed entries.</summary>
+    public const int LogIsOutdated = 3;
+
     private const long RemainsMin = 32 << 20;
     private const int Failed = 1;
     private const int BadFlags = 2;
@@ -55,9 +58,10 @@ public static class EtcdCommand
         EtcdLogs? logs = null;
         try
         {
-            return await RunAsync(
+            int code = await RunAsync(
                 args, Environment.GetEnvironmentVariables().Keys.Cast<string>(), time, new Prng(seed),
                 settings => logs = new EtcdLogs(settings, time, stdout, stderr), (stdout, stderr), stopping);
+            return code == LogIsOutdated ? Failed : code;
         }
         finally
         {
@@ -255,7 +259,7 @@ public static class EtcdCommand
 
         ServerLog.Failed(logger, cause);
         await output.WriteLineAsync($"etcd: {cause.Message}");
-        return Failed;
+        return cause is Raft.OutdatedLogException ? LogIsOutdated : Failed;
     }
 
     /// <summary>

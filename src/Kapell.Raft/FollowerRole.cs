@@ -6,8 +6,14 @@ internal sealed class FollowerRole(RaftCore core)
     public void HandleAppend(AppendRequest request)
     {
         HeardFrom(request.From);
+        core.Log.CheckCommitted(request.Previous);
         if (request.Previous.Index < core.Log.Committed)
         {
+            foreach (Entry entry in request.Entries)
+            {
+                core.Log.CheckCommitted(entry.Position);
+            }
+
             // The request starts below our commit index: answer with that index, so the leader skips ahead.
             Accept(request.From, core.Log.Committed);
             return;

@@ -182,6 +182,19 @@ internal sealed class RaftLog
         return default;
     }
 
+    /// <summary>
+    /// Every leader has all committed entries (Raft §5.4), so a position in its log must match ours up to the commit index.
+    /// </summary>
+    /// <exception cref="OutdatedLogException">It does not.</exception>
+    public void CheckCommitted(LogPosition leaders)
+    {
+        if (leaders.Index <= Committed && TermAt(leaders.Index) is { } ours && ours != leaders.Term)
+        {
+            throw new OutdatedLogException($"entry {leaders.Index} is committed here with term {ours}, but the leader has it with term "
+                + $"{leaders.Term}: the members have lost acknowledged entries, and gone on without them");
+        }
+    }
+
     public bool CommitTo(LogIndex index)
     {
         if (index <= Committed)
@@ -191,7 +204,8 @@ internal sealed class RaftLog
 
         if (index > Last.Index)
         {
-            Check.Unreachable($"entry {index} is committed but the log here ends at {Last.Index}: it has lost acknowledged entries");
+            throw new OutdatedLogException(
+                $"entry {index} is committed but the log here ends at {Last.Index}: it has lost acknowledged entries");
         }
 
         Committed = index;

@@ -18,6 +18,7 @@ public readonly record struct VoterRules(int Wanted, int SteadyTicks, int Replac
 public sealed class VoterKeeper(VoterRules rules, int electionTicks)
 {
     private readonly MemberHealth _health = new(electionTicks);
+    private int _surplusTicks;
 
     /// <summary>Called once a tick. Returns the change to propose, or null.</summary>
     public ConfChange? Consider(RaftNode raft, MemberRegistry members)
@@ -57,6 +58,7 @@ public sealed class VoterKeeper(VoterRules rules, int electionTicks)
         int members = now.Voters.Length + now.Learners.Length;
         int wanted = members >= rules.Wanted ? rules.Wanted : members - (members % 2 == 0 ? 1 : 0);
         int missing = wanted - now.Voters.Length;
+        _surplusTicks = missing < 0 ? _surplusTicks + 1 : 0;
         if (missing > 0)
         {
             // Promote all at once: going from one voter to three must not pass through two, where either failure stops the cluster.
@@ -66,8 +68,10 @@ public sealed class VoterKeeper(VoterRules rules, int electionTicks)
 
         if (missing < 0)
         {
-            return [.. now.Voters.Where(v => v != self).OrderByDescending(_health.SilentFor).Take(-missing)
-                .Select(static v => new ConfChangeStep(ConfChangeKind.AddLearner, v))];
+            // The only voter of two members can leave only after the other's promotion, so a demotion waits for that removal.
+            return _surplusTicks <= 2 * electionTicks ? []
+                : [.. now.Voters.Where(v => v != self).OrderByDescending(_health.SilentFor).Take(-missing)
+                    .Select(static v => new ConfChangeStep(ConfChangeKind.AddLearner, v))];
         }
 
         MemberId dead = now.Voters.FirstOrDefault(v => v != self && _health.SilentFor(v) >= (ulong)rules.ReplaceTicks);

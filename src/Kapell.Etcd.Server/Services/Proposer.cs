@@ -42,7 +42,8 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
 
         if (growth > 0 && reserve?.IsFull == true && AddsKeys(request))
         {
-            throw EtcdError.NoSpace.ToException();
+            // The trailer tells Kapell's client that nothing was proposed, and that another member may have room.
+            throw new RpcException(EtcdError.NoSpace.ToException().Status, new Metadata { { "kapell-disk-full", "true" } });
         }
 
         Caller caller = await authenticator.IdentifyAsync(context);

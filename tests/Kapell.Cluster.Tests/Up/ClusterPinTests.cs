@@ -1,11 +1,16 @@
+using System.Net;
 using Kapell.Etcd.Client;
 using Kapell.Testing;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
-/// <summary>Tests the API server's store client when one of its fallback endpoints belongs to a store of another epoch.</summary>
+/// <summary>Tests the API server's store client when an endpoint has a full disk, or belongs to a store of another epoch.</summary>
 public sealed class ClusterPinTests : IDisposable
 {
     private static readonly EtcdRange Key = new("k"u8.ToArray());
@@ -50,6 +55,37 @@ public sealed class ClusterPinTests : IDisposable
 
         await foreignEnd.CancelAsync();
         await foreignMember;
+    }
+
+    [Fact]
+    public async Task A_member_with_a_full_disk_gives_way_to_one_that_has_room()
+    {
+        using Ports ports = new(3);
+        string full = $"http://127.0.0.1:{ports.Numbers[0]}", roomy = $"http://127.0.0.1:{ports.Numbers[1]}";
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
+            kestrel.Listen(IPAddress.Loopback, ports.Numbers[0], static listen => listen.Protocols = HttpProtocols.Http2));
+        await using WebApplication mock = builder.Build();
+        mock.Run(static context =>
+        {
+            IHeaderDictionary headers = context.Response.Headers;
+            (headers.ContentType, headers["grpc-status"], headers["kapell-disk-full"]) = ("application/grpc", "8", "true");
+            headers["grpc-message"] = "etcdserver: mvcc: database space exceeded";
+            return Task.CompletedTask;
+        });
+        await mock.StartAsync(Cancellation);
+        using CancellationTokenSource end = new();
+        Task member = await StartAsync(roomy, ports.Numbers[2], end.Token);
+        await using (EtcdClient both = new(new EtcdClientOptions { Endpoints = [full, roomy] }, TimeProvider.System))
+        await using (EtcdClient allFull = new(new EtcdClientOptions { Endpoints = [full, full] }, TimeProvider.System))
+        {
+            Assert.True((await both.TxnAsync(Write, Cancellation)).Succeeded);
+            Assert.Equal(EtcdErrorKind.NoSpace,
+                (await Assert.ThrowsAsync<EtcdException>(() => allFull.TxnAsync(Write, Cancellation))).Kind);
+        }
+
+        await end.CancelAsync();
+        await member;
     }
 
     private static EtcdClient Following(params string[] endpoints) =>

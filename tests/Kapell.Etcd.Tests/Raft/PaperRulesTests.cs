@@ -41,6 +41,20 @@ public sealed class PaperRulesTests
         }
     }
 
+    // §5.4: a leader has all committed entries, unless the disks of a majority went back to older copies.
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_member_stops_when_the_leaders_log_contradicts_a_committed_entry(bool inPrevious)
+    {
+        TestMember member = Founder();
+        LogPosition before = Last(member), ours = new(new Term(5), before.Index.Next()), theirs = ours with { Term = new Term(6) };
+        member.Node.Step(new AppendRequest(Two, One, ours.Term, before, ours.Index,
+            [new Entry(ours.Index, ours.Term, EntryKind.Normal, default)]));
+        Assert.Throws<OutdatedLogException>(() => member.Node.Step(new AppendRequest(Three, One, theirs.Term, inPrevious ? theirs : before,
+            ours.Index, inPrevious ? [] : [new Entry(theirs.Index, theirs.Term, EntryKind.Normal, default)])));
+    }
+
     // §5.2: "If the leader's term [...] is at least as large as the candidate's current term, then the candidate recognizes the leader".
     [Fact]
     public void A_candidate_steps_down_for_a_leader_of_its_term()

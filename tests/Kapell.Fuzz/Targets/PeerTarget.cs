@@ -58,9 +58,9 @@ internal sealed class PeerTarget : FuzzTarget
         {
             return false;
         }
-        catch (InvariantBrokenException e) when (e.Message.Contains("it has lost acknowledged entries", StringComparison.Ordinal))
+        catch (OutdatedLogException)
         {
-            // A peer reports a commit index beyond this member's log: stopping is correct, and etcd does so too.
+            // A peer's log contradicts what this member has committed or acknowledged: stopping is correct.
             return false;
         }
     }
