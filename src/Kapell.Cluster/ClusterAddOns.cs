@@ -16,7 +16,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         {
             // Network policies need rights that upstream's role system:node-proxier lacks.
             string[] rights = ["read networking.k8s.io networkpolicies", "read core pods,namespaces"];
-            await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, "system:kube-proxy", rights, stopping), stopping);
+            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, "system:kube-proxy", rights, stopping), stopping);
             parts.Start("proxy", Components.Proxy, () => plan().Proxy(), startsAgain: true);
         }
 
@@ -29,20 +29,20 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         {
             string[] rights = ["read core services", "read discovery.k8s.io endpointslices", "update core services/status",
                 "create,patch,update core,events.k8s.io events"];
-            await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
+            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
             parts.Start("loadbalancer", Components.LoadBalancer, () => plan().LoadBalancer(), startsAgain: true);
         }
 
         if (options.VirtualIp.Length > 0)
         {
             string[] rights = ["get,create,update coordination.k8s.io leases"];
-            await server.EnsureAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
+            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
             parts.Start("virtual-ip", Components.VirtualIp, () => plan().VirtualIp(), startsAgain: true);
         }
 
         if (options.Runs("ingress"))
         {
-            await server.EnsureAsync(c => ClusterIngress.EnsureAsync(c, stopping), stopping);
+            await server.UntilAsync(c => ClusterIngress.EnsureAsync(c, stopping), stopping);
             parts.Start("ingress", Components.Ingress, () => plan().Ingress(), startsAgain: true);
         }
 
@@ -51,7 +51,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             return "no DNS server, as you asked";
         }
 
-        await server.EnsureAsync(async c => await ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping)
+        await server.UntilAsync(async c => await ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping)
             ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
         parts.Start("dns", Components.Dns, () => plan().Dns("dns"), startsAgain: true);
         return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
@@ -59,7 +59,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
     public async Task<string> StartStorageAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)
     {
-        await server.EnsureAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
+        await server.UntilAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
         foreach (LocalNode node in seats)
         {
             parts.Start(PartOf(node, "local-path"), Components.LocalPath, () => plan().LocalPath(node), startsAgain: true);
@@ -70,7 +70,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
     public async Task<string> StartSimulatedNodesAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)
     {
-        await server.EnsureAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
+        await server.UntilAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
         parts.Start("simulated-nodes", Components.SimulatedNodes, () => plan().SimulatedNodes(), startsAgain: true);
         if (options.SimulatedNodesMax > 0)
         {

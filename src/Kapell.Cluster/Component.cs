@@ -22,10 +22,11 @@ internal sealed partial class Component(
 
     public string Name => name;
 
-    /// <summary>
-    /// True if the component is restarted when it exits; otherwise its exit stops the cluster. See <see cref="ClusterHost.WaitAsync"/>.
-    /// </summary>
+    /// <summary>True if the component is restarted when it exits; otherwise its exit stops the machine.</summary>
     public bool StartsAgain => startsAgain;
+
+    /// <summary>True while the component is stopped on purpose.</summary>
+    public bool IsHeld { get; set; }
 
     public string LogFile => Path.Combine(layout.Logs, name + ".log");
 
@@ -83,7 +84,7 @@ internal sealed partial class Component(
         string said = _said.ToString().Trim();
         string why = _running is { IsFaulted: true } ? _running.Exception!.GetBaseException().Message : said.Length > 0 ? said
             : "it gave no reason";
-        return new UpException($"{name} ended: {why}", "see " + LogFile);
+        return new UpException($"{name} ended: {why}", "see " + LogFile) { Ends = Ending.Host };
     }
 
     [LoggerMessage(1, LogLevel.Error, "{Component} did not stop in 20 s")]

@@ -1,9 +1,7 @@
-
 using Kapell.Client.Certificates;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
-using Kapell.Cluster.Servers;
 
 namespace Kapell.Cluster;
 
@@ -26,7 +24,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// <summary>The limit of etcd learners, higher than any cluster's number of servers.</summary>
     private const int LearnersMax = 32;
 
-    private MemberFiles Members { get; } = new(layout);
+    /// <summary>On a worker: the user's options with the settings that all nodes share.</summary>
+    public ClusterOptions Options => options;
 
     /// <summary>
     /// The address at which other servers reach this one: the node's address, unless the cluster is bound to a specific one.
@@ -36,8 +35,9 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// <summary>The peer URL of this server's etcd member.</summary>
     public string PeerUrl => $"https://{Advertised}:{options.EtcdPeerPort}";
 
-    /// <summary>The client URL of this server's etcd member, for the API servers of other machines.</summary>
-    public string ClientUrl => $"https://{Advertised}:{options.EtcdPort}";
+    private string ClientUrl => $"https://{Advertised}:{options.EtcdPort}";
+
+    private IEnumerable<string> StoreUrls => layout.Record.Read().Servers.Where(s => s.Name != options.NodeName).Select(static s => s.Url);
 
     private string Pki(string name) => layout.PkiFile(name);
 
@@ -51,7 +51,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             $"--name={options.NodeName}", $"--data-dir={layout.Etcd}",
             $"--listen-client-urls=https://{options.BindAddress}:{options.EtcdPort}", $"--advertise-client-urls={ClientUrl}",
             $"--listen-peer-urls=https://{options.BindAddress}:{options.EtcdPeerPort}", $"--initial-advertise-peer-urls={PeerUrl}",
-            .. Members.Seed is { } others ? (string[])["--initial-cluster-state=existing", $"--initial-cluster={others},{own}"]
+            .. layout.Record.Read().Seed is { } others ? (string[])["--initial-cluster-state=existing", $"--initial-cluster={others},{own}"]
                 : [$"--initial-cluster={own}"],
             $"--keep-voters={options.Voters}", $"--max-learners={LearnersMax}", $"--peer-addresses-file={layout.PeerAddressesFile}",
             $"--cert-file={Pki("etcd-server.crt")}", $"--key-file={Pki("etcd-server.key")}", "--client-cert-auth",
@@ -66,7 +66,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     public IReadOnlyList<string> ApiServer() =>
     [
-        $"--etcd-servers={string.Join(',', Members.Known.Prepend($"https://127.0.0.1:{options.EtcdPort}"))}", "--etcd-follow-members",
+        $"--etcd-servers={string.Join(',', StoreUrls.Prepend($"https://127.0.0.1:{options.EtcdPort}"))}", "--etcd-follow-members",
         // Only paginated lists need old revisions. With upstream's five minutes, deleted pods would stay in memory for up to ten.
         "--etcd-compaction-interval=1m",
         $"--etcd-cafile={Pki("etcd-ca.crt")}", $"--etcd-certfile={Pki("apiserver-etcd-client.crt")}",

@@ -10,22 +10,28 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
     ILoggerFactory? copies = null) : IAsyncDisposable
 {
     private static readonly TimeSpan RestartPause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan RenewalPeriod = TimeSpan.FromHours(1);
-    private static readonly TimeSpan LookPeriod = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan BusyLookPeriod = TimeSpan.FromSeconds(1);
 
     /// <summary>The renew deadline of leader election. A component that ends sooner has another fault, such as a wrong flag.</summary>
     private static readonly TimeSpan LeaseLostAfter = TimeSpan.FromSeconds(10);
     private readonly List<Component> _components = [];
+    private TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <param name="args">Returns the component's flags. Called at each start, because the machine's address may have changed.</param>
-    /// <param name="startsAgain">True to restart the component when it exits, instead of stopping all. See <see cref="WaitAsync"/>.</param>
+    /// <param name="startsAgain">True to restart the component when it exits, instead of stopping all.</param>
     public void Start(string name, ComponentMain main, Func<IReadOnlyList<string>> args, bool startsAgain = false)
     {
         Component component = new(name, main, args, layout, level, time, startsAgain, copies);
-        _components.Add(component);
-        component.Start(NewSeed());
+        Begin(component);
+        lock (_components)
+        {
+            _components.Add(component);
+        }
+
+        Announce();
     }
+
+    /// <returns>Null if no component of this name was started.</returns>
+    public Component? Find(string name) => Array.Find(All(), c => c.Name == name);
 
     /// <summary>Runs one step of the start, and prints how long it took.</summary>
     public async Task StepAsync(string what, Func<Task<string>> work)
@@ -41,7 +47,7 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
     /// </summary>
     public void ThrowIfEnded()
     {
-        foreach (Component ended in _components.FindAll(static c => c.Completion.IsCompleted))
+        foreach (Component ended in All().Where(static c => c.Completion.IsCompleted))
         {
             if (!ended.StartsAgain || ended.Age <= LeaseLostAfter)
             {
@@ -54,99 +60,107 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
     }
 
     /// <summary>
-    /// Supervises the components until cancelled, and throws if an essential one exits. Scheduler and controllers exit by design when they
+    /// Restarts the components that have exited, and throws if an essential one has. Scheduler and controllers exit by design when they
     /// lose their leader lease, for which a pause of some seconds is enough. They are restarted, as upstream's would be.
     /// </summary>
-    /// <param name="renew">Called every hour to renew certificates and restart the components that cache them.</param>
-    /// <param name="look">Called every ten seconds to follow changes of the machine or the cluster. If it returns true, the cluster is
-    /// waiting for this machine, and the next call is after one second.</param>
-    public async Task WaitAsync(Func<Task> renew, Func<Task<bool>> look, CancellationToken stopping)
+    public async Task SuperviseAsync(CancellationToken stopping)
     {
-        Task stop = Task.Delay(Timeout.InfiniteTimeSpan, time, stopping);
-        Task renewal = time.DelayAsync(RenewalPeriod, stopping), looking = time.DelayAsync(LookPeriod, stopping);
-        while (true)
+        foreach (Component ended in Supervised().Where(static c => c.Completion.IsCompleted))
         {
-            Task first = await Task.WhenAny([stop, renewal, looking, .. _components.Select(c => (Task)c.Completion)]);
-            if (stopping.IsCancellationRequested)
-            {
-                return;
-            }
-
-            if (first == renewal)
-            {
-                renewal = time.DelayAsync(RenewalPeriod, stopping); // set first: a clock jump during this renewal needs another
-                await renew();
-                continue;
-            }
-
-            if (first == looking)
-            {
-                looking = time.DelayAsync(await look() ? BusyLookPeriod : LookPeriod, stopping);
-                continue;
-            }
-
-            Component ended = _components.Find(c => c.Completion == first)!; // the completed task is a component's
             if (!ended.StartsAgain)
             {
                 throw ended.Failure();
             }
 
-            await SayAsync($"{ended.Failure().Message}; it is started again");
-            await Task.WhenAny(stop, time.DelayAsync(RestartPause, CancellationToken.None));
-            await RestartAsync(c => c == ended);
+            Say($"{ended.Failure().Message}; it is started again");
+            await time.DelayAsync(RestartPause, stopping);
+            await RestartAsync((Component c) => c == ended);
         }
     }
+
+    /// <summary>Completes when a component exits or starts.</summary>
+    public Task WhenAnyEnds() => Task.WhenAny([Volatile.Read(ref _started).Task, .. Supervised().Select(static c => c.Completion)]);
 
     /// <summary>Restarts the selected components. Containers keep running.</summary>
     public Task RestartAsync(Func<string, bool> which) => RestartAsync((Component c) => which(c.Name));
 
-    /// <summary>Stops the selected components, runs <paramref name="between"/>, and starts them again even if that throws.</summary>
-    public Task ReplaceAsync(Func<string, bool> which, Func<Task> between) => RestartAsync(c => which(c.Name), between);
-
     /// <summary>Restarts the components whose flags have changed.</summary>
     public Task RestartOutdatedAsync() => RestartAsync(static (Component c) => c.IsOutdated);
 
-    public async Task SayAsync(string line)
+    /// <summary>Stops the selected components until <see cref="Release"/>.</summary>
+    public async Task HoldAsync(Func<string, bool> which)
     {
-        await output.WriteLineAsync($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {line}");
-        await output.FlushAsync(CancellationToken.None);
+        foreach (Component component in All().Where(c => which(c.Name) && !c.IsHeld).Reverse())
+        {
+            component.IsHeld = true;
+            await component.StopAsync();
+        }
+    }
+
+    public void Release(Func<string, bool> which) => Array.ForEach([.. All().Where(c => which(c.Name) && c.IsHeld)], StartAgain);
+
+    public void Say(string line)
+    {
+        try
+        {
+            lock (output)
+            {
+                output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {line}");
+                output.Flush();
+            }
+        }
+        catch (IOException)
+        {
+            // The log's disk is full. The machine must go on without its log, and kapell status reports the disk.
+        }
     }
 
     public async ValueTask DisposeAsync()
     {
         // Stop in reverse order, so that clients stop before their servers. DNS stops last, because pods keep querying it.
-        foreach (Component component in Enumerable.Reverse(_components).OrderBy(static c => c.Name == "dns"))
+        foreach (Component component in Enumerable.Reverse(All()).OrderBy(static c => c.Name == "dns"))
         {
             await component.StopAsync();
             component.Dispose();
         }
     }
 
-    private static ulong NewSeed() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
+    private static void Begin(Component component) => component.Start(BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)));
 
-    private async Task RestartAsync(Func<Component, bool> which, Func<Task>? between = null)
+    private Component[] All()
     {
-        Component[] some = [.. _components.Where(which)];
+        lock (_components)
+        {
+            return [.. _components];
+        }
+    }
+
+    /// <summary>All running components but etcd, whose exit <see cref="ServerMember"/> handles.</summary>
+    private IEnumerable<Component> Supervised() => All().Where(static c => !c.IsHeld && c.Name != "etcd");
+
+    private void Announce() => Interlocked.Exchange(ref _started, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+
+    private async Task RestartAsync(Func<Component, bool> which)
+    {
+        Component[] some = [.. All().Where(c => !c.IsHeld && which(c))];
         foreach (Component component in Enumerable.Reverse(some))
         {
             await component.StopAsync();
         }
 
-        try
-        {
-            await (between?.Invoke() ?? Task.CompletedTask);
-        }
-        finally
-        {
-            Array.ForEach(some, StartAgain);
-        }
+        Array.ForEach(some, StartAgain);
     }
 
     private void StartAgain(Component ended)
     {
         Component again = ended.Again();
-        _components[_components.IndexOf(ended)] = again;
         ended.Dispose(); // closes the log file before its successor opens it
-        again.Start(NewSeed());
+        Begin(again);
+        lock (_components)
+        {
+            _components[_components.IndexOf(ended)] = again;
+        }
+
+        Announce();
     }
 }

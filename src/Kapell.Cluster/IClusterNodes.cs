@@ -6,7 +6,7 @@ namespace Kapell.Cluster;
 internal interface IClusterNodes : IAsyncDisposable
 {
     /// <summary>The nodes that run in this process, possibly none. The first has the name and the kubelet port of the options.</summary>
-    IReadOnlyList<LocalNode> Seats { get; }
+    IReadOnlyList<LocalNode> LocalNodes { get; }
 
     /// <summary>The port of the local image registry; 0 without one.</summary>
     int MirrorPort { get; }
@@ -39,8 +39,8 @@ internal interface IClusterNodes : IAsyncDisposable
     /// <summary>The free space on etcd's disk.</summary>
     DiskSpace RoomOf(ClusterLayout layout) => DiskSpace.Of(layout);
 
-    /// <summary>Background work that must finish before the first pod, such as preparing images; null without any.</summary>
-    Task<string>? Later { get; }
+    /// <summary>The preparation of images in the background, which must finish before the first pod; null without any.</summary>
+    Task<string>? PreparingImages { get; }
 
     /// <summary>Starts a standby DNS server, which answers on this machine while this process is down.</summary>
     /// <param name="flags">The flags of <c>kapell dns</c>.</param>

@@ -13,11 +13,11 @@ internal sealed class SimulatedNodes(IReadOnlyList<int> ports, SimulationRules r
 {
     private const string PodNetwork = "10.200.0.0/16";
 
-    public IReadOnlyList<LocalNode> Seats { get; } = [.. ports.Select((port, i) => Seat(i, port, rules, time))];
+    public IReadOnlyList<LocalNode> LocalNodes { get; } = [.. ports.Select((port, i) => Seat(i, port, rules, time))];
 
     public int MirrorPort => 0;
 
-    public Task<string>? Later => null;
+    public Task<string>? PreparingImages => null;
 
     public static string NameOf(int index) => $"node-{index + 1}";
 

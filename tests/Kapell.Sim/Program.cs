@@ -1,21 +1,21 @@
 using System.Globalization;
 using System.Reflection;
-using Kapell.Sim.Recoveries;
+using Kapell.Sim.Life;
 using Kapell.Sim.World;
 
 namespace Kapell.Sim;
 
 /// <summary>
 /// Runs the simulator with <c>--hours H</c>, <c>--seeds FIRST COUNT</c>, <c>--seed S</c> or <c>--trace S</c> (which prints every event).
-/// With any other arguments, runs the xUnit tests.
+/// Each seed runs a store and a cluster's life; after <c>--life</c> only the latter. Any other arguments run the xUnit tests.
 /// </summary>
 internal static class Program
 {
-    /// <summary>Every n-th seed also simulates the recovery from a lost majority (<see cref="RecoveryRun"/>).</summary>
-    private const ulong RecoveriesEvery = 2;
+    private static bool s_onlyLife;
 
     public static int Main(string[] args) => args switch
     {
+        ["--life", .. string[] rest] => RunLife(rest),
         ["--hours", string hours] => RunHours(double.Parse(hours, CultureInfo.InvariantCulture)),
         ["--seeds", string first,
             string count] => RunSeeds(ulong.Parse(first, CultureInfo.InvariantCulture), ulong.Parse(count, CultureInfo.InvariantCulture)),
@@ -26,6 +26,12 @@ internal static class Program
             .RunAsync(args, SelfRegisteredExtensions.AddSelfRegisteredExtensions).GetAwaiter().GetResult(),
         _ => Xunit.Runner.InProc.SystemConsole.ConsoleRunner.Run(args).GetAwaiter().GetResult(),
     };
+
+    private static int RunLife(string[] args)
+    {
+        s_onlyLife = true;
+        return Main(args);
+    }
 
     private static int RunHours(double hours)
     {
@@ -58,11 +64,11 @@ internal static class Program
     {
         try
         {
-            RunReport report = RandomRun.Of(seed, trace: trace);
-            int? recoveries = seed % RecoveriesEvery == 0 ? RecoveryRun.Of(seed, trace: trace) : null;
+            string store = s_onlyLife ? $"seed={seed}" : $"{RandomRun.Of(seed, trace: trace)}";
+            int epochs = LifeRun.Of(seed, trace: trace);
             if (verbose)
             {
-                Console.WriteLine(recoveries is null ? report : $"{report} recoveries={recoveries}");
+                Console.WriteLine($"{store} epochs={epochs}");
             }
 
             return true;

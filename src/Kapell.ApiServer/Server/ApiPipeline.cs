@@ -7,6 +7,7 @@ using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Tracing;
 using Kapell.ApiServer.Verbs;
 using Kapell.Client;
+using Kapell.Core.Certificates;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
@@ -241,7 +242,8 @@ internal sealed class ApiPipeline(
 
         // Invalid credentials give 401; they never fall back to anonymous.
         return failure is null ? UserInfo.AnonymousUser
-            : throw new StatusException(told is null ? Status.Unauthorized() : Status.Unauthorized(told));
+            : throw new StatusException(told is null ? Status.Unauthorized()
+                : Status.Unauthorized(told) with { Causes = [new StatusCause(NodeRevocation.Cause, told, "")] });
     }
 
     /// <returns>The authorizer's reason for allowing the request.</returns>

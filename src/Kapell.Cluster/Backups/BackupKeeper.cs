@@ -1,4 +1,3 @@
-using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage.Backups;
 
@@ -10,7 +9,7 @@ namespace Kapell.Cluster.Backups;
 /// <see cref="RoundEvery"/>; different duties may run concurrently. After a failure each round throws, until the fault is mended.
 /// </summary>
 /// <param name="say">Is told of volume files that a backup lacks.</param>
-internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Func<string, Task> say, TimeProvider time)
+internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Action<string> say, TimeProvider time)
 {
     public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Every = TimeSpan.FromHours(6);
@@ -60,28 +59,6 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
 
         return last;
-    }
-
-    /// <summary>Runs the three duties, and reports each new failure.</summary>
-    public Task RunAsync(CancellationToken stopping) =>
-        Task.WhenAll(RepeatAsync(ExtendLogAsync, stopping), RepeatAsync(SaveIfDueAsync, stopping), RepeatAsync(CopyIfDueAsync, stopping));
-
-    private async Task RepeatAsync(Func<CancellationToken, Task> round, CancellationToken stopping)
-    {
-        for (string said = ""; ;)
-        {
-            await time.DelayAsync(RoundEvery, stopping);
-            try
-            {
-                await round(stopping);
-                said = "";
-            }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
-            {
-                await (e.Message == said ? Task.CompletedTask : say(e.Message));
-                said = e.Message;
-            }
-        }
     }
 
     /// <summary>Appends the store's changes to the newest backup's log.</summary>
@@ -192,7 +169,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())), etcdPort, WithVolumes, stopping);
         if (saved.LeftOut.Length > 0)
         {
-            await say(saved.LeftOut);
+            say(saved.LeftOut);
         }
 
         BackupExpiry expiry = new(layout, time);

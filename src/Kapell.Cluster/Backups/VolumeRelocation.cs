@@ -22,7 +22,7 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 
     /// <summary>True if the local-path provisioner made the volume, and its folder still has the volume's name.</summary>
     public static bool IsLocalPath(KubeObject volume) =>
-        volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathProvisioner.Provisioner
+        volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner
         && Path.GetFileName(volume.Spec.Get("local").Text("path")) == volume.Name;
 
     /// <returns>The new value of a stored PersistentVolume; null if it stays as it is.</returns>

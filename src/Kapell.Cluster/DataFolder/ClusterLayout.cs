@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
 using Kapell.Base;
+using Kapell.Lifecycle;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.DataFolder;
 
@@ -36,8 +38,11 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>See <see cref="FormatStamp"/>.</summary>
     public string FormatFile => Path.Combine(DataDir, "format.json");
 
-    /// <summary>Exists from the first write of <c>kapell restore</c> to its last.</summary>
-    public string UnfinishedRestore => Path.Combine(DataDir, "restore-unfinished");
+    /// <summary>The machine's record, for reading.</summary>
+    public RecordFile Record => RecordOn(new FileDisk());
+
+    /// <summary>A file with the failures of the running machine's duties, for <c>kapell status</c>.</summary>
+    public string FaultsFile => Path.Combine(DataDir, "faults.json");
 
     public string PidFile => Path.Combine(DataDir, "kapell.pid");
 
@@ -46,12 +51,14 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>A file that exists while the cluster is up, with its ports and settings for <c>kapell status</c>.</summary>
     public string ReadyFile => Path.Combine(DataDir, "ready.json");
 
-    /// <summary>A file with the process id that exists while this server waits for an etcd quorum.</summary>
+    /// <summary>A file that exists while this server waits for an etcd quorum: the process id, then the reason.</summary>
     public string WaitingFile => Path.Combine(DataDir, "waiting");
 
     public string Pki => Path.Combine(DataDir, "pki");
 
-    public string Etcd => Path.Combine(DataDir, "etcd");
+    public string Etcd => Path.Combine(DataDir, Facts.StoreFolder);
+
+    public string NextEtcd => Path.Combine(DataDir, Facts.NextStoreFolder);
 
     /// <summary>A file that reserves disk space, which etcd releases when the disk is full.</summary>
     public string StoreReserve => Path.Combine(Etcd, "reserve");
@@ -139,6 +146,8 @@ internal sealed class ClusterLayout(string dataDir)
 
     /// <summary>The file with the etcd peer URLs that were discovered by broadcast, one per line.</summary>
     public string PeerAddressesFile => ConfFile("peer-addresses");
+
+    public RecordFile RecordOn(IDisk disk) => new(disk, Conf);
 
     public string ConfFile(string name) => Path.Combine(Conf, name);
 

@@ -13,9 +13,9 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     public bool IsLow => FreeBytes < Math.Clamp((long)(TotalBytes * LowShare), LowMin, LowMax);
 
     /// <summary>The warning for low disk space, with the remedy.</summary>
-    public string Warning =>
-        $"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, the cluster takes no new objects. "
-        + "Make room there: kubectl delete what is not needed, or enlarge the disk";
+    public UpException Warning => new(
+        $"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, this server takes no new objects",
+        "make room there: kubectl delete what is not needed, or enlarge the disk");
 
     public static DiskSpace Of(ClusterLayout layout)
     {

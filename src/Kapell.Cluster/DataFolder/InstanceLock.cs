@@ -24,6 +24,7 @@ internal sealed class InstanceLock : IDisposable
             UnsyncedFile.WriteText(layout.PidFile, Environment.ProcessId + "\n");
             File.Delete(layout.ReadyFile);
             File.Delete(layout.WaitingFile);
+            File.Delete(layout.FaultsFile);
             return new InstanceLock(file, layout.PidFile);
         }
         catch (IOException) when (Holder(layout) is { } pid)

@@ -17,7 +17,7 @@ internal static class NodeIdentity
     }
 
     /// <summary>True if two identities have the same machine id, even across a reboot.</summary>
-    public static bool IsSameMachine(string seat, string other) => seat.Split('-')[0] == other.Split('-')[0];
+    public static bool IsSameMachine(string one, string other) => one.Split('-')[0] == other.Split('-')[0];
 
     /// <summary>The network namespace of a process, such as <c>net:[4026531840]</c>; empty when it cannot be seen.</summary>
     public static string NetworkNamespace(int process)

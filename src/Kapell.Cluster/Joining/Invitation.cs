@@ -142,7 +142,7 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
             && !wanted.All(w => JsonNode.DeepEquals(there["data"]?[w.Key], w.Value)))
         {
             metadata.Remove("resourceVersion"); // signatures may have been added since
-            foreach (string order in (string[])[KeyUsers.StepKey, ProgramFollower.OrderKey])
+            foreach (string order in (string[])[KeyUsers.StepKey, ProgramFolder.OrderKey])
             {
                 wanted[order] = there["data"]?[order]?.DeepClone(); // keep the orders of a key rotation or upgrade
             }

@@ -19,8 +19,10 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
     public const string Client = "kubelet-client";
     public const string Serving = "kubelet";
     private const string Group = "system:nodes";
-    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan ApprovalLimit = TimeSpan.FromSeconds(60);
+
+    /// <summary>True for a node that was removed: the API server refuses its certificates unless they begin after the removal.</summary>
+    public bool WasRemoved { get; set; }
 
     /// <summary>False if the certificate is missing, expired, issued to another node, or signed by another CA.</summary>
     public bool IsGood(string name, string authorityPem) =>
@@ -47,10 +49,11 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         bool isServing = name == Serving;
+        JsonObject annotations = WasRemoved ? new() { [NodeRevocation.NoBackdating] = "true" } : [];
         JsonObject request = new()
         {
             ["apiVersion"] = "certificates.k8s.io/v1", ["kind"] = "CertificateSigningRequest",
-            ["metadata"] = new JsonObject { ["generateName"] = $"{nodeName}-" },
+            ["metadata"] = new JsonObject { ["generateName"] = $"{nodeName}-", ["annotations"] = annotations },
             ["spec"] = new JsonObject
             {
                 ["request"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(Sheet(key, names))),
@@ -70,32 +73,22 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
 
     private async Task<string> SignedAsync(KubeClient client, ObjectKey key, CancellationToken stopping)
     {
-        long began = time.GetTimestamp();
-        while (true)
+        string certificate = "";
+        await new Polling(time, ApprovalLimit).UntilAsync($"the certificate request {key.Name} is not approved",
+            $"on the cluster: kubectl describe csr {key.Name}; kubectl certificate approve {key.Name}; then run this command again",
+            async () =>
         {
             KubeObject request = await client.GetAsync(Resources.CertificateSigningRequests, key, stopping);
-            if (request.Status.Text("certificate") is { Length: > 0 } certificate)
-            {
-                return Encoding.ASCII.GetString(Convert.FromBase64String(certificate));
-            }
-
-            if (request.Status.Items("conditions")
-                .FirstOrDefault(static c => c.Text("type") is "Denied"
-                    or "Failed") is { ValueKind: System.Text.Json.JsonValueKind.Object } no)
+            if (request.Status.Items("conditions").FirstOrDefault(static c => c.Text("type") is "Denied" or "Failed")
+                is { ValueKind: System.Text.Json.JsonValueKind.Object } no)
             {
                 throw new UpException($"the cluster refuses to sign the certificate request {key.Name}: {no.Text("message")}",
                     $"see, on the cluster: kubectl describe csr {key.Name}");
             }
 
-            if (time.GetElapsedTime(began) > PatienceMax)
-            {
-                throw new UpException($"the certificate request {key.Name} was not approved in {PatienceMax.TotalSeconds:0} s",
-                    $"on the cluster: kubectl describe csr {key.Name}; kubectl certificate approve {key.Name}; then run this command "
-                        + $"again");
-            }
-
-            await time.DelayAsync(LookEvery, stopping);
-        }
+            return (certificate = request.Status.Text("certificate")).Length > 0 ? null : "";
+        }, stopping);
+        return Encoding.ASCII.GetString(Convert.FromBase64String(certificate));
     }
 
     private string Sheet(ECDsa key, IReadOnlyList<string> names)

@@ -1,10 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Base;
-using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Joining;
@@ -15,38 +13,22 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
 {
     private const int QuestionBytesMax = 256;
     private const int AnswersPerSecond = 20; // limits amplification attacks: an answer is longer than a query
-    private static readonly TimeSpan RetryAfter = TimeSpan.FromSeconds(10);
 
-    public async Task RunAsync(Func<string, Task> say, CancellationToken stopping)
-    {
-        string lastTrouble = "";
-        while (!stopping.IsCancellationRequested)
-        {
-            try
-            {
-                await ServeAsync(stopping);
-            }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
-                return;
-            }
-            catch (Exception e) when (e is SocketException or IOException or UnauthorizedAccessException or CryptographicException)
-            {
-                if (e.Message != lastTrouble)
-                {
-                    lastTrouble = e.Message;
-                    await say($"UDP port {port}, for the discovery of this server by other machines, cannot be opened: {e.Message}");
-                }
-            }
-
-            await time.DelayAsync(RetryAfter, stopping);
-        }
-    }
-
-    private async Task ServeAsync(CancellationToken stopping)
+    /// <summary>Answers until cancelled.</summary>
+    /// <exception cref="UpException">The port is in use.</exception>
+    public async Task ServeAsync(CancellationToken stopping)
     {
         using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
-        socket.Bind(new IPEndPoint(IPAddress.Any, port));
+        try
+        {
+            socket.Bind(new IPEndPoint(IPAddress.Any, port));
+        }
+        catch (SocketException e)
+        {
+            throw new UpException($"UDP port {port}, for the discovery of this server by other machines, cannot be opened: {e.Message}",
+                "stop the program that has it");
+        }
+
         byte[] packet = new byte[ushort.MaxValue]; // a packet longer than the buffer would be a socket error
         long second = time.GetTimestamp();
         for (int answers = 0; ;)

@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Core.Pods;
 using Kapell.Core.Tokens;
 using Kapell.Machinery;
 
@@ -34,19 +33,6 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         {
             // kapell invite has never created cluster-info, so no worker node has joined.
         }
-    }
-
-    /// <summary>Lists the worker nodes that have not completed the step, divided by readiness.</summary>
-    /// <param name="servers">The servers' names. Servers report through etcd, and are skipped.</param>
-    public async Task<(IReadOnlyList<string> Ready, IReadOnlyList<string> Away)> BehindAsync(string mark, IReadOnlyList<string> servers,
-        CancellationToken stopping)
-    {
-        KubeList nodes = await client.ListAsync(Resources.Nodes, "", stopping);
-        ILookup<bool, string> behind = nodes.Items
-            .Where(n => n.Annotations.ContainsKey("kapell.io/machine") && !servers.Contains(n.Name)
-                && n.Annotations.GetValueOrDefault(Annotation) != mark)
-            .ToLookup(static n => n.IsReady(), static n => n.Name);
-        return ([.. behind[true]], [.. behind[false]]);
     }
 
     /// <summary>Rewrites every secret, so that the new key encrypts it.</summary>

@@ -44,8 +44,7 @@ internal sealed class ClusterClient : IDisposable
             using HttpResponseMessage response = await _http.GetAsync(new Uri(path, UriKind.Relative), stopping);
             return (response.IsSuccessStatusCode, await response.Content.ReadAsStringAsync(stopping));
         }
-        catch (Exception e) when (e is HttpRequestException or IOException
-            || (e is OperationCanceledException && !stopping.IsCancellationRequested))
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             return (false, e.GetBaseException().Message);
         }
@@ -79,8 +78,7 @@ internal sealed class ClusterClient : IDisposable
             using HttpResponseMessage response = await _http.DeleteAsync(new Uri(path, UriKind.Relative), stopping);
             return response.IsSuccessStatusCode || response.StatusCode == HttpStatusCode.NotFound;
         }
-        catch (Exception e) when (e is HttpRequestException or IOException
-            || (e is OperationCanceledException && !stopping.IsCancellationRequested))
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             return false;
         }
@@ -104,8 +102,7 @@ internal sealed class ClusterClient : IDisposable
             return (response.IsSuccessStatusCode || response.StatusCode == HttpStatusCode.Conflict,
                 await response.Content.ReadAsStringAsync(stopping));
         }
-        catch (Exception e) when (e is HttpRequestException or IOException
-            || (e is OperationCanceledException && !stopping.IsCancellationRequested))
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             return (false, e.GetBaseException().Message);
         }

@@ -30,7 +30,7 @@ internal static class ClusterStorage
             ["apiVersion"] = "storage.k8s.io/v1", ["kind"] = "StorageClass",
             ["metadata"] = new JsonObject { ["name"] = "local-path",
                 ["annotations"] = new JsonObject { ["storageclass.kubernetes.io/is-default-class"] = "true" } },
-            ["provisioner"] = LocalPathProvisioner.Provisioner, ["reclaimPolicy"] = "Delete",
+            ["provisioner"] = LocalPathName.Provisioner, ["reclaimPolicy"] = "Delete",
             ["volumeBindingMode"] = "WaitForFirstConsumer", ["allowVolumeExpansion"] = true,
         }, stopping);
         return made ? null : text;

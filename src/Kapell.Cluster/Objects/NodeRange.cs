@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Controllers.Nodes;
@@ -12,6 +13,22 @@ namespace Kapell.Cluster.Objects;
 internal static class NodeRange
 {
     private const string Nodes = "/api/v1/nodes";
+
+    /// <summary>Waits until the node has a pod CIDR, and saves that in the data folder.</summary>
+    /// <param name="ranges">The preferred pod CIDR, and the cluster CIDR.</param>
+    public static async Task<string> TakeAsync(ClusterClient client, ClusterLayout layout, string node,
+        (string Wanted, string Network) ranges,
+        Polling polling, CancellationToken stopping)
+    {
+        string? range = null;
+        await polling.UntilAsync("the cluster has not assigned a pod CIDR to this machine", "run the same command again", async () =>
+        {
+            (range, string why) = await EnsureAsync(client, node, ranges.Wanted, ranges.Network, stopping);
+            return range is null ? why : null;
+        }, stopping);
+        PrivateFile.WritePublic(layout.PodRangeFile, Encoding.ASCII.GetBytes(range + "\n"));
+        return range!;
+    }
 
     /// <param name="wanted">The preferred CIDR, used if no other node has it.</param>
     /// <returns>The pod CIDR, or null and the reason why it is not assigned yet.</returns>

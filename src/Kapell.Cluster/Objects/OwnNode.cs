@@ -13,24 +13,15 @@ namespace Kapell.Cluster.Objects;
 /// <param name="machine">This machine's identity, from <see cref="NodeIdentity.Of"/>.</param>
 internal sealed class OwnNode(string name, string machine, TimeProvider time)
 {
-    private const string Machine = "kapell.io/machine";
+    public const string Machine = "kapell.io/machine";
 
     /// <summary>How long to wait for a heartbeat: longer than the ten seconds between a kubelet's lease renewals.</summary>
     private static readonly TimeSpan BeatsWithin = TimeSpan.FromSeconds(13);
-    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
     /// <returns>Null when the cluster has no such node.</returns>
-    public async Task<KubeObject?> FindAsync(KubeClient client, CancellationToken stopping)
-    {
-        try
-        {
-            return await client.GetAsync(Resources.Nodes, new ObjectKey("", name), stopping);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return null;
-        }
-    }
+    public Task<KubeObject?> FindAsync(KubeClient client, CancellationToken stopping) =>
+        client.FindAsync(Resources.Nodes, new ObjectKey("", name), stopping);
 
     /// <summary>True if another machine has taken the node over.</summary>
     public bool IsLost(KubeObject node) => node.Annotations.TryGetValue(Machine, out string? other) && other != machine;
@@ -60,7 +51,7 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
             ? time.GetUtcNow() - beat : TimeSpan.Zero;
         for (long began = time.GetTimestamp(); age + time.GetElapsedTime(began) < BeatsWithin;)
         {
-            await time.DelayAsync(LookEvery, stopping);
+            await time.DelayAsync(Interval, stopping);
             if (await BeatAsync(client, stopping) != first)
             {
                 return true;
@@ -102,15 +93,6 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
         return node.Spec.Text("podCIDR") is { Length: > 0 } range ? range : null;
     }
 
-    private async Task<string> BeatAsync(KubeClient client, CancellationToken stopping)
-    {
-        try
-        {
-            return (await client.GetAsync(Resources.Leases, new ObjectKey("kube-node-lease", name), stopping)).Spec.Text("renewTime");
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return "";
-        }
-    }
+    private async Task<string> BeatAsync(KubeClient client, CancellationToken stopping) =>
+        (await client.FindAsync(Resources.Leases, new ObjectKey("kube-node-lease", name), stopping))?.Spec.Text("renewTime") ?? "";
 }

@@ -5,6 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Cluster.DataFolder;
+using Kapell.Lifecycle;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.Pki;
@@ -22,6 +23,14 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
 
     /// <summary>The id of the rotation that the keys belong to; null without new keys.</summary>
     public string? Id => File.Exists(PathOf(IdFile)) ? File.ReadAllText(PathOf(IdFile)).Trim() : null;
+
+    /// <summary>True if a step with the new keys has been applied.</summary>
+    public bool AreTrusted =>
+        Id is not null && File.ReadAllText(layout.PkiFile("ca.crt")).Contains(Read("ca.crt"), StringComparison.Ordinal);
+
+    /// <summary>See <see cref="Facts.Authorities"/>.</summary>
+    public IReadOnlyList<string> TrustedAuthorities =>
+        [.. BlocksOf("ca.crt").Select(static pem => Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(pem))))];
 
     /// <summary>The file with the current CA cross-signed by the previous one, for clients that trust only the previous CA.</summary>
     public static string LinkFile(string authority) => authority + LinkEnding;
@@ -72,7 +81,15 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     }
 
     /// <summary>Deletes the new keys, once their rotation is complete or superseded.</summary>
-    public void Delete() => FolderTree.Delete(Folder);
+    public void Delete()
+    {
+        if (Id is not null)
+        {
+            File.Delete(PathOf(IdFile)); // first, so that an interruption leaves no incomplete set with an id
+        }
+
+        FolderTree.Delete(Folder);
+    }
 
     /// <summary>Applies a step to this server's key files. Components that cache the keys must be restarted.</summary>
     /// <param name="step">The step after the last completed one, or that one again.</param>
@@ -119,6 +136,17 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     }
 
     /// <summary>
+    /// Keeps only the first key in each file of trusted keys. The cluster's CA comes last, because it shows that this is due.
+    /// </summary>
+    public void RetireFormer()
+    {
+        foreach (string file in Enumerable.Reverse(Authorities).Select(static name => name + ".crt").Prepend("sa.pub"))
+        {
+            WritePublic(file, BlocksOf(file)[0] + "\n");
+        }
+    }
+
+    /// <summary>
     /// Adds the new key to an EncryptionConfiguration: last for Trust, first afterwards. Old keys stay for reading, because dropping one
     /// could lose secrets and a stolen one decrypts no new writes. A hand-written configuration is not changed.
     /// </summary>
@@ -143,26 +171,35 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
         return all.First(c => c.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(own)); // ensured by ClusterPki
     }
 
+    private string[] BlocksOf(string name) => File.Exists(layout.PkiFile(name))
+        ? [.. PemBlocks().Matches(File.ReadAllText(layout.PkiFile(name))).Select(static block => block.Value)] : [];
+
     private string PathOf(string name) => Path.Combine(Folder, name);
 
     private string Read(string name) => File.ReadAllText(PathOf(name));
 
-    /// <summary>Writes the new keys. The id file comes last, because it marks the set as complete.</summary>
+    /// <summary>Writes the new keys into a folder of their own and renames it, so that two writers never mix their keys.</summary>
     private void Write(Dictionary<string, string> files)
     {
-        Delete();
-        Directory.CreateDirectory(Folder);
-        PrivateFile.SetMode(Folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        foreach ((string name, string text) in files.OrderBy(static f => f.Key == IdFile))
+        string draft = $"{Folder}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
+        Directory.CreateDirectory(draft);
+        PrivateFile.SetMode(draft, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        foreach ((string name, string text) in files)
         {
-            PrivateFile.Write(PathOf(name), Encoding.ASCII.GetBytes(text), durable);
+            PrivateFile.Write(Path.Combine(draft, name), Encoding.ASCII.GetBytes(text), durable);
         }
+
+        Delete();
+        DurableFile.Rename(draft, Folder);
     }
 
     private void WritePublic(string name, string text) =>
         PrivateFile.WritePublic(layout.PkiFile(name), Encoding.ASCII.GetBytes(text), durable);
 
     private void WritePrivate(string name, string text) => PrivateFile.Write(layout.PkiFile(name), Encoding.ASCII.GetBytes(text), durable);
+
+    [GeneratedRegex("-----BEGIN [A-Z ]+-----[^-]+-----END [A-Z ]+-----")]
+    private static partial Regex PemBlocks();
 
     /// <summary>Matches the key lines of an EncryptionConfiguration in the form that <see cref="ClusterPki"/> writes.</summary>
     [GeneratedRegex(@"^( *)- \{name: key-[0-9a-f]{8}, secret: [^}]+\}\n", RegexOptions.Multiline)]

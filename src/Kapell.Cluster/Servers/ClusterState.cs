@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
+using Kapell.Lifecycle;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Servers;
@@ -20,17 +21,24 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             NextKeys.LinkFile("ca"), NextKeys.LinkFile("etcd-ca"), NextKeys.LinkFile("front-proxy-ca"),
             ClusterPki.EncryptionFile, ClusterLayout.PhraseName];
 
-    private static readonly string[] SettingFiles = ["admission.yaml", "audit-policy.yaml", "cluster-cidr", "service-cidr",
-        MemberFiles.FileName, "epoch"];
+    private static readonly string[] SettingFiles = ["admission.yaml", "audit-policy.yaml", "cluster-cidr", "service-cidr"];
+
+    /// <summary>The entries with the parts of the machine's record that all servers share.</summary>
+    private const string EpochPath = "conf/" + RecordFile.EpochName, ServersPath = "conf/" + RecordFile.ServersName;
 
     /// <summary>Flags that must be the same on all servers. All other flags are per machine.</summary>
     private static readonly string[] SharedFlags =
         ["disable", "enable-admission-plugins", "runtime-config", "seccomp-default", "secure-port", "etcd-port", "etcd-peer-port",
             "voters", "virtual-ip", "backup-volumes"];
 
+    public ClusterEpoch Epoch => ClusterEpoch.Parse(Files.GetValueOrDefault(EpochPath));
+
+    public IReadOnlyList<KnownServer> Servers => KnownServer.Parse(Files.GetValueOrDefault(ServersPath));
+
     public static ClusterState Read(ClusterLayout layout)
     {
-        Dictionary<string, string> files = [];
+        MachineRecord record = layout.Record.Read();
+        Dictionary<string, string> files = new() { [EpochPath] = record.Epoch + "\n", [ServersPath] = KnownServer.Format(record.Servers) };
         foreach (string path in KeyFiles.Select(layout.PkiFile).Concat(SettingFiles.Select(layout.ConfFile)).Where(File.Exists))
         {
             files[Path.GetRelativePath(layout.DataDir, path)] = File.ReadAllText(path);
@@ -39,7 +47,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
         return new ClusterState(files, new KeptFlags(layout).Read().Where(static f => SharedFlags.Contains(f.Key)).ToDictionary());
     }
 
-    /// <summary>Writes the state into an empty data folder. Keys are readable by their owner only.</summary>
+    /// <summary>Writes keys and settings into a data folder without a store. Keys are readable by their owner only.</summary>
     /// <param name="own">Flags of this machine, which are kept beside the shared ones.</param>
     public void Write(ClusterLayout layout, IReadOnlyDictionary<string, string> own)
     {
@@ -63,8 +71,8 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     }
 
     /// <summary>True if both states have the same CAs, encryption keys, recovery phrase and epoch.</summary>
-    public bool HasKeysAndEpochOf(ClusterState other) => Files.Keys.Union(other.Files.Keys)
-        .Where(static path => Path.GetFileName(path) is var name && (name == "epoch" || KeyFiles.Contains(name)))
+    public bool HasKeysAndEpochOf(ClusterState other) => Epoch == other.Epoch && Files.Keys.Union(other.Files.Keys)
+        .Where(static path => KeyFiles.Contains(Path.GetFileName(path)))
         .All(path => Files.GetValueOrDefault(path) == other.Files.GetValueOrDefault(path));
 
     /// <summary>The port that all servers use, as the shared flags say.</summary>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Servers;
@@ -10,39 +11,24 @@ namespace Kapell.Cluster.Servers;
 /// Runs on every server: gives the cluster's keys to machines that were invited as servers. See <see cref="ServerInvitation"/>.
 /// </summary>
 /// <param name="admitting">Called before a machine gets the keys.</param>
-internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Func<string, Task> say,
-    Func<Task> admitting)
+internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Action<string> say,
+    Action admitting)
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
-
     /// <summary>
     /// The watch timeout. A new watch lists unanswered requests again, so this is shorter than the timeout in <see cref="ServerJoin"/>.
     /// </summary>
     private static readonly TimeSpan WatchMax = TimeSpan.FromSeconds(20);
 
-    public async Task RunAsync(CancellationToken stopping)
+    public async Task WatchAsync(CancellationToken stopping)
     {
-        while (true)
+        using KubeClient client = connect();
+        await foreach (WatchEvent change in client.WatchAsync(Resources.CertificateSigningRequests, "",
+            ListOptions.None with { FieldSelector = "spec.signerName=" + ServerInvitation.Signer, Timeout = WatchMax }, stopping))
         {
-            try
+            if (change.Type is WatchEventType.Added or WatchEventType.Modified)
             {
-                using KubeClient client = connect();
-                await foreach (WatchEvent change in client.WatchAsync(
-                    Resources.CertificateSigningRequests, "",
-                    ListOptions.None with { FieldSelector = "spec.signerName=" + ServerInvitation.Signer, Timeout = WatchMax }, stopping))
-                {
-                    if (change.Type is WatchEventType.Added or WatchEventType.Modified)
-                    {
-                        await TryAnswerAsync(client, change.Object, stopping);
-                    }
-                }
+                await TryAnswerAsync(client, change.Object, stopping);
             }
-            catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-            {
-                // The API server is unreachable. The next watch lists the unanswered requests again.
-            }
-
-            await time.DelayAsync(Pause, stopping);
         }
     }
 
@@ -59,7 +45,7 @@ internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> con
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {
-            await say($"the server's request {request.Name} was not answered, and is tried again: {e.Message}");
+            say($"the server's request {request.Name} was not answered, and is tried again: {e.Message}");
         }
     }
 
@@ -86,11 +72,9 @@ internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> con
 
         if (refusal is null)
         {
-            await admitting();
-            await client.PatchAsync(Resources.CertificateSigningRequests, request.Key, PatchKind.Merge,
-                new JsonObject { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [ServerInvitation.Sealed] = box } } },
-                stopping);
-            await say($"a server joins: certificate request {request.Name}");
+            admitting();
+            await client.AnnotateAsync(Resources.CertificateSigningRequests, request.Key, ServerInvitation.Sealed, box, stopping);
+            say($"a server joins: certificate request {request.Name}");
             return;
         }
 
@@ -101,6 +85,6 @@ internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> con
                 new JsonObject { ["type"] = "Denied", ["status"] = "True", ["reason"] = "InvitationRefused", ["message"] = refusal }),
         };
         await client.UpdateAsync(Resources.CertificateSigningRequests, request.Key, json, RequestOptions.For("approval"), stopping);
-        await say($"a machine was refused as a server ({request.Name}): {refusal}");
+        say($"a machine was refused as a server ({request.Name}): {refusal}");
     }
 }

@@ -5,7 +5,7 @@ using Kapell.Etcd.Server.Commands;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>Creates a single-member etcd from a snapshot, in a new epoch of the cluster.</summary>
+/// <summary>Creates a single-member etcd from a snapshot, with a new cluster id.</summary>
 internal static class StoreRestore
 {
     /// <summary>Added to the restored revision, so that watchers of the old store get a compaction error and relist.</summary>
@@ -28,15 +28,5 @@ internal static class StoreRestore
             throw new UpException($"the store's content could not be restored: {said.ToString().Trim()}",
                 $"is there room under {target}? Nothing else was changed");
         }
-    }
-
-    /// <summary>Begins a new epoch. After a recovery the servers of the old one rejoin; after a restore they do not.</summary>
-    public static ClusterEpoch BeginEpoch(ClusterLayout layout, bool isRestore)
-    {
-        EpochFile file = new(layout);
-        string random = RandomNumberGenerator.GetHexString(8, lowercase: true);
-        ClusterEpoch next = isRestore ? file.Read().Restored(random) : file.Read().Recovered(random);
-        file.Write(next);
-        return next;
     }
 }

@@ -8,9 +8,15 @@ namespace Kapell.Cluster.Upgrades;
 /// <summary>The folder of programs for an upgrade, named by their SHA-256. The API server serves them to the other machines.</summary>
 internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
 {
+    /// <summary>The key in cluster-info with the <see cref="Lifecycle.UpgradeOrder"/>.</summary>
+    public const string OrderKey = "program";
+
     private static readonly TimeSpan KeptFor = TimeSpan.FromDays(1);
 
-    public string PathOf(string digest) => Path.Combine(layout.Programs, digest);
+    /// <exception cref="UpException">The text is no digest. It comes from cluster-info, and must not name a file elsewhere.</exception>
+    public string PathOf(string digest) =>
+        digest.Length == 64 && digest.All(char.IsAsciiHexDigitLower) ? Path.Combine(layout.Programs, digest)
+        : throw new UpException("the upgrade in cluster-info names no SHA-256", "kapell upgrade, on a server, begins again");
 
     public static async Task<string> DigestOfAsync(string file, CancellationToken stopping)
     {
@@ -36,6 +42,11 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
     /// <exception cref="UpException">No server delivers a program with this digest.</exception>
     public async Task FetchAsync(string digest, IEnumerable<RestConfig> servers, CancellationToken stopping)
     {
+        if (File.Exists(PathOf(digest)))
+        {
+            return;
+        }
+
         Directory.CreateDirectory(layout.Programs);
         string fault = "no server is known";
         foreach (RestConfig server in servers)
@@ -59,8 +70,7 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
                 }, stopping);
                 return;
             }
-            catch (Exception e) when (e is HttpRequestException or IOException or UpException
-                || (e is OperationCanceledException && !stopping.IsCancellationRequested))
+            catch (Exception e) when (e is UpException || Polling.IsTransient(e, stopping))
             {
                 fault = $"{server.Server.Authority}: {e.GetBaseException().Message}";
             }

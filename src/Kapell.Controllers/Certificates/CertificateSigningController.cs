@@ -62,7 +62,8 @@ internal sealed class CertificateSigningController : IReconciler<ObjectKey>
             try
             {
                 status["certificate"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(
-                    signer.Sign(request, csr.Usages(), csr.Spec.Long("expirationSeconds"), _time.GetUtcNow())));
+                    signer.Sign(request, csr.Usages(), csr.Spec.Long("expirationSeconds"), _time.GetUtcNow(),
+                        backdates: !IsRejoin(csr))));
             }
             catch (CryptographicException e)
             {
@@ -78,4 +79,8 @@ internal sealed class CertificateSigningController : IReconciler<ObjectKey>
         await _client.UpdateStatusAsync(Resources.CertificateSigningRequests, key, json, cancellation);
         return ReconcileResult.Done;
     }
+
+    /// <summary>True if a machine with an invitation asks for a certificate that does not reach back before its removal.</summary>
+    private static bool IsRejoin(KubeObject csr) => csr.Annotations.ContainsKey(NodeRevocation.NoBackdating)
+        && csr.Spec.Text("username").StartsWith("system:bootstrap:", StringComparison.Ordinal);
 }

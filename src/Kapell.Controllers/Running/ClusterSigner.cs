@@ -57,9 +57,10 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
     }
 
     /// <param name="seconds">The requested lifetime (spec.expirationSeconds); 0 for the signer's maximum.</param>
+    /// <param name="backdates">False begins the certificate now, instead of earlier for clocks that are behind.</param>
     /// <returns>The certificate as PEM.</returns>
     /// <exception cref="CryptographicException">The CA certificate has expired.</exception>
-    public string Sign(SigningRequest request, IReadOnlyList<string> usages, long seconds, DateTimeOffset now)
+    public string Sign(SigningRequest request, IReadOnlyList<string> usages, long seconds, DateTimeOffset now, bool backdates = true)
     {
         DateTimeOffset end = authority.NotAfter;
         if (now >= end)
@@ -78,7 +79,8 @@ internal sealed class ClusterSigner(X509Certificate2 authority, AsymmetricAlgori
             BinaryPrimitives.WriteUInt64BigEndian(serial.AsSpan(8), random.NextUInt64());
             X509SignatureGenerator generator = key is RSA rsa
                 ? X509SignatureGenerator.CreateForRSA(rsa, RSASignaturePadding.Pkcs1) : X509SignatureGenerator.CreateForECDsa((ECDsa)key);
-            using X509Certificate2 made = Prepare(request, usages).Create(authority.SubjectName, generator, now - Backdate,
+            using X509Certificate2 made = Prepare(request, usages).Create(authority.SubjectName, generator,
+                backdates ? now - Backdate : now,
                 until < end ? until : end, serial);
             return made.ExportCertificatePem() + "\n";
         }

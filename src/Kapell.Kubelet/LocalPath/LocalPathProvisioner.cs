@@ -18,7 +18,7 @@ namespace Kapell.Kubelet.LocalPath;
 [SupportedOSPlatform("linux")]
 internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 {
-    public const string Provisioner = "kapell.io/local-path";
+    public const string Provisioner = LocalPathName.Provisioner;
     private const string Hostname = "kubernetes.io/hostname";
     private const UnixFileMode Everybody = (UnixFileMode)0x1FF; // 0777 as in k3s, because pods may run as any user
     private readonly KubeClient _client;

@@ -9,14 +9,14 @@ internal sealed class SimulatedMachine(ClusterOptions options) : IClusterNodes
 {
     private const string PodNetwork = "10.244.0.0/16";
 
-    public IReadOnlyList<LocalNode> Seats =>
+    public IReadOnlyList<LocalNode> LocalNodes =>
         [new(options.NodeName, options.KubeletPort,
             static (args, time, seed, logs, output,
                 stopping) => LoneNode.RunAsync(args, new SimulationRules(), time, seed, logs, output, stopping), [])];
 
     public int MirrorPort => 0;
 
-    public Task<string>? Later => null;
+    public Task<string>? PreparingImages => null;
 
     public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) =>
         Task.FromResult(wanted.Length > 0 ? wanted : PodNetwork);

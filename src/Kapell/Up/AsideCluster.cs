@@ -2,6 +2,7 @@ using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Storage;
 
@@ -68,7 +69,6 @@ internal sealed class AsideCluster : IAsyncDisposable
                 inspect?.Invoke(snapshot);
                 await StoreRestore.RunAsync(snapshot, layout.Etcd, Name, $"https://127.0.0.1:{options.EtcdPeerPort}");
             });
-        new MemberFiles(layout).ForgetOthers();
         (string services, _) = ServiceRange.Choose(layout, "", []);
         options = options with { ServiceCidr = services };
         ClusterHost host = new(options, new NoNodes(), time, TextWriter.Null);
@@ -82,7 +82,7 @@ internal sealed class AsideCluster : IAsyncDisposable
             throw;
         }
 
-        return new AsideCluster(layout, host, ServerDuties.Connect(layout, options.SecurePort, time)) { Facts = facts };
+        return new AsideCluster(layout, host, ClusterRequests.AsAdministrator(layout, options.SecurePort, time)) { Facts = facts };
     }
 
     public async ValueTask DisposeAsync()
@@ -94,11 +94,11 @@ internal sealed class AsideCluster : IAsyncDisposable
 
     internal sealed class NoNodes : IClusterNodes
     {
-        public IReadOnlyList<LocalNode> Seats => [];
+        public IReadOnlyList<LocalNode> LocalNodes => [];
 
         public int MirrorPort => 0;
 
-        public Task<string>? Later => null;
+        public Task<string>? PreparingImages => null;
 
         public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) => Task.FromResult("10.244.0.0/16");
 

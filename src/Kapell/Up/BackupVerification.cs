@@ -6,7 +6,6 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
-using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;
 

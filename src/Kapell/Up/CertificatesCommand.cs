@@ -1,11 +1,10 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Keys;
-using Kapell.Cluster.Servers;
-using Kapell.Machinery;
+using Kapell.Cluster.Objects;
+using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;
 
@@ -46,20 +45,11 @@ internal static class CertificatesCommand
         JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
         if (isRotation)
         {
-            await RotateAsync(layout, facts, finish.Value, time, output, stopping);
+            await RunningServer.Runner(layout, facts, time, output).RunAsync(new KeyRotation(finish.Value), stopping);
             return 0;
         }
 
         return await ListAsync(layout, facts, time, output, stopping);
-    }
-
-    /// <returns>False if the old keys stay trusted, because pods or nodes may still use them.</returns>
-    public static Task<bool> RotateAsync(ClusterLayout layout, JsonNode facts, bool mustFinish, TimeProvider time,
-        TextWriter output, CancellationToken stopping)
-    {
-        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!; // always in a server's ready file
-        return new KeyRotation(layout, etcdPort, securePort, () => ServerDuties.Connect(layout, securePort, time), time, output)
-            .RunAsync(mustFinish, stopping);
     }
 
     private static async Task<int> ListAsync(ClusterLayout layout, JsonNode facts, TimeProvider time, TextWriter output,
@@ -72,12 +62,12 @@ internal static class CertificatesCommand
         List<CertificateFacts> all = [.. list.Own(name)];
         try
         {
-            using KubeClient client = ServerDuties.Connect(layout, securePort, time);
-            string[] servers = [.. new MemberFiles(layout).KnownServers.Select(static s => s.Name)];
+            using KubeClient client = ClusterRequests.AsAdministrator(layout, securePort, time);
+            string[] servers = [.. layout.Record.Read().Servers.Select(static s => s.Name)];
             all.AddRange(await list.OthersAsync(client, name, servers, securePort, etcdPort,
                 UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster.EtcdPeerPort, stopping)); // null only for --help
         }
-        catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             isWhole = false;
             output.WriteLine($"the other machines cannot be listed now: {e.GetBaseException().Message}\n  next: kapell status");

@@ -78,7 +78,7 @@ internal static class Detached
 
     private static bool IsWaiting(ClusterLayout layout, int pid) =>
         File.Exists(layout.WaitingFile)
-            && File.ReadAllText(layout.WaitingFile).Trim() == pid.ToString(System.Globalization.CultureInfo.InvariantCulture);
+            && File.ReadLines(layout.WaitingFile).FirstOrDefault() == pid.ToString(System.Globalization.CultureInfo.InvariantCulture);
 
     /// <summary>True once the process has brought the cluster or node up.</summary>
     public static bool IsReady(ClusterLayout layout, int pid)

@@ -1,7 +1,7 @@
 using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Servers;
+using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;
 
@@ -73,14 +73,14 @@ internal static class DownCommand
     /// </summary>
     private static async Task<string?> WhyNotAsync(ClusterLayout layout, TimeProvider time)
     {
-        if (await StatusCommand.ReadyFactsAsync(layout) is not { } facts || facts["etcdPort"] is not { } port)
+        if (await StatusCommand.ReadyFactsAsync(layout) is not { } ready || ready["etcdPort"] is null)
         {
             return null; // a worker node, or a server that has not come up
         }
 
-        StoreMembers members = new(layout, (int)port, time);
-        return members.Known.Count < 2 ? null
-            : (await members.ReportAsync(CancellationToken.None)).WhyNotStop(facts["nodeName"]!.ToString());
+        Facts facts = await RunningServer.Runner(layout, ready, time, TextWriter.Null).ObserveAsync(new ClusterStatus(withApi: false),
+            default);
+        return ServerReport.Of(facts).WhyNotStop(facts.Name);
     }
 
     public static async Task StopProcessAsync(int pid, ClusterLayout layout, TimeSpan timeout, TimeProvider time, TextWriter output)

@@ -3,8 +3,7 @@ using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Joining;
-using Kapell.Cluster.Upgrades;
+using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;
 
@@ -38,53 +37,61 @@ internal static class JoinCommand
         }
 
         ClusterLayout layout = new(options.Cluster.DataDir);
-        if (options.IsServer || (options.Request is null && ServerJoin.IsDone(layout)))
+        MachineRecord record = layout.Record.Read();
+        bool isServer = !File.Exists(layout.JoinedFile) && (record.HasPeers() || record.Pending?.Kind == PendingKind.Join);
+        if (options.IsServer || (options.Request is null && isServer))
         {
-            return await RunServerAsync(layout, options, time, output);
+            return await RunServerAsync(layout, options, isServer, time, output);
         }
 
-        NextProgram? next;
-        await using (JoinedNode node = new(
-            options.Cluster, options.Request, options.Flags,
-            cluster => new MachineNode(cluster, options.Install, new ClusterLayout(cluster.DataDir), time, output), time, output))
-        {
-            await Foreground.RunAsync(async stopping =>
-            {
-                await node.StartAsync(stopping);
-                await node.WaitAsync(stopping);
-            });
-            next = node.NextProgram;
-        }
-
-        if (next is not null)
-        {
-            return ProgramExchange.Run(layout, next, output);
-        }
-
-        output.WriteLine("stopping; containers go on and are taken over by the next kapell join (kapell down stops them too)");
-        return 0;
+        WorkerRole worker = new(options.Cluster, options.Request, options.Flags,
+            cluster => new MachineNode(cluster, options.Install, layout, time, output), time, output);
+        return await UpCommand.RunAsync("join", new ClusterHost(worker), layout, output);
     }
 
-    /// <summary>Joins as a server unless that is already done, and then continues as <c>kapell up</c>.</summary>
-    private static async Task<int> RunServerAsync(ClusterLayout layout, JoinOptions options, TimeProvider time, TextWriter output)
+    /// <summary>
+    /// Joins as a server unless the folder has a store, and then continues as <c>kapell up</c>. Upgrades and systemd repeat the first
+    /// command, whose invitation is used.
+    /// </summary>
+    /// <param name="isServer">True if the folder is, or is becoming, one of several servers.</param>
+    private static async Task<int> RunServerAsync(ClusterLayout layout, JoinOptions options, bool isServer, TimeProvider time,
+        TextWriter output)
     {
-        if (!ServerJoin.IsDone(layout) || (options.Request is not null && ServerJoin.HasLostStore(layout)))
+        bool hasStore = Directory.Exists(layout.Etcd);
+        if (File.Exists(layout.JoinedFile) || (hasStore && !isServer))
         {
-            JoinRequest invitation = options.Request
-                ?? throw new UpException($"{layout.DataDir} belongs to no cluster yet",
-                    "run kapell invite --control-plane on a server, and use the command that it prints");
-            ServerJoin join = new(layout, invitation, options.Cluster.NodeName, options.Cluster.NodeIp, options.Flags, time);
-            bool isReady = false;
+            throw new UpException($"{layout.DataDir} holds a {(hasStore ? "cluster of its own" : "worker node")}",
+                "choose an empty folder with --data-dir, or move this one away");
+        }
+
+        if (!hasStore && options.Request is { } invitation)
+        {
+            ServerJoin join = new(layout, invitation, options.Cluster.NodeName, options.Cluster.NodeIp, options.Flags, time,
+                output.WriteLine);
+            bool isJoined = false;
             await Foreground.RunAsync(async stopping =>
             {
-                output.WriteLine($"joins the cluster at {invitation.Server.Authority} as a server; this machine is "
-                    + $"{await join.RunAsync(stopping)}");
-                isReady = true;
+                try
+                {
+                    output.WriteLine($"joins the cluster at {invitation.Server.Authority} as a server; this machine is "
+                        + $"{await join.RunAsync(stopping)}");
+                }
+                catch (UpException e) when (isServer && layout.Record.Read() is { Seed: not null, HasRun: false, Pending: null })
+                {
+                    output.WriteLine($"an earlier command has joined this server, and its invitation is not needed again ({e.Why})");
+                }
+
+                isJoined = true;
             });
-            if (!isReady)
+            if (!isJoined)
             {
                 return 1;
             }
+        }
+        else if (!isServer)
+        {
+            throw new UpException($"{layout.DataDir} belongs to no cluster yet",
+                "run kapell invite --control-plane on a server, and use the command that it prints");
         }
 
         return await UpCommand.RunAsync(

@@ -3,7 +3,7 @@ using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
-using Kapell.Cluster.Servers;
+using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;
 
@@ -92,7 +92,7 @@ internal static class KubeconfigCommand
         CancellationToken stopping)
     {
         int port = (int)facts["securePort"]!; // always in a server's ready file
-        IReadOnlyList<(string Url, string Name)> members = new MemberFiles(layout).KnownServers;
+        IReadOnlyList<KnownServer> members = layout.Record.Read().Servers;
         if (members.Count == 0)
         {
             throw new UpException("this server does not know the servers' addresses yet", "try again in a moment");

@@ -31,14 +31,14 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     private bool _hasNetwork; // the network was set up or adopted by this process
     private NodePrograms? _programs;
 
-    public IReadOnlyList<LocalNode> Seats =>
+    public IReadOnlyList<LocalNode> LocalNodes =>
         [new(options.NodeName, options.KubeletPort, Components.Kubelet,
             [$"--resolv-conf={MachinePaths.ResolverFile()}",
                 .. MachinePaths.LogsOf(layout) is { } logs ? (string[])[$"--pod-logs-dir={logs}"] : []])];
 
     public int MirrorPort => _mirror?.Port ?? 0;
 
-    public Task<string>? Later { get; private set; }
+    public Task<string>? PreparingImages { get; private set; }
 
     public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) =>
         new PodNetwork(layout, new PodCidrFiles(PodCidrFiles.DefaultFolder), NodeIdentity.SharesNetwork, time)
@@ -78,7 +78,7 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
 
         _mirror = new MirrorServer(images, standIns, options.MirrorPort, _mirrorLogs);
         await _mirror.StartAsync(stopping);
-        Later = ImagesAsync();
+        PreparingImages = ImagesAsync();
         if (MemoryController.Fault() is { } memory)
         {
             output.WriteLine("  " + memory);

@@ -3,7 +3,7 @@ using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Servers;
+using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;
 
@@ -31,27 +31,44 @@ internal static class RecoverCommand
         }
 
         ClusterLayout layout = new(dataDir.Value);
+        FormatStamp.Check(layout, BuildFacts.Version);
         UpOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!; // null only for --help
         string host = new MachineNode(options.Cluster, false, layout, time, output).Address(PodCidrFiles.Kept(layout));
-        string peerUrl = $"https://{host}:{options.Cluster.EtcdPeerPort}";
-        Recovery recovery = new(layout, options.Cluster, peerUrl, time);
-        RecoveryChoice choice = await recovery.LostAsync(CancellationToken.None);
-        if (!choice.IsConfirmedBy(lost.Value))
+        StoreRecovery store = new(layout, options.Cluster, time);
+        InstanceLock? locked = null;
+        OperationRunner runner = null!;
+        async Task PerformAsync(HostStep step, CancellationToken stopping)
         {
-            string names = string.Join(',', choice.Lost);
-            throw new UpException(
-                lost.Value.Count == 0 ? $"{choice.State}. {await recovery.MissingAsync(CancellationToken.None)} after a recovery"
-                    : $"the servers that a recovery gives up are {names}, not {string.Join(',', lost.Value)}: {choice.State}",
-                $"start them if you can: then nothing is missing. If they are lost for good: kapell recover --data-dir {layout.DataDir} "
-                    + $"--lost={names}");
+            int? holder = locked is null ? InstanceLock.Holder(layout) : null;
+            if (step is not StopServer)
+            {
+                runner.Content = step is InspectStore ? await store.InspectAsync(isRunning: holder is not null, stopping)
+                    : await store.BuildAsync($"https://{host}:{options.Cluster.EtcdPeerPort}", stopping);
+                return;
+            }
+
+            if (holder is > 0)
+            {
+                await DownCommand.StopProcessAsync(holder.Value, layout, StopMax, time, output);
+            }
+
+            locked = InstanceLock.Take(layout);
         }
 
-        if (InstanceLock.Holder(layout) is > 0 and int pid)
+        runner = new OperationRunner(options.Cluster, time, output.WriteLine)
         {
-            await DownCommand.StopProcessAsync(pid, layout, StopMax, time, output);
+            Member = () => locked is null && InstanceLock.Holder(layout) is not null ? MemberState.Running : MemberState.Stopped,
+            PerformHostStep = PerformAsync,
+        };
+        try
+        {
+            await runner.RunAsync(new Recovery(lost.Value), CancellationToken.None);
+        }
+        finally
+        {
+            locked?.Dispose();
         }
 
-        output.WriteLine(await recovery.RunAsync(CancellationToken.None));
         return await UpCommand.RunAsync(["--detach", $"--data-dir={layout.DataDir}"], time, output);
     }
 }

@@ -4,7 +4,10 @@ using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Lifecycle;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
 using Kapell.Story.Asking;
@@ -65,13 +68,15 @@ internal static class RestoreCommand
             throw new FlagException("--dry-run needs --only; kapell backup verify FILE tries a whole restore in a scratch folder");
         }
 
-        if ((Directory.Exists(layout.Etcd) && !File.Exists(layout.UnfinishedRestore)) || File.Exists(layout.JoinedFile))
+        if (Directory.Exists(layout.Etcd) || File.Exists(layout.JoinedFile))
         {
             throw new UpException($"{layout.DataDir} holds a cluster or a node already",
                 "choose an empty folder with --data-dir, or move the old one away");
         }
 
         string phrase = Phrase(output, input);
+        FormatStamp.Check(layout, BuildFacts.Version);
+        using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);
         string file = await BackupSource.FetchAsync(source, layout.DataDir, withLog: at is not null, CancellationToken.None);
         Dictionary<string, string> own = new() { ["node-name"] = node.Value };
@@ -84,35 +89,38 @@ internal static class RestoreCommand
         {
             file = BackupSource.Choose(file, phrase, at, acceptDamage);
             ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
-            if (!isCopy.Value)
+            BackupFacts facts = null!; // set by BuildAsync
+            async Task BuildAsync(HostStep step, CancellationToken stopping)
             {
-                await new RestoreGuard(layout, time).BeforeRestoreAsync(state, CancellationToken.None);
+                FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
+                ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage };
+                facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
+                {
+                    BackupReplay.Run(snapshot, changes, new VolumeRelocation(layout.Volumes, isCopy.Value));
+                    ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
+                    string host = new MachineNode(options, false, layout, time, output).Address(
+                        Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
+                    await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
+                });
             }
 
-            // No cluster starts while the mark exists, so a store beside it is that of an interrupted restore.
-            DurableFile.Write(layout.UnfinishedRestore, []);
-            FolderTree.Delete(layout.Etcd);
-            ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage };
-            BackupFacts facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
+            // The backup's servers are asked with a certificate from the backup's CA, before anything in the folder is replaced.
+            using (ScratchFolder scratch = ScratchFolder.Take(layout))
             {
-                BackupReplay.Run(snapshot, changes, new VolumeRelocation(layout.Volumes, isCopy.Value));
-                ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
-                string host = new MachineNode(options, false, layout, time, output).Address(
-                    Cluster.Objects.Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
-                await StoreRestore.RunAsync(snapshot, layout.Etcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
-            });
-            ClusterEpoch epoch = StoreRestore.BeginEpoch(layout, isRestore: true);
-            new MemberFiles(layout).ForgetOthers();
-            File.Delete(layout.ConfFile(StartMarks.FileName)); // an earlier store's marks would skip the first start's check
-            if (isCopy.Value)
-            {
-                new MemberFiles(layout).ForgetFormer();
+                ClusterLayout keys = new(scratch.Path);
+                state.Write(keys, new Dictionary<string, string>());
+                new ClusterPki(keys, time).EnsureStoreClient();
+                ClusterOptions machine = new() { DataDir = layout.DataDir, NodeName = node.Value };
+                await new OperationRunner(machine, time, output.WriteLine)
+                {
+                    Members = new StoreMembers(keys, state.PortOf("etcd-port", machine.EtcdPort), time),
+                    Member = static () => MemberState.Stopped, PerformHostStep = BuildAsync,
+                }.RunAsync(new Restoration(state.Servers, state.Epoch, isCopy.Value), CancellationToken.None);
             }
 
-            File.Delete(layout.UnfinishedRestore);
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
-                + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {epoch.Number}\n  next: kapell up --data-dir "
-                + $"{layout.DataDir}");
+                + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {state.Epoch.Number + 1}\n"
+                + $"  next: kapell up --data-dir {layout.DataDir}");
             if (at is null && File.Exists(file + BackupLog.Ending))
             {
                 output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");

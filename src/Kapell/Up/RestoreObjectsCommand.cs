@@ -1,9 +1,9 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 
 namespace Kapell.Cli.Up;
 
@@ -34,7 +34,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
                 words.ElementAtOrDefault(2) ?? "", report, stopping);
 
             // A server's ready file always has its port and its node's name.
-            using KubeClient live = ServerDuties.Connect(layout, (int)server["securePort"]!, time);
+            using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, aside.Facts.Volumes);
             ClaimRestore claims = new(backup, live, files, server["nodeName"]!.ToString(), isDryRun);
             await new ObjectRestore(backup, live, claims, report, isDryRun).RunAsync(stopping);

@@ -7,11 +7,9 @@ using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
-using Kapell.Cluster.Servers;
-using Kapell.Etcd.Client;
+using Kapell.Lifecycle;
 using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;
@@ -70,12 +68,20 @@ internal static class StatusCommand
         JsonNode? facts = await ReadyFactsAsync(layout);
         if (facts is null)
         {
-            output.WriteLine($"starting, not ready yet\n  next: see {layout.Logs}");
+            output.WriteLine(File.Exists(layout.WaitingFile)
+                && File.ReadAllText(layout.WaitingFile).Split('\n', 2) is [_, { Length: > 0 } why]
+                ? $"starting: {why.TrimEnd()}" : $"starting, not ready yet\n  next: see {layout.Logs}");
             return 1;
         }
 
-        return await (facts["server"] is null ? ShowPartsAsync(layout, facts, output) : ShowJoinedAsync(layout, facts, output)) && valid ? 0
-            : 1;
+        bool well = await (facts["server"] is null ? ShowPartsAsync(layout, facts, output) : ShowJoinedAsync(layout, facts, output));
+        foreach ((string duty, string fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // shown above, as it is now
+        {
+            Write(output, duty, ["fails: " + UpException.Show(fault)]);
+            well = false;
+        }
+
+        return well && valid ? 0 : 1;
     }
 
     public static async Task<JsonNode?> ReadyFactsAsync(ClusterLayout layout)
@@ -102,20 +108,13 @@ internal static class StatusCommand
             || Show(output, "store", $"https://127.0.0.1:{etcdPort}", await store.TryGetAsync("/health", CancellationToken.None));
         if (ours)
         {
-            StoreMembers members = new(layout, etcdPort, TimeProvider.System);
-            ServerReport servers = await members.ReportAsync(CancellationToken.None);
-            Write(output, "servers", servers.Lines);
-            well &= servers.IsWell;
-            foreach ((string name, ClusterEpoch epoch) in await members.ApartAsync(CancellationToken.None))
-            {
-                Write(output, "servers", [ServerIdentity.ApartNotice(layout, name, epoch)]);
-                well = false;
-            }
-
-            StoreNotes notes = new(members, etcdPort, RotationState.Prefix, TimeProvider.System);
-            Write(output, "keys", await KeyRotation.OpenWorkAsync(notes, CancellationToken.None) is { } due
-                ? [$"{due}\n  next: kapell certificates rotate-authority"] : []);
-            Write(output, "keys", (await ready).Item1 ? await LostServersAsync(layout, facts, members, servers) : []);
+            Facts seen = await RunningServer.Runner(layout, facts, TimeProvider.System, output)
+                .ObserveAsync(new ClusterStatus(withApi: true), CancellationToken.None);
+            ServerReport servers = ServerReport.Of(seen);
+            string[] others = [.. ClusterStatus.OtherStores(seen)];
+            Write(output, "servers", [.. servers.Lines, .. others]);
+            Write(output, "keys", [.. ClusterStatus.KeyWarnings(seen)]);
+            well &= servers.IsWell && others.Length == 0;
             FileInfo? newest = BackupKeeper.List(layout) is [{ } first, ..] ? first : null;
             Write(output, "backup", [.. newest is null ? []
                 : (string[])[$"of {newest.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"],
@@ -127,7 +126,7 @@ internal static class StatusCommand
         DiskSpace room = DiskSpace.Of(layout);
         if (room.IsLow)
         {
-            Write(output, "disk", [room.Warning]);
+            Write(output, "disk", [room.Warning.Message]);
             well = false;
         }
 
@@ -160,25 +159,6 @@ internal static class StatusCommand
         return well && nodes is not null;
     }
 
-    /// <summary>Warns of servers that a recovery or restore left behind: their disks hold the cluster's keys.</summary>
-    private static async Task<IReadOnlyList<string>> LostServersAsync(ClusterLayout layout, JsonNode facts, StoreMembers members,
-        ServerReport servers)
-    {
-        try
-        {
-            using KubeClient client = ServerDuties.Connect(layout, (int)facts["securePort"]!, TimeProvider.System);
-            using CancellationTokenSource late = new(AnswersWithin);
-            return [.. (await KeyHolders.ReadAsync(members, (int)facts["etcdPort"]!, client, TimeProvider.System, late.Token))
-                .Except(servers.Servers.Select(static s => s.Name)).Select(static name =>
-                    $"{name} was a server and has not come back; its disk may hold the cluster's keys\n  next: if it is lost for good: "
-                        + $"kapell remove {name}, which rotates them")];
-        }
-        catch (Exception e) when (e is EtcdException or StatusException or HttpRequestException or OperationCanceledException)
-        {
-            return [$"not checked whether lost servers hold them: {e.Message}"];
-        }
-    }
-
     /// <summary>Shows the status of a worker node, which reports only on itself.</summary>
     private static async Task<bool> ShowJoinedAsync(ClusterLayout layout, JsonNode facts, TextWriter output)
     {
@@ -197,7 +177,7 @@ internal static class StatusCommand
             KubeObject node = await own.GetAsync(Resources.Nodes, new ObjectKey("", name), CancellationToken.None);
             return ShowNode(output, node.ToNode()) && Show(output, "cluster", facts["server"]!.ToString(), (true, "")) && well;
         }
-        catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
+        catch (Exception e) when (Polling.IsTransient(e, CancellationToken.None))
         {
             _ = Show(output, "cluster", facts["server"]!.ToString(), (false, e.GetBaseException().Message));
             output.WriteLine("  next: is the cluster up? kapell status, on its machine, shows it. The pods here go on meanwhile");

@@ -2,7 +2,6 @@ using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Upgrades;
 
 namespace Kapell.Cli.Up;
 
@@ -50,24 +49,28 @@ internal static class UpCommand
         ClusterOptions cluster = options.Cluster with { ServiceCidr = services };
         IClusterNodes nodes = Platform.IsLinux ? new MachineNode(cluster, options.Install, layout, time, output)
             : new SimulatedMachine(cluster);
-        NextProgram? next;
-        await using (ClusterHost host = new(cluster, nodes, time, output))
+        return await RunAsync("up", new ClusterHost(cluster, nodes, time, output), layout, output);
+    }
+
+    /// <summary>Runs a machine until a signal stops it, or an upgrade replaces this process.</summary>
+    public static async Task<int> RunAsync(string command, ClusterHost host, ClusterLayout layout, TextWriter output)
+    {
+        await using (host)
         {
             await Foreground.RunAsync(async stopping =>
             {
                 await host.StartAsync(stopping);
                 await host.WaitAsync(stopping);
             });
-            next = host.NextProgram;
         }
 
-        if (next is not null && Platform.IsLinux)
+        if (host.NextProgram is { } next && Platform.IsLinux)
         {
             return ProgramExchange.Run(layout, next, output);
         }
 
         output.WriteLine(Platform.IsLinux
-            ? "stopping; containers go on and are taken over by the next kapell up (kapell down stops them too)" : "stopping");
+            ? $"stopping; containers go on and are taken over by the next kapell {command} (kapell down stops them too)" : "stopping");
         return 0;
     }
 }

@@ -4,8 +4,8 @@ using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Servers;
 using Kapell.Cluster.Upgrades;
+using Kapell.Lifecycle;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -38,10 +38,8 @@ internal static class UpgradeCommand
         JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
         string file = Path.GetFullPath(flags.Arguments[0]);
         output.WriteLine($"{await VersionAsync(file, stopping)} takes the place of kapell {BuildFacts.Version}");
-        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!; // always in a server's ready file
-        StoreMembers members = new(layout, etcdPort, time);
-        await new ClusterUpgrade(layout, new ServerHealth(layout, members, securePort, time),
-            () => ServerDuties.Connect(layout, securePort, time), time, output).RunAsync(file, stopping);
+        string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
+        await RunningServer.Runner(layout, facts, time, output).RunAsync(new ClusterUpgrade(digest), stopping);
         return 0;
     }
 

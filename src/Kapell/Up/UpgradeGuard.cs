@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.Versioning;
-using System.Text;
 using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
@@ -10,14 +9,15 @@ using Kapell.Storage;
 namespace Kapell.Cli.Up;
 
 /// <summary>
-/// A watchdog process for an upgrade. If the new program exits or does not become ready in time, it restores and starts the previous one.
+/// A watchdog process for an upgrade. It installs the new program once that is ready. If the program exits or does not become ready in
+/// time, it starts the installed one again.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class UpgradeGuard
 {
     /// <summary>How long the new program may take to become ready: ample, because the other servers stay up during an upgrade.</summary>
     private static readonly TimeSpan ReadyMax = TimeSpan.FromMinutes(3);
-    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
     /// <param name="args">The data folder, the process id, its program file, the upgrade's id, <c>service</c> if a service manager restarts
     /// it, and the arguments of the process, which may have exited by now.</param>
@@ -33,17 +33,17 @@ internal static class UpgradeGuard
         string fault = await FaultAsync(layout, pid, time);
         if (fault.Length == 0)
         {
+            DurableFile.Copy(ProgramTrial.OnTrialFor(program), program); // an older program does not install itself
             return 0;
         }
 
         output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z the new program {fault}: the former one comes back");
         await output.FlushAsync();
-        PrivateFile.WritePublic(ProgramFollower.FaultFile(layout), Encoding.UTF8.GetBytes($"{order} failed: it {fault}\n"));
-        DurableFile.Copy(ProgramExchange.FormerOf(program), program);
+        ProgramTrial.Fail(layout, order, "it " + fault);
         Signals.Send(pid, Signals.Kill); // a service manager sees a failure, and restarts the unit
         while (IsAlive(pid))
         {
-            await Task.Delay(LookEvery, time);
+            await Task.Delay(Interval, time);
         }
 
         if (manager != "service")
@@ -72,7 +72,7 @@ internal static class UpgradeGuard
                 return "ended before it was ready";
             }
 
-            await Task.Delay(LookEvery, time);
+            await Task.Delay(Interval, time);
         }
 
         return $"was not ready after {ReadyMax.TotalMinutes:0} minutes";

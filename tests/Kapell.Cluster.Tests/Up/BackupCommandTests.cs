@@ -50,7 +50,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await _host.StartAsync(None);
-        _client = ServerDuties.Connect(_layout, _options.SecurePort, TimeProvider.System);
+        _client = ClusterRequests.AsAdministrator(_layout, _options.SecurePort, TimeProvider.System);
         await CreateAsync(Resources.Namespaces, "Namespace", "shop", "");
     }
 
@@ -190,7 +190,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
         TestClock clock = new();
         SortedDictionary<string, byte[]>? objects = null;
-        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, static _ => Task.CompletedTask, clock)
+        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, static _ => { }, clock)
         {
             OpenBucket = _ => new MemoryBucket(objects ?? throw new IOException("no route")),
         };
@@ -221,7 +221,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
         new(resource.Resource is "namespaces" or "persistentvolumes" ? "" : "shop", name);
 
-    private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, static _ => Task.CompletedTask, TimeProvider.System);
+    private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, static _ => { }, TimeProvider.System);
 
     private async Task<string> RunAsync(int code, string command, params string[] args)
     {

@@ -3,6 +3,7 @@ using Kapell.Cli.Up;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Core.Pods;
 using Kapell.Etcd.Client;
@@ -40,7 +41,7 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await _host.StartAsync(None);
-        _client = ServerDuties.Connect(_layout, _options.SecurePort, TimeProvider.System);
+        _client = ClusterRequests.AsAdministrator(_layout, _options.SecurePort, TimeProvider.System);
     }
 
     public async ValueTask DisposeAsync()
@@ -137,7 +138,7 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     [Fact]
     public async Task A_week_is_kept_with_volumes_and_logs_stay_within_their_limit()
     {
-        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, SayAsync, _clock) { WithVolumes = true, LogBytesMax = 20_000 };
+        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, Say, _clock) { WithVolumes = true, LogBytesMax = 20_000 };
         Directory.CreateDirectory(_layout.Volumes);
         Directory.CreateDirectory(_layout.Backups);
         await File.WriteAllTextAsync(Path.Combine(_layout.Backups, "mine.backup"), "a user's file", None);
@@ -186,12 +187,11 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         Assert.Equal("", await RestoredAsync(file, null));
     }
 
-    private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, SayAsync, _clock);
+    private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, Say, _clock);
 
-    private Task SayAsync(string line)
+    private void Say(string line)
     {
         _said.Add(line);
-        return Task.CompletedTask;
     }
 
     /// <summary>Advances the clock and runs one round of the keeper.</summary>

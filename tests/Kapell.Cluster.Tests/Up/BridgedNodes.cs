@@ -16,11 +16,11 @@ internal sealed class BridgedNodes(ClusterOptions options, TimeProvider time) : 
 
     public DiskSpace Room { get; set; } = new("/data", 50L << 30, 100L << 30);
 
-    public IReadOnlyList<LocalNode> Seats => [_nodes.Seats[0] with { Name = options.NodeName }];
+    public IReadOnlyList<LocalNode> LocalNodes => [_nodes.LocalNodes[0] with { Name = options.NodeName }];
 
     public int MirrorPort => 0;
 
-    public Task<string>? Later => null;
+    public Task<string>? PreparingImages => null;
 
     public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) => _nodes.ChoosePodNetworkAsync(wanted, stopping);
 

@@ -1,6 +1,7 @@
 using System.Security.Cryptography.X509Certificates;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
+using Kapell.Lifecycle;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -52,6 +53,19 @@ public sealed class NextKeysTests : IDisposable
         }
 
         Assert.False(Verifies([moments[0].Client], moments[^1].Trusted)); // a removed server's certificates are no longer trusted
+    }
+
+    [Fact]
+    public void A_server_that_missed_the_last_step_can_retire_the_former_keys_without_the_new_set()
+    {
+        string[] files = ["ca.crt", "etcd-ca.crt", "front-proxy-ca.crt", "sa.pub"];
+        string[] next = [.. files.Select(name => File.ReadAllText(_layout.PkiFile("next/" + name)))];
+        _keys.Apply(KeyStep.Use);
+        _keys.Delete();
+        string signing = _keys.TrustedAuthorities[0];
+        _keys.RetireFormer();
+        Assert.Equal([signing], _keys.TrustedAuthorities);
+        Assert.Equal(next, files.Select(name => File.ReadAllText(_layout.PkiFile(name))));
     }
 
     [Fact]

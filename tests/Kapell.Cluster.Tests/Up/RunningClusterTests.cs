@@ -37,7 +37,15 @@ public sealed class RunningClusterTests : IDisposable
         await UntilAsync(layout, options, "/api/v1/namespaces/default/events",
             static e => e["items"]!.AsArray().Any(static i => (string?)i!["reason"] == "StoreDiskLow"));
         Assert.Contains("has 300 MiB left", said.ToString(), StringComparison.Ordinal);
+        Assert.Contains("has 300 MiB left", Duties.FaultsOf(layout)["disk"], StringComparison.Ordinal);
+        using (ClusterClient admin = new(layout, "ca", "super-admin", options.SecurePort))
+        {
+            Assert.Contains("""kapell_duty_failing{duty="disk",node="one"} 1""", (await admin.TryGetAsync("/metrics", None)).Text,
+                StringComparison.Ordinal);
+        }
 
+        nodes.Room = new DiskSpace("/data", 50L << 30, 100L << 30);
+        await UntilAsync(layout, options, "/version", _ => Duties.FaultsOf(layout).Count == 0);
         nodes.MachineAddress = "192.0.2.9";
         await UntilAsync(layout, options, "/api/v1/nodes/one",
             static n => n["status"]!["addresses"]!.AsArray().Any(static a => (string?)a!["address"] == "192.0.2.9"));

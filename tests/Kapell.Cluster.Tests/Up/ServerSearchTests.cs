@@ -26,8 +26,7 @@ public sealed class ServerSearchTests : IDisposable
         ClusterLayout own = Cluster("own"), other = Cluster("other");
         int port = FreePort();
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
-        Task answering = new ServerAnswers(own, port, static () => Notice, TimeProvider.System).RunAsync(
-            static line => throw new InvalidOperationException(line), ending.Token);
+        Task answering = new ServerAnswers(own, port, static () => Notice, TimeProvider.System).ServeAsync(ending.Token);
         ServerSearch search = new(port, static () => [IPAddress.Loopback], TimeProvider.System);
         IReadOnlyList<ServerNotice> found = [];
         while (found.Count == 0) // until the port is open
@@ -38,7 +37,7 @@ public sealed class ServerSearchTests : IDisposable
         Assert.Equal([Notice], found);
         Assert.Empty(await search.AskAsync(Authorities(other), Cancellation));
         await ending.CancelAsync();
-        await answering;
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => answering);
     }
 
     [Fact]

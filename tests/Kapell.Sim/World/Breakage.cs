@@ -62,12 +62,6 @@ internal sealed record Breakage
     /// <summary>Members never query the network for their peers' new addresses.</summary>
     public bool NeverAsksForAddresses { get; init; }
 
-    /// <summary>A server that yields to a newer epoch joins through any known server, whatever that server's epoch.</summary>
-    public bool JoinsAnyEpoch { get; init; }
-
-    /// <summary>A recovery may start on a survivor whose log is not the newest.</summary>
-    public bool RecoversOnAnySurvivor { get; init; }
-
     /// <summary>Two checkpoints that arrive in quick succession are both installed, regardless of Raft's decision.</summary>
     public bool InstallsTwice { get; init; }
 }

@@ -1,8 +1,8 @@
 using System.Text;
 using Kapell.Base;
-using Kapell.Cluster.Servers;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
+using Kapell.Lifecycle;
 using Kapell.Storage;
 
 namespace Kapell.Sim.World;

@@ -1,10 +1,10 @@
 using Kapell.Base;
-using Kapell.Cluster.Servers;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Raft;
 using Kapell.Sim.Checks;
+using StartMarks = Kapell.Lifecycle.StartMarks;
 
 namespace Kapell.Sim.World;
 
@@ -180,7 +180,7 @@ internal sealed class Simulation : IDisposable
     }
 
     /// <summary>
-    /// Creates and stores a start mark, at a member's start and in each new term, like the product's <c>ServerIdentity</c>.
+    /// Creates and stores a start mark, at a member's start and in each new term, like <see cref="Lifecycle.ServerLife"/>.
     /// </summary>
     public void DrawMark(MemberProcess process, string? again = null)
     {

@@ -1,0 +1,84 @@
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Keys;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Servers;
+using Kapell.Cluster.Upgrades;
+using Kapell.Core.Pods;
+using Kapell.Core.Tokens;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster;
+
+/// <summary>Observes the <see cref="ApiFacts"/>, and performs the steps that go to the API server.</summary>
+internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProvider time)
+{
+    /// <summary>The annotation with <see cref="NodeFacts.Program"/>.</summary>
+    private const string ProgramAnnotation = "kapell.io/program";
+
+    /// <summary>The ConfigMap with the time of each removal, which the API server's RemovedNodes reads.</summary>
+    private static readonly ObjectKey RemovedNodes = new("kube-system", "kapell-removed-nodes");
+
+    /// <returns>Empty if no upgrade is under way.</returns>
+    public async Task<string> UpgradeOrderAsync(CancellationToken stopping) =>
+        (await client.FindAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping))?.Root.Get("data").Text(ProgramFolder.OrderKey) ?? "";
+
+    /// <param name="members">The etcd members, each of which has an API server beside it.</param>
+    public async Task<ApiFacts> ObserveAsync(IEnumerable<MemberAnswer> members, CancellationToken stopping)
+    {
+        Task<string?[]> unready = Task.WhenAll(members.Select(async member =>
+        {
+            using ClusterClient api = new(layout, "ca", "super-admin", client.Config.Server.Port, new Uri(member.Url).Host);
+            return (await api.TryGetAsync("/readyz", stopping)).Good ? null : member.Name;
+        }));
+        KubeList nodes = await client.ListAsync(Resources.Nodes, "", stopping);
+        KubeObject? removed = await client.FindAsync(Resources.ConfigMaps, RemovedNodes, stopping);
+        return new ApiFacts(
+            [.. nodes.Items.Select(static n => new NodeFacts(n.Name, n.IsReady(), n.Annotations.ContainsKey(OwnNode.Machine),
+                n.Annotations.GetValueOrDefault(KeyUsers.Annotation, ""), n.Annotations.GetValueOrDefault(ProgramAnnotation, "")))],
+            removed?.Root.TextMap("data").ToDictionary(static r => r.Key,
+                static r => KubeTime.TryParse(r.Value, out DateTimeOffset at) ? at : DateTimeOffset.MinValue) ?? [],
+            await UpgradeOrderAsync(stopping), [.. (await unready).OfType<string>()]);
+    }
+
+    /// <returns>A line for the user; empty for none.</returns>
+    public async Task<string> PerformAsync(ApiStep step, CancellationToken stopping)
+    {
+        switch (step)
+        {
+            case DrainNode drain:
+                int moved = await new NodeDrain(client, drain.Name, time).RunAsync(drain.Limit, stopping);
+                return $"{drain.Name} takes no new pods; {CountedNoun.Of(moved, "pod")} moved away";
+            case RenewSecrets:
+                return $"{await new KeyUsers(client, layout).RenewSecretsAsync(stopping)} secrets are encrypted with the new key";
+            case RevokeNode revoke:
+                await client.SetDataAsync(RemovedNodes, revoke.Name, KubeTime.Format(time.GetUtcNow()), stopping);
+                await IfNodeExistsAsync(revoke.Name, key => client.DeleteAsync(Resources.Nodes, key, DeleteOptions.None, stopping),
+                    stopping);
+                return "";
+            case PublishKeys publish:
+                await new KeyUsers(client, layout).PublishAsync(publish.Mark, stopping);
+                return "";
+            case OrderUpgrade order:
+                await client.SetDataAsync(ClusterInfo.Key, ProgramFolder.OrderKey, order.Order?.ToString(), stopping);
+                return "";
+            case ReportProgram report:
+                await IfNodeExistsAsync(report.Node,
+                    key => client.AnnotateAsync(Resources.Nodes, key, ProgramAnnotation, report.Text, stopping),
+                    stopping);
+                return "";
+            default:
+                throw new ArgumentOutOfRangeException(nameof(step), step, "the API server cannot perform this step");
+        }
+    }
+
+    private async Task IfNodeExistsAsync(string name, Func<ObjectKey, Task> change, CancellationToken stopping)
+    {
+        if (await client.FindAsync(Resources.Nodes, new ObjectKey("", name), stopping) is { } node)
+        {
+            await change(node.Key);
+        }
+    }
+}

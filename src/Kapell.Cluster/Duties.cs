@@ -1,0 +1,203 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.Metrics;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster;
+
+/// <summary>Background work of a machine, done in rounds.</summary>
+/// <param name="Name">The name in <c>kapell status</c> and in the metric, of at most eight letters.</param>
+/// <param name="Reason">The reason of the event about a failure.</param>
+/// <param name="Every">The period of the rounds, and the pause before the first.</param>
+/// <param name="Round">Does one round. True asks for the next one after half a second, because the cluster waits for this machine.</param>
+internal sealed record Duty(string Name, string Reason, TimeSpan Every, Func<CancellationToken, Task<bool>> Round)
+{
+    public Duty(string name, string reason, TimeSpan every, Func<CancellationToken, Task> round)
+        : this(name, reason, every, async stopping =>
+        {
+            await round(stopping);
+            return false;
+        })
+    {
+    }
+
+    /// <summary>True if the rounds restart components or change certificates. Only one such round runs at a time.</summary>
+    public bool IsExclusive { get; init; }
+
+    /// <summary>The pause after a round that failed.</summary>
+    public TimeSpan RetryAfter { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>Returns a task that ends the pause early.</summary>
+    public Func<Task>? Wake { get; init; }
+}
+
+/// <summary>
+/// Runs a machine's duties, with one rule for their errors. An <see cref="UpException"/> with an <see cref="Ending"/> stops the machine.
+/// Any other error shows in <c>kapell status</c>, the log, an event and a metric until a round succeeds; a transient one only once it has
+/// lasted for a minute.
+/// </summary>
+/// <param name="warn">Records an event with a reason and a message.</param>
+internal sealed class Duties(ClusterLayout layout, string node, TimeProvider time, Action<string> say, Func<string, string, Task> warn)
+    : IAsyncDisposable
+{
+    private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan TransientFor = TimeSpan.FromMinutes(1), WarnAgainAfter = TimeSpan.FromHours(1);
+
+    /// <summary>The duties of all machines in this process: 1 while one fails, otherwise 0.</summary>
+    private static readonly ConcurrentDictionary<(Duties Owner, string Node, string Duty), long> Failing = Observed();
+    private readonly ConcurrentDictionary<string, string> _faults = new(StringComparer.Ordinal);
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly SemaphoreSlim _turn = new(1);
+    private readonly List<Task> _loops = [];
+
+    /// <summary>Fails with the error of a duty that stops the machine.</summary>
+    public Task Ended => _ended.Task;
+
+    /// <summary>Reads what the running machine has saved for <c>kapell status</c>: the message of each failing duty, by its name.</summary>
+    public static IReadOnlyDictionary<string, string> FaultsOf(ClusterLayout layout) => File.Exists(layout.FaultsFile)
+        ? JsonElement.Parse(File.ReadAllBytes(layout.FaultsFile)).TextMap("duties") : new Dictionary<string, string>();
+
+    public void Start(Duty duty) => _loops.Add(LoopAsync(duty, _stopping.Token));
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync();
+        await Task.WhenAll(_loops).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _stopping.Dispose();
+        _turn.Dispose();
+    }
+
+    private static ConcurrentDictionary<(Duties Owner, string Node, string Duty), long> Observed()
+    {
+        ConcurrentDictionary<(Duties Owner, string Node, string Duty), long> all = new();
+        new Meter("Kapell.Cluster").CreateObservableGauge("kapell.duty.failing", () => all.Select(static d => new Measurement<long>(d.Value,
+            new KeyValuePair<string, object?>("duty", d.Key.Duty), new KeyValuePair<string, object?>("node", d.Key.Node))), null,
+            "1 while a background duty of the machine fails; kapell status says why");
+        return all;
+    }
+
+    private async Task LoopAsync(Duty duty, CancellationToken stopping)
+    {
+        (TimeSpan pause, long? failingSince, long? warnedAt) = (duty.Every, null, null);
+        try
+        {
+            while (true)
+            {
+                Failing[(this, node, duty.Name)] = _faults.ContainsKey(duty.Name) ? 1 : 0;
+                await PauseAsync(pause, failingSince is null ? duty.Wake?.Invoke() : null, stopping);
+                try
+                {
+                    // The period counts from the round's start, so that a clock that jumps during a round causes another.
+                    long began = time.GetTimestamp();
+                    pause = await RoundAsync(duty, stopping) ? BusyPause : duty.Every - time.GetElapsedTime(began);
+                    (failingSince, warnedAt) = (null, null);
+                    Show(duty, null);
+                }
+                catch (UpException e) when (e.Ends != Ending.Nothing)
+                {
+                    _ended.TrySetException(e);
+                    return;
+                }
+                catch (Exception e) when (!stopping.IsCancellationRequested)
+                {
+                    pause = duty.RetryAfter;
+                    failingSince ??= time.GetTimestamp();
+                    if (!Polling.IsTransient(e, stopping) || time.GetElapsedTime(failingSince.Value) >= TransientFor)
+                    {
+                        string message = e is UpException ? e.Message : $"{Polling.Reason(e)}\n  next: see kapell logs";
+                        Show(duty, message);
+                        bool isDue = warnedAt is not { } at || time.GetElapsedTime(at) > WarnAgainAfter;
+                        warnedAt = isDue && await TryWarnAsync(duty, message) ? time.GetTimestamp() : warnedAt;
+                    }
+                }
+            }
+        }
+        finally
+        {
+            Failing.TryRemove((this, node, duty.Name), out _);
+        }
+    }
+
+    private async Task PauseAsync(TimeSpan pause, Task? wake, CancellationToken stopping)
+    {
+        using CancellationTokenSource woken = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        Task over = time.DelayAsync(pause > TimeSpan.Zero ? pause : TimeSpan.Zero, woken.Token);
+        await Task.WhenAny(over, wake ?? over);
+        await woken.CancelAsync();
+        stopping.ThrowIfCancellationRequested();
+    }
+
+    private async Task<bool> RoundAsync(Duty duty, CancellationToken stopping)
+    {
+        if (!duty.IsExclusive)
+        {
+            return await duty.Round(stopping);
+        }
+
+        await _turn.WaitAsync(stopping);
+        try
+        {
+            return await duty.Round(stopping);
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+
+    /// <param name="fault">Null if the duty works.</param>
+    private void Show(Duty duty, string? fault)
+    {
+        string? before = _faults.GetValueOrDefault(duty.Name);
+        if (fault == before)
+        {
+            return;
+        }
+
+        try
+        {
+            lock (_faults)
+            {
+                if (fault is null)
+                {
+                    _faults.TryRemove(duty.Name, out _);
+                }
+                else
+                {
+                    _faults[duty.Name] = fault;
+                }
+
+                JsonObject all = new(_faults.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value)));
+                PrivateFile.WritePublic(layout.FaultsFile, Encoding.UTF8.GetBytes(new JsonObject { ["duties"] = all }.ToJsonString()),
+                    false);
+            }
+
+            if (fault is null || before is null) // a message may change with each round, as one with a number does
+            {
+                say($"{duty.Name}: {fault ?? "works again"}");
+            }
+        }
+        catch (IOException)
+        {
+            // The disk is full, which kapell status shows by itself. The event and the metric still report this duty.
+        }
+    }
+
+    private async Task<bool> TryWarnAsync(Duty duty, string message)
+    {
+        try
+        {
+            await warn(duty.Reason, message);
+            return true;
+        }
+        catch (Exception e) when (e is UpException || Polling.IsTransient(e, CancellationToken.None))
+        {
+            return false; // the API server is unreachable: the next failed round tries again
+        }
+    }
+}

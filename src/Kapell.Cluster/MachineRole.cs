@@ -1,0 +1,55 @@
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+
+namespace Kapell.Cluster;
+
+/// <summary>What differs between a server and a worker node. <see cref="ClusterHost"/> has the life cycle that they share.</summary>
+internal abstract class MachineRole(ClusterOptions options, TimeProvider time, TextWriter output)
+{
+    /// <summary>The period in which a machine follows changes of itself and of its cluster.</summary>
+    public static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
+
+    public ClusterOptions Options { get; } = options;
+
+    public TimeProvider Time { get; } = time;
+
+    public TextWriter Output { get; } = output;
+
+    public ClusterLayout Layout { get; } = new(options.DataDir);
+
+    public ComponentSupervisor Parts { get; } = new(new ClusterLayout(options.DataDir), options.LogLevel, time, output, options.LogCopies);
+
+    /// <summary>The components' flags.</summary>
+    public ComponentPlan Plan { get; protected set; } = new(options, new ClusterLayout(options.DataDir), "", "", "");
+
+    /// <summary>The runtime below the node; null until a worker knows its cluster's settings.</summary>
+    public IClusterNodes? Nodes { get; protected set; }
+
+    /// <summary>The ports that must be free, each with its flag.</summary>
+    public abstract IEnumerable<(string Flag, int Port)> Ports { get; }
+
+    /// <summary>The role's own duties once the machine is ready.</summary>
+    public abstract IEnumerable<Duty> Duties { get; }
+
+    /// <exception cref="UpException">The data folder belongs to the other role.</exception>
+    public abstract void CheckFolder();
+
+    /// <summary>Starts all components, and waits until the node is Ready.</summary>
+    public abstract Task StartAsync(Duties duties, CancellationToken stopping);
+
+    /// <summary>Adds the role's own facts to the ready file.</summary>
+    public abstract void Describe(JsonObject facts);
+
+    /// <summary>Connects to the API server with this machine's rights.</summary>
+    public abstract KubeClient Connect();
+
+    /// <summary>The machine's present address.</summary>
+    public abstract string Address();
+
+    /// <summary>Moves <see cref="Plan"/>, the node and its certificates to another address.</summary>
+    public abstract Task MoveAsync(string address, CancellationToken stopping);
+
+    /// <summary>Renews the certificates that are due, and restarts the components that cache them. Containers keep running.</summary>
+    public abstract Task RenewAsync(CancellationToken stopping);
+}

@@ -1,0 +1,247 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Servers;
+
+namespace Kapell.Cluster;
+
+/// <summary>A server: certificates, store, registry and containerd, API server, controllers, scheduler and node, in this order.</summary>
+internal sealed class ServerRole : MachineRole
+{
+    private readonly IClusterNodes _nodes;
+    private readonly ServerMember _member;
+
+    public ServerRole(ClusterOptions options, IClusterNodes nodes, TimeProvider time, TextWriter output)
+        : base(options, time, output)
+    {
+        Nodes = _nodes = nodes;
+        _member = new ServerMember(this, () => Certificates.Ensure());
+    }
+
+    public ClusterCertificates Certificates =>
+        new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
+
+    public override IEnumerable<(string Flag, int Port)> Ports => Options.Ports;
+
+    public override IEnumerable<Duty> Duties
+    {
+        get
+        {
+            yield return new("store", "ServerDutyFailed", Period, FollowStoreAsync)
+            {
+                IsExclusive = true,
+                Wake = _member.WhenChanged,
+                RetryAfter = TimeSpan.FromSeconds(1),
+            };
+            yield return new("disk", "StoreDiskLow", Period, CheckDiskAsync);
+            if (Options.Durable)
+            {
+                BackupKeeper backups = new(Layout, Options.NodeName, Options.EtcdPort, Parts.Say, Time)
+                {
+                    WithVolumes = Options.BackupVolumes,
+                    OpenBucket = Options.OpenBucket,
+                };
+                yield return new("backup", "BackupFailed", BackupKeeper.RoundEvery, backups.SaveIfDueAsync);
+                yield return new("changes", "BackupLogFailed", BackupKeeper.RoundEvery, backups.ExtendLogAsync);
+                yield return new("bucket", "BackupCopyFailed", BackupKeeper.RoundEvery, backups.CopyIfDueAsync);
+            }
+        }
+    }
+
+    private ApiServerWait Server => new(Options, Layout, Parts.ThrowIfEnded, Time);
+
+    public override void CheckFolder()
+    {
+        if (File.Exists(Layout.JoinedFile))
+        {
+            throw new UpException($"{Layout.DataDir} holds a node of another machine's cluster",
+                "kapell join brings it back; for a cluster of its own choose another folder with --data-dir");
+        }
+    }
+
+    public override async Task StartAsync(Duties duties, CancellationToken stopping)
+    {
+        ClusterAudit.Ensure(Layout);
+        ClusterAdmission.Ensure(Layout);
+        bool isNetworkKnown = Options.ClusterCidr.Length > 0 || !Directory.Exists(Layout.Etcd) || File.Exists(Layout.PodNetworkFile);
+        string network = await _nodes.ChoosePodNetworkAsync(Options.ClusterCidr, stopping);
+        string range = File.Exists(Layout.PodRangeFile) ? (await File.ReadAllTextAsync(Layout.PodRangeFile, stopping)).Trim()
+            : Cidr.FirstNodeRange(network);
+        Plan = new ComponentPlan(Options, Layout, _nodes.Address(range), network, range);
+        await Parts.StepAsync("certificates", () => Task.FromResult(EnsureKeys()));
+        if (Options.KeptFlags.Count > 0)
+        {
+            new KeptFlags(Layout).Write(Options.KeptFlags);
+        }
+
+        // Only a socket on the wildcard address receives broadcasts. A server bound to one address cannot move, so it needs no discovery.
+        if (Options.Durable && Options.BindAddress == IPAddress.Any.ToString())
+        {
+            ServerAnswers answers = new(Layout, Options.SecurePort,
+                () => new ServerNotice(Options.NodeName, $"{new Uri(Plan.PeerUrl).Host}:{Options.SecurePort}", Plan.PeerUrl), Time);
+            duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeAsync));
+        }
+
+        Lazy<Task<string>> runtime = new(() => _nodes.StartAsync(range, stopping));
+        await Parts.StepAsync("store", () => _member.StartAsync(() => _ = runtime.Value, stopping));
+        Parts.Start("apiserver", Components.ApiServer, () => Plan.ApiServer());
+        await Parts.StepAsync("API server", () => Server.UntilAsync(async c =>
+            await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),
+            stopping));
+        duties.Start(new Duty("joins", "ServerNotAdmitted", TimeSpan.FromMilliseconds(100),
+            new ServerAdmission(Layout, Connect, Time, Parts.Say, _member.ExpectServer).WatchAsync)
+        {
+            RetryAfter = TimeSpan.FromSeconds(
+                1)
+        });
+        if (_nodes.Gateway(range) is not null)
+        {
+            await TakeNodeAsync(isNetworkKnown, network, runtime.Value, stopping);
+        }
+
+        await StartControlPlaneAsync(stopping);
+        await Parts.StepAsync("containerd and image registry", () => runtime.Value);
+        await StartNodesAsync(stopping);
+    }
+
+    public override void Describe(JsonObject facts)
+    {
+        (facts["etcdPort"], facts["securePort"], facts["serviceCidr"]) = (Options.EtcdPort, Options.SecurePort, Options.ServiceCidr);
+        (facts["disabled"], facts["seccompDefault"]) = (new JsonArray([.. Options.Disabled.Select(static d => (JsonNode)d)]),
+            Options.SeccompDefault);
+    }
+
+    public override KubeClient Connect() => ClusterRequests.AsAdministrator(Layout, Options.SecurePort, Time);
+
+    public override string Address() => _nodes.Address(Plan.PodRange);
+
+    public override Task MoveAsync(string address, CancellationToken stopping)
+    {
+        Plan = Plan.At(address);
+        return RenewAsync(stopping);
+    }
+
+    public override async Task RenewAsync(CancellationToken stopping)
+    {
+        if (Certificates.Ensure() is [_, ..] made)
+        {
+            Parts.Say($"certificates renewed: {string.Join(", ", made)}");
+            // etcd reloads its own certificates, so it restarts only for a new CA.
+            await Parts.RestartAsync(part => part != "etcd" || made.Any(m => m.StartsWith("etcd-ca", StringComparison.Ordinal)));
+        }
+    }
+
+    private string EnsureKeys()
+    {
+        IReadOnlyList<string> made = Certificates.Ensure();
+        BackupPhrase.Ensure(Layout); // before other servers join, because all share one phrase
+        string[] why = [.. made.Where(m => m.Contains('('))];
+        return made.Count == 0 ? "kept" : $"{made.Count} made{(why.Length > 0 ? ": " + string.Join(", ", why) : "")}";
+    }
+
+    /// <summary>
+    /// Takes the cluster CIDR and this node's pod CIDR from the stored Node objects, and claims the node for this machine.
+    /// </summary>
+    private async Task TakeNodeAsync(bool isNetworkKnown, string network, Task runtime, CancellationToken stopping)
+    {
+        using ClusterClient admin = new(Layout, "ca", "super-admin", Options.SecurePort);
+        string assumed = Plan.PodRange;
+        if (!isNetworkKnown && await NodeRange.OtherNetworkAsync(admin, network, stopping) is { } restored)
+        {
+            network = await _nodes.ChoosePodNetworkAsync(restored, stopping);
+            assumed = Cidr.FirstNodeRange(network);
+        }
+
+        string range = await NodeRange.TakeAsync(admin, Layout, Options.NodeName, (assumed, network), Server.Polling, stopping);
+        if (range != Plan.PodRange)
+        {
+            await runtime;
+            await Parts.StepAsync("addresses for pods", async () =>
+            {
+                await _nodes.MoveAsync(range, stopping);
+                return $"{range}, as node {Options.NodeName} has it";
+            });
+        }
+
+        Plan = new ComponentPlan(Options, Layout, Plan.NodeAddress, network, range);
+        using KubeClient client = ClusterRequests.AsNode(Layout, Time);
+        OwnNode node = new(Options.NodeName, NodeIdentity.Of(Layout), Time);
+        if (await node.IsTakenAsync(client, hasMovedOn: true, stopping))
+        {
+            throw new UpException($"the cluster has a node named {Options.NodeName}, and another machine runs it",
+                "choose another name with --node-name, or stop the node there with kapell down");
+        }
+
+        await node.RegisterAsync(client, Plan.NodeAddress, stopping);
+    }
+
+    private async Task StartControlPlaneAsync(CancellationToken stopping)
+    {
+        if (!Options.ApiServerOnly)
+        {
+            Parts.Start("controller-manager", Components.ControllerManager, () => Plan.ControllerManager(), startsAgain: true);
+            Parts.Start("scheduler", Components.Scheduler, () => Plan.Scheduler(), startsAgain: true);
+        }
+
+        if (Options.Runs("history"))
+        {
+            await Server.UntilAsync(c => HistoryRights.EnsureAsync(c, stopping), stopping);
+            Parts.Start("story", Components.Story, () => Plan.Story(), startsAgain: true);
+        }
+    }
+
+    private async Task StartNodesAsync(CancellationToken stopping)
+    {
+        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan);
+        if (_nodes.Gateway(Plan.PodRange) is { } gateway)
+        {
+            await Parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
+        }
+
+        foreach (LocalNode node in _nodes.LocalNodes)
+        {
+            Parts.Start(addOns.PartOf(node, "kubelet"), node.Kubelet, () => Plan.Kubelet(node));
+        }
+
+        if (Platform.IsLinux && Options.Runs("local-path") && _nodes.LocalNodes.Count > 0)
+        {
+            await Parts.StepAsync("storage class local-path", () => addOns.StartStorageAsync(_nodes.LocalNodes, stopping));
+        }
+
+        foreach (LocalNode node in _nodes.LocalNodes)
+        {
+            await Parts.StepAsync($"node {node.Name} Ready", () => Server.NodeReadyAsync(node.Name, stopping));
+        }
+
+        if (Options.SimulatedNodes + Options.SimulatedNodesMax > 0)
+        {
+            string number = Options.SimulatedNodesMax > 0 ? $"{Options.SimulatedNodes} to {Options.SimulatedNodesMax} simulated nodes"
+                : CountedNoun.Of(Options.SimulatedNodes, "simulated node");
+            await Parts.StepAsync(number, () => addOns.StartSimulatedNodesAsync(_nodes.LocalNodes, stopping));
+        }
+    }
+
+    /// <summary>Also starts the API server balancer once there is a second server, so that local pods can fail over.</summary>
+    private async Task<bool> FollowStoreAsync(CancellationToken stopping)
+    {
+        bool isBusy = await _member.FollowAsync(stopping);
+        if (Plan.BalancerPort == 0 && Options.Runs("proxy") && _nodes.Gateway(Plan.PodRange) is not null
+            && new ApiServers(Layout).Known.Count > 1)
+        {
+            Plan = Plan.With(MachineCheck.FreePort(Options.SecurePort + 1));
+            Parts.Start("apiserver-balancer", Components.ApiServerBalancer, () => Plan.ApiServerBalancer(isServer: true),
+                startsAgain: true);
+            await Parts.RestartAsync(static part => part == "proxy");
+        }
+
+        return isBusy;
+    }
+
+    private Task CheckDiskAsync(CancellationToken stopping) =>
+        _nodes.RoomOf(Layout) is { IsLow: true } room ? Task.FromException(room.Warning) : Task.CompletedTask;
+}

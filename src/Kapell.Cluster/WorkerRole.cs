@@ -1,0 +1,418 @@
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
+using Kapell.Cluster.Keys;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
+using Kapell.Core.Certificates;
+using Kapell.Core.Pods;
+using Kapell.Core.Tokens;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster;
+
+/// <summary>
+/// Runs this machine as a worker node: kubelet, service proxy, routes to the other nodes' pods, and local volumes. All these components
+/// authenticate to the API server as the node.
+/// </summary>
+/// <param name="options">The user's options. Settings that all nodes share come from the cluster.</param>
+/// <param name="flags">Flags to save for the next start, which needs no invitation.</param>
+/// <param name="machine">Creates the container runtime, once the cluster's CIDRs are known.</param>
+internal sealed class WorkerRole(
+    ClusterOptions options, JoinRequest? invitation, IReadOnlyDictionary<string, string> flags, Func<ClusterOptions, IClusterNodes> machine,
+    TimeProvider time, TextWriter output) : MachineRole(options, time, output)
+{
+    private const string AskCluster = "is the cluster up? kapell status, on its machine, shows it";
+    private static readonly TimeSpan SeekEvery = TimeSpan.FromSeconds(5);
+    private static readonly string[] BothCertificates = [NodeCertificates.Client, NodeCertificates.Serving];
+    private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
+    private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
+    private ClusterFacts? _cluster;
+    private long? _soughtAt;
+
+    public override IEnumerable<(string Flag, int Port)> Ports => Options.NodePorts;
+
+    public override IEnumerable<Duty> Duties => [new("node", "NodeDutyFailed", Period, FollowClusterAsync) { IsExclusive = true }];
+
+    public override void CheckFolder()
+    {
+        if (Directory.Exists(Layout.Etcd))
+        {
+            throw new UpException($"{Layout.DataDir} holds a cluster of its own",
+                "choose another folder with --data-dir; kapell up brings up the cluster in this one");
+        }
+    }
+
+    public override async Task StartAsync(Duties duties, CancellationToken stopping)
+    {
+        await Parts.StepAsync("cluster", () => FindClusterAsync(stopping));
+        StartBalancer(new Uri(_cluster!.Server)); // set by FindClusterAsync
+        await SeekServersAsync(stopping);
+        NodeSettings shared = _cluster.Settings;
+        ClusterOptions node = Options with
+        {
+            ClusterCidr = shared.ClusterCidr,
+            ServiceCidr = shared.ServiceCidr,
+            Disabled = shared.Disabled,
+            SeccompDefault = shared.SeccompDefault,
+        };
+        Nodes = machine(node);
+        string address = Address(), podRange = "";
+        await Parts.StepAsync("client certificate", () => EnsureClientAsync(stopping));
+        await Parts.StepAsync("addresses for pods", async () => podRange = await RegisterAsync(address, stopping));
+        await Parts.StepAsync("server certificate", () => EnsureServingAsync([Options.NodeName, address], stopping));
+        await Parts.StepAsync("containerd and image registry", () => Nodes.StartAsync(podRange, stopping));
+        Plan = new ComponentPlan(node, Layout, address, node.ClusterCidr, podRange) { BalancerPort = Plan.BalancerPort };
+        await Parts.RestartOutdatedAsync(); // the balancer now also listens on the pods' gateway
+        StartParts(Nodes);
+        await Parts.StepAsync($"node {Options.NodeName} Ready", () => UntilReadyAsync(stopping));
+        await UntilAsync("the cluster's servers cannot be listed", AskCluster, async own =>
+        {
+            await LearnServersAsync(own, stopping); // while the first server is reachable
+            return null;
+        }, stopping);
+    }
+
+    public override void Describe(JsonObject facts) => facts["server"] = _cluster!.Server;
+
+    public override KubeClient Connect() => ClusterRequests.AsNode(Layout, Time);
+
+    public override string Address() => Options.NodeIp.Length > 0 ? Options.NodeIp : Nodes!.AddressTowards(new Uri(_cluster!.Server));
+
+    public override async Task MoveAsync(string address, CancellationToken stopping)
+    {
+        using KubeClient own = Connect();
+        await _node.RegisterAsync(own, address, stopping); // the certificate may name only the Node's addresses
+        await EnsureServingAsync([Options.NodeName, address], stopping);
+        Plan = Plan.At(address);
+    }
+
+    public override async Task RenewAsync(CancellationToken stopping)
+    {
+        if (BothCertificates.Where(_certificates.IsOld).ToArray() is [_, ..] old)
+        {
+            await ReplaceCertificatesAsync(old, stopping);
+            Parts.Say($"certificates renewed: {string.Join(", ", old)}");
+        }
+    }
+
+    private static bool IsRemoval(Exception e) => e is StatusException { Status.Causes: [{ Reason: NodeRevocation.Cause }] };
+
+    private static UpException Removed(Exception e) => new($"{e.Message}, so the pods here are stopped",
+        "kapell invite, on a server, prints the command that joins this machine again")
+    { Ends = Ending.HostAndPods };
+
+    /// <summary>
+    /// Uses the cluster saved in the data folder, or discovers it from an invitation that names another address. If that fails, the saved
+    /// cluster is used: upgrades and systemd repeat the first command, whose invitation is stale once the servers have moved.
+    /// </summary>
+    private async Task<string> FindClusterAsync(CancellationToken stopping)
+    {
+        ClusterFacts? before = new JoinedFile(Layout).Read();
+        _cluster = before is not null && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem) ? before : null;
+        if (_cluster is not null && (invitation is null || invitation.Server.Authority == new Uri(_cluster.Server).Authority))
+        {
+            return _cluster.Server;
+        }
+
+        if (invitation is null)
+        {
+            throw before is null ? new UpException($"{Layout.DataDir} belongs to no cluster yet",
+                "run kapell invite on a machine of the cluster, and use the command that it prints")
+                : Outdated(before);
+        }
+
+        if (before is not null && NodeKubeconfig.NodeName(Layout) is { } earlier && earlier != Options.NodeName)
+        {
+            throw Renamed(earlier);
+        }
+
+        try
+        {
+            _cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, Time, stopping);
+            return _cluster.Server;
+        }
+        catch (UpException e) when (_cluster is not null)
+        {
+            return $"{_cluster.Server}, as before: the invitation does not work ({e.Why})";
+        }
+    }
+
+    private UpException Outdated(ClusterFacts before) =>
+        NodeKubeconfig.NodeName(Layout) is { } earlier && earlier != Options.NodeName ? Renamed(earlier)
+        : new UpException($"the certificate that the cluster at {before.Server} gave to node {Options.NodeName} is no longer valid: "
+            + $"{_certificates.FaultOf(NodeCertificates.Client)}",
+            $"run kapell invite on a machine of the cluster, and the command that it prints here: node {Options.NodeName} keeps its pods "
+                + $"and volumes");
+
+    private UpException Renamed(string earlier) => new($"{Layout.DataDir} is node {earlier}, which has its pods and volumes there",
+        $"kapell join --node-name={earlier} keeps it; for a node named {Options.NodeName} choose another folder with --data-dir");
+
+    private async Task<string> EnsureClientAsync(CancellationToken stopping)
+    {
+        bool isKept = _certificates.IsGood(NodeCertificates.Client, _cluster!.AuthorityPem); // set by FindClusterAsync
+        bool needsNew = !isKept, isTaken = false;
+        await UntilAsync("the cluster has not accepted this node", AskCluster, async () =>
+        {
+            if (needsNew)
+            {
+                // Without an invitation, FindClusterAsync or the handler below has thrown.
+                using KubeClient guest = new(new RestConfig
+                {
+                    Server = new Uri(_cluster.Server),
+                    Authorities = JoinedFile.Authorities(_cluster.AuthorityPem),
+                    BearerToken = invitation!.Token,
+                }, Time);
+                await _certificates.RequestAsync(guest, NodeCertificates.Client, [], stopping);
+                needsNew = isKept = false;
+            }
+
+            WriteKubeconfigs();
+            try
+            {
+                using KubeClient own = Connect();
+                isTaken = await _node.IsTakenAsync(own, hasMovedOn: false, stopping);
+                return null;
+            }
+            catch (StatusException e) when (IsRemoval(e))
+            {
+                if (invitation is null)
+                {
+                    throw Removed(e);
+                }
+
+                needsNew = _certificates.WasRemoved = true;
+                return e.Message;
+            }
+        }, stopping);
+        if (isTaken)
+        {
+            // Two machines with one node name would run each pod twice, with one address.
+            if (!isKept)
+            {
+                File.Delete(Layout.PkiFile(NodeCertificates.Client + ".key"));
+            }
+
+            throw new UpException($"the cluster has a node named {Options.NodeName}, and another machine runs it",
+                "give this one another name: kapell invite on a machine of the cluster prints a command, to which --node-name and an empty "
+                    + "--data-dir are added");
+        }
+
+        new JoinedFile(Layout).Write(_cluster, flags); // from now on the folder belongs to this node
+        return isKept ? "kept" : "made";
+    }
+
+    /// <summary>Registers the node before its kubelet runs, because the serving certificate may name only the Node's addresses.</summary>
+    /// <returns>The node's pod CIDR.</returns>
+    private async Task<string> RegisterAsync(string address, CancellationToken stopping)
+    {
+        string? range = null;
+        await UntilAsync("the cluster has not assigned a pod CIDR to this node",
+            "is the cluster up, and is there room in its --cluster-cidr? See, there: kubectl describe node " + Options.NodeName,
+            async own => (range = await _node.RegisterAsync(own, address, stopping)) is null ? "" : null, stopping);
+        return range!;
+    }
+
+    private async Task<string> EnsureServingAsync(IReadOnlyList<string> names, CancellationToken stopping)
+    {
+        if (_certificates.IsGood(NodeCertificates.Serving, _cluster!.AuthorityPem)
+            && names.All(_certificates.NamesOf(NodeCertificates.Serving).Contains))
+        {
+            return "kept";
+        }
+
+        await UntilAsync("the cluster has not issued a certificate to this node", AskCluster, async own =>
+        {
+            await _certificates.RequestAsync(own, NodeCertificates.Serving, names, stopping);
+            return null;
+        }, stopping);
+        return "made";
+    }
+
+    /// <summary>
+    /// Starts the loopback balancer through which this node's components reach the API servers and fail over between them.
+    /// </summary>
+    private void StartBalancer(Uri server)
+    {
+        new ApiServers(Layout).Write([server.Authority]);
+        Plan = Plan.With(MachineCheck.FreePort(server.Port));
+        Directory.CreateDirectory(Layout.Pki);
+        PrivateFile.WritePublic(Layout.PkiFile("ca.crt"), Encoding.ASCII.GetBytes(_cluster!.AuthorityPem));
+        Parts.Start("apiserver-balancer", Components.ApiServerBalancer, () => Plan.ApiServerBalancer(isServer: false), startsAgain: true);
+    }
+
+    /// <summary>Saves the addresses of the cluster's current API servers, for failover.</summary>
+    private async Task LearnServersAsync(KubeClient own, CancellationToken stopping)
+    {
+        if (!Plan.Options.Runs("proxy") && !Plan.Options.Runs("dns"))
+        {
+            return; // nodes may not read EndpointSlices then
+        }
+
+        KubeObject slice = await own.GetAsync(Resources.EndpointSlices, new ObjectKey("default", "kubernetes"), stopping);
+        long port = slice.Root.Items("ports").FirstOrDefault().Long("port");
+        new ApiServers(Layout).Write(
+            [.. slice.Root.Items("endpoints").SelectMany(static e => e.Items("addresses")).Select(a => $"{a}:{port}")]);
+    }
+
+    /// <summary>Discovers the servers by broadcast if none answers at its known address.</summary>
+    private async Task SeekServersAsync(CancellationToken stopping)
+    {
+        if (_soughtAt is { } at && Time.GetElapsedTime(at) < SeekEvery)
+        {
+            return;
+        }
+
+        _soughtAt = Time.GetTimestamp();
+        ClusterFacts cluster = _cluster!; // set by StartAsync
+        ApiServers servers = new(Layout);
+        ServerSearch search = new(new Uri(cluster.Server).Port, HostFacts.BroadcastAddresses, Time);
+        if (await search.AnyAcceptsAsync(servers.Known, stopping)
+            || await search.AskAsync(JoinedFile.Authorities(cluster.AuthorityPem), stopping) is not [var first, ..] found)
+        {
+            return;
+        }
+
+        servers.Write([.. found.Select(static s => s.ApiServer)]);
+        _cluster = cluster with { Server = "https://" + first.ApiServer };
+        new JoinedFile(Layout).Write(_cluster, flags);
+        Parts.Say($"the cluster's servers have new addresses: "
+            + $"{string.Join(", ", found.Select(static s => $"{s.Name} {s.ApiServer}"))}");
+    }
+
+    private void StartParts(IClusterNodes nodes)
+    {
+        LocalNode node = nodes.LocalNodes[0];
+        (string Name, ComponentMain Main, Func<IReadOnlyList<string>> Flags)[] network =
+        [
+            ("dns", Components.Dns, () => Plan.Dns("dns")), ("proxy", Components.Proxy, () => Plan.Proxy()),
+            ("routes", Components.Routes, () => Plan.Routes()), ("local-path", Components.LocalPath, () => Plan.LocalPath(node)),
+        ];
+        foreach (var part in network.Where(p => nodes.Gateway(Plan.PodRange) is not null && Plan.Options.Runs(p.Name)))
+        {
+            Parts.Start(part.Name, part.Main, part.Flags, startsAgain: true);
+        }
+
+        Parts.Start("kubelet", node.Kubelet, () => Plan.Kubelet(node));
+    }
+
+    private async Task<string> UntilReadyAsync(CancellationToken stopping)
+    {
+        KubeObject? node = null;
+        await UntilAsync($"node {Options.NodeName} is not Ready", "see " + Path.Combine(Layout.Logs, "kubelet.log"), async own =>
+        {
+            Parts.ThrowIfEnded();
+            return (node = await _node.FindAsync(own, stopping))?.IsReady() == true ? null : "";
+        }, stopping);
+        return node!.Status.Get("nodeInfo").Text("containerRuntimeVersion");
+    }
+
+    private async Task UntilAsync(string what, string next, Func<KubeClient, Task<string?>> attempt, CancellationToken stopping)
+    {
+        using KubeClient own = Connect();
+        await UntilAsync(what, next, () => attempt(own), stopping);
+    }
+
+    /// <summary>Retries until the ready timeout passes. After a power failure the servers may come back later than this machine.</summary>
+    private Task UntilAsync(string what, string next, Func<Task<string?>> attempt, CancellationToken stopping) =>
+        new Polling(Time, Options.ReadyTimeout).UntilAsync(what, next, () => OrSeekAsync(attempt, stopping), stopping);
+
+    /// <summary>Runs requests. If the cluster does not answer, its servers may have moved.</summary>
+    private async Task<T> OrSeekAsync<T>(Func<Task<T>> requests, CancellationToken stopping)
+    {
+        try
+        {
+            return await requests();
+        }
+        catch (StatusException e) when (IsRemoval(e))
+        {
+            throw Removed(e);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            await SeekServersAsync(stopping);
+            throw;
+        }
+    }
+
+    /// <summary>Keeps the Node registered, follows key rotations and the servers, and stops if another machine has the node.</summary>
+    private Task<bool> FollowClusterAsync(CancellationToken stopping) => OrSeekAsync(async () =>
+    {
+        using KubeClient own = Connect();
+        KubeObject? node = await _node.FindAsync(own, stopping);
+        if (node is not null && _node.IsLost(node))
+        {
+            throw new UpException($"another machine runs node {Options.NodeName} since this one was unreachable, so the pods here are "
+                + $"stopped",
+                "stop the node there with kapell down; or join this machine again under another name, with an empty --data-dir: kapell "
+                    + "invite")
+            {
+                Ends = Ending.HostAndPods,
+            };
+        }
+
+        if (node is null || !_node.IsClaimed(node))
+        {
+            await _node.RegisterAsync(own, Plan.NodeAddress, stopping); // the Node was deleted, or lost its annotation
+        }
+
+        await LearnServersAsync(own, stopping);
+        return node is not null && await FollowKeysAsync(own, node, stopping);
+    }, stopping);
+
+    /// <summary>Follows a key rotation: trusts the published CAs, and requests new certificates once the new CA signs.</summary>
+    /// <returns>True while the cluster waits for its nodes.</returns>
+    private async Task<bool> FollowKeysAsync(KubeClient own, KubeObject node, CancellationToken stopping)
+    {
+        KubeObject info = await own.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
+        string mark = info.Root.Get("data").Text(KeyUsers.StepKey);
+        bool isOver = mark.Length == 0 || mark.EndsWith(" " + KeyStep.Retire, StringComparison.Ordinal);
+        if (mark.Length == 0 || node.Annotations.GetValueOrDefault(KeyUsers.Annotation) == mark)
+        {
+            return !isOver;
+        }
+
+        X509Certificate2Collection authorities = ClusterFinder.Authorities(info, _cluster!.Server); // set by StartAsync
+        _cluster = _cluster with { AuthorityPem = authorities.ExportCertificatePems() + "\n" };
+        new JoinedFile(Layout).Write(_cluster, flags);
+        bool signs = !mark.EndsWith(" " + KeyStep.Trust, StringComparison.Ordinal);
+        await ReplaceCertificatesAsync(
+            BothCertificates.Where(n => signs && !_certificates.IsGood(n, authorities[0].ExportCertificatePem())),
+            stopping);
+        using KubeClient renewed = Connect();
+        await renewed.AnnotateAsync(Resources.Nodes, node.Key, KeyUsers.Annotation, mark, stopping);
+        Parts.Say($"key rotation: this node has completed a step ({mark})");
+        return !isOver;
+    }
+
+    /// <summary>Requests new certificates, and restarts the components, which cache them and the CAs.</summary>
+    private async Task ReplaceCertificatesAsync(IEnumerable<string> names, CancellationToken stopping)
+    {
+        using KubeClient own = Connect();
+        foreach (string name in names)
+        {
+            await _certificates.RequestAsync(own, name, name == NodeCertificates.Serving ? _certificates.NamesOf(name) : [], stopping);
+        }
+
+        WriteKubeconfigs();
+        await Parts.RestartAsync(static part => part != "apiserver-balancer");
+    }
+
+    private void WriteKubeconfigs()
+    {
+        string certificate = File.ReadAllText(Layout.PkiFile(NodeCertificates.Client + ".crt")),
+            key = File.ReadAllText(Layout.PkiFile(NodeCertificates.Client + ".key"));
+        byte[] text = Encoding.UTF8.GetBytes(
+            KubeconfigText.Of("system:node:" + Options.NodeName, $"https://127.0.0.1:{Plan.BalancerPort}", _cluster!.AuthorityPem,
+                certificate, key));
+        foreach (string part in (string[])["kubelet", "proxy", "local-path", "dns"])
+        {
+            PrivateFile.Write(Layout.ConfFile(part + ".kubeconfig"), text);
+        }
+    }
+}

@@ -1,0 +1,212 @@
+namespace Kapell.Lifecycle;
+
+/// <summary>
+/// Runs a server's etcd member, and fences it. The member must not run if the cluster was recovered without it, if its disk is a stale
+/// copy, if it was removed, or if it runs elsewhere too. The operation is done whenever the member has a quorum and has left its start
+/// mark; the host repeats it for as long as the server runs.
+/// </summary>
+/// <param name="machineMark">A file outside the data folder that says that this machine was one of several servers; null for none.</param>
+/// <param name="startLimit">How long a server without peers may take to start.</param>
+internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Operation
+{
+    private ulong? _markedTerm; // the Raft term in which this process has drawn the latest start mark
+    private bool _wasReady;
+
+    public override IEnumerable<KnownServer> Servers(MachineRecord record) => IsJustRestored(record) ? record.Former : record.Servers;
+
+    public override bool NeedsUnreadable(MachineRecord record) => IsJustRestored(record);
+
+    protected override Step Decide(Facts facts)
+    {
+        if (facts.Record.Pending is not { } pending)
+        {
+            return facts.Member switch
+            {
+                MemberState.Stopped => BeforeStart(facts),
+                MemberState.Running => WhileRunning(facts),
+                MemberState.Outdated when facts.Record.HasPeers() && facts.Record.Store > 0 =>
+                    Rejoin(facts, facts.Record.Store, "this server's log lacks or contradicts writes that the others have committed"),
+                _ => IsRemoved(facts) ? Joining.Removed(facts) : new ReportMemberFailure(),
+            };
+        }
+
+        _markedTerm = null;
+        return facts.Member != MemberState.Stopped ? new StopMember()
+            : pending.Kind == PendingKind.Join ? Joining.Next(facts, pending)
+            : StoreSwap.Next(facts) ?? new Refuse($"a restore into {facts.DataDir} has not finished",
+                "run the same kapell restore again. For a new cluster, choose an empty --data-dir");
+    }
+
+    private static bool IsJustRestored(MachineRecord record) => record is { Replaces: "", HasRun: false, Store: 0, Pending: null };
+
+    private static SaveRecord Rejoin(Facts facts, ulong store, string why) =>
+        new(facts.Record with { Pending = new PendingWork(PendingKind.Join, store) }) { Says = $"{why}: it joins again" };
+
+    private static SaveRecord? FollowRecovery(Facts facts) => facts.Successor is not { } newer ? null
+        : Rejoin(facts, newer.Store, $"the cluster was recovered without this server (epoch {newer.Epoch})");
+
+    /// <summary>The member with the newest start mark of this server, if this disk has not drawn that mark.</summary>
+    private static MemberAnswer? WitnessOfNewerCopy(Facts facts)
+    {
+        string key = Notes.Start + facts.Name;
+        MemberAnswer? newest = facts.Survey.All.Where(a => facts.IsOurs(a) && a.Notes.ContainsKey(key)).MaxBy(a => a.Notes[key].Revision);
+        return facts.Record.MarksAfter > 0 && newest?.Notes[key] is { } mark && mark.Revision > facts.Record.MarksAfter
+            && StartMarks.IsOlderCopy(mark.Text, facts.Record.Marks) ? newest : null;
+    }
+
+    private static bool IsRemoved(Facts facts) => facts.Quorum is { } store && facts.Record.Member > 0
+        && (store.Members.All(m => m.Id != facts.Record.Member)
+            || (facts.Record is { Seed: not null, HasRun: false } && store.Note(Notes.Removed + facts.Name) is not null));
+
+    /// <summary>Updates the record from the member's answers. Only a quorum proves that a server has left or moved.</summary>
+    private static SaveRecord? Remember(Facts facts, MemberAnswer own)
+    {
+        MachineRecord record = facts.Record;
+        IEnumerable<KnownServer> listed = (facts.Quorum ?? own).Members.Where(static m => m.ClientUrl.Length > 0)
+            .Select(static m => new KnownServer(m.ClientUrl, m.Name));
+        KnownServer[] servers = [.. (facts.Quorum is null ? record.Servers.Concat(listed) : listed.Concat(
+            record.Servers.Where(s => s.Name == facts.Name))).DistinctBy(static s => s.Name).OrderBy(static s => s.Url,
+                StringComparer.Ordinal)];
+        KnownServer[] former = [.. record.Former.Where(f => f.Name == facts.Name || servers.All(s => s.Name != f.Name))];
+        if ((own.Store, own.Id) == (record.Store, record.Member) && servers.SequenceEqual(record.Servers)
+            && former.SequenceEqual(record.Former))
+        {
+            return null;
+        }
+
+        bool isReplacedByHand = record.Store > 0 && record.Store != own.Store;
+        return new SaveRecord(record with
+        {
+            Store = own.Store,
+            Member = own.Id,
+            Servers = servers,
+            Former = former,
+            MarksAfter = isReplacedByHand ? 0 : record.MarksAfter,
+        });
+    }
+
+    private Step BeforeStart(Facts facts)
+    {
+        MachineRecord record = facts.Record;
+        if (!facts.HasStore && (record.Seed is null || record.HasRun))
+        {
+            return !record.HasPeers() && machineMark is null ? new StartMember()
+                : new Refuse($"this machine was a server of a cluster, and {facts.DataDir} holds no store",
+                    $"is its disk mounted? If it is lost: {Joining.Invite}. For a new cluster: use an empty --data-dir"
+                        + (machineMark is null ? "" : $", and rm {machineMark}"));
+        }
+
+        if (IsJustRestored(record))
+        {
+            return Restoration.Refusal(facts.Survey, $"move {facts.PathOf(Facts.StoreFolder)} away; then ") ?? (Step)new StartMember();
+        }
+
+        if (record.HasPeers() && facts.Survey.Others.FirstOrDefault(a => a.Name == facts.Name) is { } twin)
+        {
+            return Joining.Twin(facts, twin);
+        }
+
+        if (FollowRecovery(facts) is { } follow)
+        {
+            return follow;
+        }
+
+        if (record.HasPeers() && WitnessOfNewerCopy(facts) is { } witness)
+        {
+            return Rejoin(facts, witness.Store,
+                $"the disk is an older copy: this server was started since ({witness.Note(Notes.Start + facts.Name)})");
+        }
+
+        return IsRemoved(facts) ? Joining.Removed(facts) : KeyFollower.CatchUp(facts) ?? (Step)new StartMember();
+    }
+
+    private Step WhileRunning(Facts facts)
+    {
+        if (facts.Survey.Own is { } answer && Remember(facts, answer) is { } save)
+        {
+            return save;
+        }
+
+        if (FollowRecovery(facts) is { } follow)
+        {
+            return follow;
+        }
+
+        if (facts.Record.HasPeers() && WitnessOfNewerCopy(facts) is { } witness)
+        {
+            return new Refuse($"a copy of this server's disk was started later ({witness.Note(Notes.Start + facts.Name)}), so this one "
+                + $"stops",
+                "make this machine another server: kapell invite --control-plane, with another --node-name and an empty --data-dir")
+            {
+                StopsPods = true,
+            };
+        }
+
+        if (IsRemoved(facts))
+        {
+            return Joining.Removed(facts);
+        }
+
+        if (facts.Quorum is not { } store)
+        {
+            return AwaitQuorum(facts);
+        }
+
+        // A member at a new address cannot answer yet: its peers must learn the address first.
+        if (store.Members.FirstOrDefault(m => m.Id == facts.Record.Member) is { } self && self.PeerUrl != facts.PeerUrl)
+        {
+            return new MoveMember(store.Url, self.Id, facts.PeerUrl);
+        }
+
+        return facts.Survey.Own is { } own ? Claim(facts, own, store) : AwaitQuorum(facts);
+    }
+
+    /// <summary>Writes the epoch of a new store, then a start mark, which makes all other copies of this disk stale.</summary>
+    private Step Claim(Facts facts, MemberAnswer own, MemberAnswer store)
+    {
+        MachineRecord record = facts.Record;
+        if (store.Members.Count == 1 && store.Note(Notes.Removed + facts.Name) is not null)
+        {
+            // Its removal was interrupted, and it is the last one left.
+            return new WriteNotes(store.Url, (Notes.Removed + facts.Name, null));
+        }
+
+        if (record.Seed is null && record.Epoch != ClusterEpoch.First && store.Epoch != record.Epoch)
+        {
+            string? replaces = record.Replaces is null ? null : $"{MemberAnswer.Hex(store.Store)}\n{record.Replaces}";
+            return new WriteNotes(store.Url, (Notes.Epoch, record.Epoch.ToString()), (Notes.Replaces, replaces));
+        }
+
+        // The disk comes first: with the mark only in etcd, a crash here would make this disk look like a stale copy.
+        if (_markedTerm != store.Term)
+        {
+            _markedTerm = store.Term;
+            string mark = StartMarks.Draw(facts.Random, new Uri(facts.PeerUrl).Host, facts.Now);
+            return new SaveRecord(record with { Marks = StartMarks.With(mark, record.Marks) });
+        }
+
+        string key = Notes.Start + facts.Name;
+        if (store.Note(key) != record.Marks[0])
+        {
+            return new WriteNotes(store.Url, (key, record.Marks[0])).IfUnchanged(store, key);
+        }
+
+        if (own.Note(key) != record.Marks[0])
+        {
+            return new Wait("this server's store is catching up with the others", "see kapell logs etcd", null);
+        }
+
+        if (!record.HasRun || record.MarksAfter == 0)
+        {
+            return new SaveRecord(record with { HasRun = true, MarksAfter = own.Notes[key].Revision });
+        }
+
+        _wasReady = true;
+        return new Done();
+    }
+
+    private Wait AwaitQuorum(Facts facts) => facts.Record.Servers.Count > 1
+        ? new Wait($"waits for other servers: {string.Join("; ", ServerReport.Of(facts).Lines.Concat(ClusterStatus.OtherStores(facts)))}",
+            "start the other servers", null)
+        : new Wait($"etcd is not ready after {startLimit.TotalSeconds:0} s", "see kapell logs etcd", _wasReady ? null : startLimit);
+}

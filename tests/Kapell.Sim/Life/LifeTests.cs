@@ -1,0 +1,30 @@
+using Kapell.Sim.World;
+using Xunit;
+
+namespace Kapell.Sim.Life;
+
+public sealed class LifeTests
+{
+    private const int Seeds = 60;
+
+    [Fact]
+    public void No_command_at_any_time_loses_what_nobody_gave_up() =>
+        Assert.True(Enumerable.Range(1, Seeds).Sum(static seed => LifeRun.Of((ulong)seed)) >= Seeds);
+
+    [Theory]
+    [InlineData(LifeBreakage.RestoresBesideLivingCluster, "a second cluster is restored")]
+    [InlineData(LifeBreakage.FollowsAnyEpoch, "without a person's word")]
+    [InlineData(LifeBreakage.RecoversUnconfirmed, "without a confirmation")]
+    [InlineData(LifeBreakage.ForgetsLostServers, "still accepts its keys")]
+    internal void Random_runs_find_a_fault_that_is_put_back(LifeBreakage breakage, string sign)
+    {
+        SimulationFailedException failure = Assert.Throws<SimulationFailedException>(() =>
+        {
+            for (ulong seed = 1; seed <= 20 * Seeds; seed++)
+            {
+                LifeRun.Of(seed, breakage);
+            }
+        });
+        Assert.Contains(sign, failure.What, StringComparison.Ordinal);
+    }
+}
