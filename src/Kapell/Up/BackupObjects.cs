@@ -89,7 +89,7 @@ internal sealed record BackupObjects(KubeClient Client, KubeObject Namespace, IR
         }
     }
 
-    private static bool BelongsTo(BackupObject item, BackupObject owner) => item.Owners.Any(o => o.Text("uid") == owner.Value.Uid)
+    public static bool BelongsTo(BackupObject item, BackupObject owner) => item.Owners.Any(o => o.Text("uid") == owner.Value.Uid)
         || (item.Resource.BuiltIn == "persistentvolumeclaims" && owner.Resource.BuiltIn == "statefulsets"
             && owner.Value.Spec.Items("volumeClaimTemplates").Any(t => item.Value.Name.TrimEnd("0123456789".ToCharArray())
                 == $"{t.Get("metadata").Text("name")}-{owner.Value.Name}-"));

@@ -59,9 +59,8 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
         }
 
         int port = (int)(await InviteCommand.RunningAsync(layout, stopping))["etcdPort"]!; // always in a server's ready file
-        await using EtcdClient store = new(new StoreMembers(layout, port, time).Options([$"https://127.0.0.1:{port}"])
-            with
-        { CallTimeout = TimeSpan.FromSeconds(30) }, time);
+        StoreMembers members = new(layout, port, time);
+        await using EtcdClient store = new(members.Options([members.LocalUrl]) with { CallTimeout = TimeSpan.FromSeconds(30) }, time);
         EtcdRange range = EtcdRange.Prefix(BackupLogWriter.Registry.ToArray()) with { Limit = PageKeys, Serializable = true };
         List<string> different = [];
         (int same, int changed) = (0, 0);

@@ -16,6 +16,8 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
     private static readonly string[] First = ["serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services", "roles",
         "rolebindings", "networkpolicies", "limitranges"];
 
+    private readonly List<BackupObject> _failed = [];
+    private BackupObject[] _unserved = []; // the selected objects whose definition the live cluster lacks
     private bool _isNewNamespace;
 
     private string Namespace => backup.Namespace.Name;
@@ -41,6 +43,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
 
         // Dependents precede their owners, or an operator would generate a new password in place of the one in the backup.
         List<BackupObject> made = [];
+        _unserved = await UnservedAsync(stopping);
         foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(static o => !o.Owners.Any()))
         {
             await TryAsync(item, async () => made.AddRange(await RestoreAsync(item, stopping) ? [item] : []));
@@ -105,9 +108,42 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         catch (Exception e) when (e is UpException or StatusException or HttpRequestException or TimeoutException or IOException
             or UnauthorizedAccessException)
         {
-            bool lacksKind = e is StatusException { Code: 404 } && !item.Resource.IsBuiltIn;
-            report.Failed(item.Title, lacksKind ? $"install the CustomResourceDefinition {item.Resource.Id.GroupResource} first"
-                : e.Message.Replace("\n  next:", ";", StringComparison.Ordinal));
+            _failed.Add(item);
+            report.Failed(item.Title, e.Message.Replace("\n  next:", ";", StringComparison.Ordinal));
+        }
+    }
+
+    private async Task<BackupObject[]> UnservedAsync(CancellationToken stopping)
+    {
+        List<BackupObject> unserved = [];
+        foreach (IGrouping<GroupVersionResource, BackupObject> kind in backup.Selected.Where(static o => !o.Resource.IsBuiltIn)
+            .GroupBy(static o => o.Resource.Id))
+        {
+            try
+            {
+                await live.ListPageAsync(kind.Key, Namespace, new ListOptions { Limit = 1 }, stopping);
+            }
+            catch (StatusException e) when (e.Code == 404)
+            {
+                unserved.AddRange(kind);
+            }
+        }
+
+        return [.. unserved];
+    }
+
+    /// <summary>Refuses an object that a second run could not mend, because it would exist by then.</summary>
+    private void RequireDependencies(BackupObject item)
+    {
+        if (_unserved.FirstOrDefault(o => o == item || BackupObjects.BelongsTo(item, o)) is { } custom)
+        {
+            throw new UpException($"the cluster does not serve {custom.Resource.Id.GroupResource}",
+                "install its CustomResourceDefinition first");
+        }
+
+        if (_failed.Find(o => o.Resource.BuiltIn == "persistentvolumeclaims" && BackupObjects.BelongsTo(o, item)) is { } claim)
+        {
+            throw new UpException($"it would get an empty claim in place of {claim.Title}", "restore that claim first");
         }
     }
 
@@ -162,6 +198,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             return false;
         }
 
+        RequireDependencies(item);
         JsonObject json = item.Value.ToNode();
         (json["apiVersion"], json["kind"]) = (item.Resource.Id.ApiVersion, item.Resource.Kind); // Items of a list may lack both.
         Fresh(json, item.Resource.IsBuiltIn);

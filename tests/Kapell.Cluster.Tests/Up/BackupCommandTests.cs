@@ -113,6 +113,23 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_stateful_set_is_not_restored_without_its_claim()
+    {
+        await ClaimAsync("data-db-0", "Retain", "a row");
+        await CreateAsync(Resources.StatefulSets, "StatefulSet", "db", $$"""
+            "spec":{ {{Workload}},"volumeClaimTemplates":[{"metadata":{"name":"data"},
+              "spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Mi"} } } }]}
+            """);
+        await RunAsync(0, "backup", "save");
+        await _client.DeleteAsync(Resources.StatefulSets, KeyOf(Resources.StatefulSets, "db"), DeleteOptions.None, None);
+        await _client.DeleteCollectionAsync(Resources.PersistentVolumeClaims, "shop", DeleteOptions.None, ListOptions.None, None);
+        await UntilAsync(Resources.PersistentVolumeClaims, "data-db-0", static o => o is null);
+        await PatchAsync(Resources.PersistentVolumes, "pvc-data-db-0", """{"spec":{"claimRef":{"name":"another"}}}""");
+        Assert.Contains("an empty claim", await RunAsync(1, "restore", Backup, "--only", "shop/sts"));
+        Assert.Null(await FindAsync(Resources.StatefulSets, "db"));
+    }
+
+    [Fact]
     public async Task A_short_name_selects_a_kind_and_a_refused_object_sets_the_exit_code()
     {
         foreach (string name in (string[])["a", "b"])
