@@ -24,7 +24,7 @@ internal sealed class ClusterHost : IAsyncDisposable
     private InstanceLock? _lock;
     private string _newAddress = "";
     private string? _runningDigest;
-    private bool _stopsPods;
+    private bool _stopsPods, _isInstalled, _isMoving;
 
     /// <summary>Creates a server.</summary>
     public ClusterHost(ClusterOptions options, IClusterNodes nodes, TimeProvider time, TextWriter output)
@@ -57,7 +57,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         MachineCheck.Prepare(_layout);
         MachineCheck.Ports(_role.Ports);
         output.WriteLine($"kapell {BuildFacts.Version} in {_layout.DataDir}");
-        await _role.StartAsync(_duties, stopping);
+        await NoteEndingAsync(_role.StartAsync(_duties, stopping));
         if (Nodes.PreparingImages is { } images)
         {
             await _role.Parts.StepAsync("images", () => images); // or the first pod's pull fails, and backs off for ten seconds
@@ -95,7 +95,7 @@ internal sealed class ClusterHost : IAsyncDisposable
     {
         Duty[] shared =
         [
-            new("parts", "ComponentFailed", MachineRole.Period, _role.Parts.SuperviseAsync) { Wake = _role.Parts.WhenAnyEnds },
+            new("parts", "ComponentFailed", MachineRole.Period, _role.Parts.SuperviseAsync) { Wake = _role.Parts.Changes },
             new("address", "AddressNotFollowed", MachineRole.Period, FollowAddressAsync),
             new("upgrade", "UpgradeFailed", MachineRole.Period, FollowUpgradeAsync),
             new("certs", "CertificatesNotRenewed", TimeSpan.FromHours(1), _role.RenewAsync) { RetryAfter = TimeSpan.FromMinutes(10) },
@@ -105,15 +105,8 @@ internal sealed class ClusterHost : IAsyncDisposable
             _duties.Start(duty);
         }
 
-        try
-        {
-            await await Task.WhenAny(_duties.Ended, _upgrading.Task, Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping)));
-        }
-        catch (UpException e)
-        {
-            _stopsPods = e.Ends == Ending.HostAndPods;
-            throw;
-        }
+        Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));
+        await NoteEndingAsync(await Task.WhenAny(_duties.Ended, _upgrading.Task, stopped));
     }
 
     /// <summary>Issues a kubeconfig for any user and groups. The server must have started.</summary>
@@ -124,9 +117,9 @@ internal sealed class ClusterHost : IAsyncDisposable
         _role.Nodes?.HandOverNames();
         await _duties.DisposeAsync();
         await _role.Parts.DisposeAsync();
-        if (_stopsPods)
+        if (_stopsPods && _role.Nodes is { } nodes)
         {
-            await Nodes.StopPodsAsync(); // another machine runs them now
+            await nodes.StopPodsAsync(); // another machine runs them now
         }
 
         await (_role.Nodes?.DisposeAsync() ?? ValueTask.CompletedTask);
@@ -137,6 +130,19 @@ internal sealed class ClusterHost : IAsyncDisposable
         }
     }
 
+    private async Task NoteEndingAsync(Task work)
+    {
+        try
+        {
+            await work;
+        }
+        catch (UpException e)
+        {
+            _stopsPods = e.Ends == Ending.HostAndPods;
+            throw;
+        }
+    }
+
     private async Task FollowAddressAsync(CancellationToken stopping)
     {
         (string address, string before) = (_role.Address(), _role.Plan.NodeAddress);
@@ -144,12 +150,14 @@ internal sealed class ClusterHost : IAsyncDisposable
         _newAddress = address;
 
         // The address falls back to the pods' gateway when the machine has none; that is not a move.
-        if (isSettled && address != before && address != Nodes.Gateway(_role.Plan.PodRange))
+        if (isSettled && (address != before || _isMoving) && address != Nodes.Gateway(_role.Plan.PodRange))
         {
+            _isMoving = true; // a move that fails may have changed the plan already
             await _role.MoveAsync(address, stopping);
-            _role.Parts.Say($"this machine's address is {address} now, no longer {before}. Machines of this network find it by themselves; "
-                + "for others kapell invite prints a new command");
+            _role.Parts.Say($"this machine's address is {address} now{(address == before ? "" : $", no longer {before}")}. Machines of "
+                + "this network find it by themselves; for others kapell invite prints a new command");
             await _role.Parts.RestartOutdatedAsync();
+            _isMoving = false;
         }
     }
 
@@ -180,8 +188,9 @@ internal sealed class ClusterHost : IAsyncDisposable
                     await programs.FetchAsync(fetch.Digest,
                         new ApiServers(_layout).Known.Select(s => client.Config with { Server = new Uri("https://" + s) }), token);
                     break;
-                case InstallProgram:
+                case InstallProgram when !_isInstalled: // an interrupted kapell upgrade leaves its order behind
                     ProgramTrial.InstallRunning();
+                    _isInstalled = true;
                     break;
                 case TryProgram next:
                     NextProgram = next;

@@ -78,8 +78,8 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
         }
     }
 
-    /// <summary>Completes when a component exits or starts.</summary>
-    public Task WhenAnyEnds() => Task.WhenAny([Volatile.Read(ref _started).Task, .. Supervised().Select(static c => c.Completion)]);
+    /// <summary>One of these tasks completes when a component exits or starts.</summary>
+    public IEnumerable<Task> Changes() => [Volatile.Read(ref _started).Task, .. Supervised().Select(static c => c.Completion)];
 
     /// <summary>Restarts the selected components. Containers keep running.</summary>
     public Task RestartAsync(Func<string, bool> which) => RestartAsync((Component c) => which(c.Name));

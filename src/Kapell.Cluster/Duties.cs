@@ -31,8 +31,8 @@ internal sealed record Duty(string Name, string Reason, TimeSpan Every, Func<Can
     /// <summary>The pause after a round that failed.</summary>
     public TimeSpan RetryAfter { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>Returns a task that ends the pause early.</summary>
-    public Func<Task>? Wake { get; init; }
+    /// <summary>Returns the tasks that end the pause early.</summary>
+    public Func<IEnumerable<Task>>? Wake { get; init; }
 }
 
 /// <summary>
@@ -54,6 +54,7 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly SemaphoreSlim _turn = new(1);
     private readonly List<Task> _loops = [];
+    private bool _isUnsaved; // guarded by the lock on _faults
 
     /// <summary>Fails with the error of a duty that stops the machine.</summary>
     public Task Ended => _ended.Task;
@@ -123,11 +124,11 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
         }
     }
 
-    private async Task PauseAsync(TimeSpan pause, Task? wake, CancellationToken stopping)
+    private async Task PauseAsync(TimeSpan pause, IEnumerable<Task>? wake, CancellationToken stopping)
     {
         using CancellationTokenSource woken = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         Task over = time.DelayAsync(pause > TimeSpan.Zero ? pause : TimeSpan.Zero, woken.Token);
-        await Task.WhenAny(over, wake ?? over);
+        await Task.WhenAny([over, .. wake ?? []]); // one call with the timer in it, so that it unregisters from tasks that last for weeks
         await woken.CancelAsync();
         stopping.ThrowIfCancellationRequested();
     }
@@ -153,38 +154,38 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     /// <param name="fault">Null if the duty works.</param>
     private void Show(Duty duty, string? fault)
     {
-        string? before = _faults.GetValueOrDefault(duty.Name);
-        if (fault == before)
+        lock (_faults)
         {
-            return;
-        }
-
-        try
-        {
-            lock (_faults)
+            string? before = _faults.GetValueOrDefault(duty.Name);
+            if (fault is null)
             {
-                if (fault is null)
-                {
-                    _faults.TryRemove(duty.Name, out _);
-                }
-                else
-                {
-                    _faults[duty.Name] = fault;
-                }
-
-                JsonObject all = new(_faults.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value)));
-                PrivateFile.WritePublic(layout.FaultsFile, Encoding.UTF8.GetBytes(new JsonObject { ["duties"] = all }.ToJsonString()),
-                    false);
+                _faults.TryRemove(duty.Name, out _);
+            }
+            else
+            {
+                _faults[duty.Name] = fault;
             }
 
-            if (fault is null || before is null) // a message may change with each round, as one with a number does
+            if ((fault is null) != (before is null)) // a message may change with each round, as one with a number does
             {
                 say($"{duty.Name}: {fault ?? "works again"}");
             }
+
+            _isUnsaved = (_isUnsaved || fault != before) && !TrySave();
         }
-        catch (IOException)
+    }
+
+    private bool TrySave()
+    {
+        try
         {
-            // The disk is full, which kapell status shows by itself. The event and the metric still report this duty.
+            JsonObject all = new(_faults.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value)));
+            PrivateFile.WritePublic(layout.FaultsFile, Encoding.UTF8.GetBytes(new JsonObject { ["duties"] = all }.ToJsonString()), false);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false; // kapell status shows a full disk by itself, and the next round of any duty tries again
         }
     }
 
@@ -195,9 +196,9 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
             await warn(duty.Reason, message);
             return true;
         }
-        catch (Exception e) when (e is UpException || Polling.IsTransient(e, CancellationToken.None))
+        catch (Exception e) when (e is not OutOfMemoryException)
         {
-            return false; // the API server is unreachable: the next failed round tries again
+            return false; // status, the log and the metric show the fault, and the next failed round tries again
         }
     }
 }

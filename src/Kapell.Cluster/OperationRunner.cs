@@ -17,6 +17,7 @@ namespace Kapell.Cluster;
 /// <param name="say">Prints a line for the user.</param>
 internal sealed class OperationRunner(ClusterOptions options, TimeProvider time, Action<string> say)
 {
+    private const int MisreadsMax = 6;
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
     private readonly ClusterLayout _layout = new(options.DataDir);
     private readonly long _began = time.GetTimestamp();
@@ -47,9 +48,21 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
     /// <exception cref="UpException">The operation is refused.</exception>
     public async Task RunAsync(Operation operation, CancellationToken stopping, Func<Wait, Task>? waiting = null)
     {
-        while (true)
+        for (int misreads = 0; ;)
         {
-            (Step step, _) = await AdvanceAsync(operation, null, retries: true, stopping);
+            Step step;
+            try
+            {
+                (step, _) = await AdvanceAsync(operation, null, retries: true, stopping);
+                misreads = 0;
+            }
+            catch (Exception e) when (e is CryptographicException or FileNotFoundException && ++misreads < MisreadsMax)
+            {
+                // The server of this folder is replacing its keys, one file after the other.
+                await time.DelayAsync(Pause, stopping);
+                continue;
+            }
+
             if (step is not Wait wait)
             {
                 return;

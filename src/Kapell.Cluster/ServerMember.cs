@@ -92,9 +92,9 @@ internal sealed class ServerMember
             || (_admittedAt is { } at && _role.Time.GetElapsedTime(at) < JoinsWithin);
     }
 
-    /// <summary>Completes when the member exits, or a joining server has got the keys.</summary>
-    public Task WhenChanged() =>
-        _role.Parts.Find("etcd") is { IsHeld: false } member ? Task.WhenAny(member.Completion, _admitted.Task) : _admitted.Task;
+    /// <summary>One of these tasks completes when the member exits, or a joining server has got the keys.</summary>
+    public IEnumerable<Task> Changes() =>
+        _role.Parts.Find("etcd") is { IsHeld: false } member ? [member.Completion, _admitted.Task] : [_admitted.Task];
 
     /// <summary>Call it before another machine gets the keys.</summary>
     public void ExpectServer()

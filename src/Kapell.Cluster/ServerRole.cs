@@ -35,7 +35,7 @@ internal sealed class ServerRole : MachineRole
             yield return new("store", "ServerDutyFailed", Period, FollowStoreAsync)
             {
                 IsExclusive = true,
-                Wake = _member.WhenChanged,
+                Wake = _member.Changes,
                 RetryAfter = TimeSpan.FromSeconds(1),
             };
             yield return new("disk", "StoreDiskLow", Period, CheckDiskAsync);
@@ -84,7 +84,7 @@ internal sealed class ServerRole : MachineRole
         {
             ServerAnswers answers = new(Layout, Options.SecurePort,
                 () => new ServerNotice(Options.NodeName, $"{new Uri(Plan.PeerUrl).Host}:{Options.SecurePort}", Plan.PeerUrl), Time);
-            duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeAsync));
+            duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeRoundAsync));
         }
 
         Lazy<Task<string>> runtime = new(() => _nodes.StartAsync(range, stopping));

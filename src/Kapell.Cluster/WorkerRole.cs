@@ -101,7 +101,10 @@ internal sealed class WorkerRole(
         }
     }
 
-    private static bool IsRemoval(Exception e) => e is StatusException { Status.Causes: [{ Reason: NodeRevocation.Cause }] };
+    /// <summary>API servers of older releases send no cause, only the text.</summary>
+    private static bool IsRemoval(Exception e) => e is StatusException { Status: { Code: 401 } status }
+        && (status.Causes is [{ Reason: NodeRevocation.Cause }]
+            || status.Message.Contains("was removed from the cluster", StringComparison.Ordinal));
 
     private static UpException Removed(Exception e) => new($"{e.Message}, so the pods here are stopped",
         "kapell invite, on a server, prints the command that joins this machine again")
@@ -181,7 +184,8 @@ internal sealed class WorkerRole(
             }
             catch (StatusException e) when (IsRemoval(e))
             {
-                if (invitation is null)
+                // A supervisor repeats the first command. Only a new invitation is a person's word that the node may come back.
+                if (invitation is null || new JoinedFile(Layout).HasUsed(invitation))
                 {
                     throw Removed(e);
                 }
@@ -204,6 +208,11 @@ internal sealed class WorkerRole(
         }
 
         new JoinedFile(Layout).Write(_cluster, flags); // from now on the folder belongs to this node
+        if (invitation is not null)
+        {
+            new JoinedFile(Layout).MarkUsed(invitation);
+        }
+
         return isKept ? "kept" : "made";
     }
 

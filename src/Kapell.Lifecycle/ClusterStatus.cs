@@ -4,6 +4,8 @@ namespace Kapell.Lifecycle;
 /// <param name="withApi">False observes only what a <see cref="ServerReport"/> needs.</param>
 internal sealed class ClusterStatus(bool withApi) : Operation
 {
+    private const string NotChecked = "not checked whether lost servers hold them, because the cluster does not answer";
+
     public override bool NeedsApi => withApi;
 
     /// <summary>Describes each other store that acts with this cluster's keys (split brain), with the next step.</summary>
@@ -27,6 +29,11 @@ internal sealed class ClusterStatus(bool withApi) : Operation
     {
         if ((facts.Quorum ?? facts.Survey.Own) is not { } store)
         {
+            if (facts.Member == MemberState.Running)
+            {
+                yield return NotChecked;
+            }
+
             yield break;
         }
 
@@ -43,7 +50,7 @@ internal sealed class ClusterStatus(bool withApi) : Operation
 
         if (facts.Api is null || !store.HasQuorum)
         {
-            yield return "not checked whether lost servers hold them, because the cluster does not answer";
+            yield return NotChecked;
             yield break;
         }
 

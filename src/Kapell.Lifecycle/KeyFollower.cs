@@ -37,7 +37,20 @@ internal sealed class KeyFollower : Operation
             return state.ValueOf(store.Note(asked)) is null ? new AskForKeys(store.Url, state.Id) : UnderWay;
         }
 
+        if (state.HasTaken(store.Note(done), KeyStep.Trust) && !facts.TrustsNextKeys)
+        {
+            return new WriteNotes(store.Url, (done, null)); // the note is about an earlier disk of this server
+        }
+
+        // After a recovery the order may be older than the members. A step is safe only once all of them have taken the one before.
+        string[] members =
+            [.. store.Members.Select(static m => m.Name).Where(name => name.Length > 0 && store.Note(Notes.Removed + name) is null)];
         KeyStep wanted = state.Steps.GetValueOrDefault(facts.Name);
+        while (wanted > KeyStep.Trust && !members.All(name => state.HasTaken(store.Note(Notes.StepDone + name), wanted - 1)))
+        {
+            wanted--;
+        }
+
         if (wanted != KeyStep.None && !state.HasTaken(store.Note(done), wanted))
         {
             return Once(new ApplyKeys(state.Id, wanted)) ?? new WriteNotes(store.Url, (done, state.Mark(wanted)))
@@ -47,7 +60,7 @@ internal sealed class KeyFollower : Operation
         }
 
         // Only members get the keys: a removed server can still write to etcd until the rotation completes.
-        foreach (string other in store.Members.Select(static m => m.Name).Where(name => store.Note(Notes.Removed + name) is null))
+        foreach (string other in members)
         {
             if (state.ValueOf(store.Note(Notes.KeysAsked + other)) is { } key && state.ValueOf(store.Note(Notes.KeysGiven + other)) is null)
             {

@@ -20,7 +20,8 @@ internal sealed class RecordFile(IDisk disk, string folder)
     {
         // Every program draws a start mark when it starts, and this one saves the record before the copies.
         string[] marks = (TextOf(MarksName) ?? "").Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        if (TextOf(Name) is { } json && Parse(json) is var record && (marks.Length == 0 || record.Marks.Contains(marks[0])))
+        MachineRecord? record = TextOf(Name) is { } json ? Parse(json) : null;
+        if (record is not null && (marks.Length == 0 || record.Marks.Contains(marks[0])))
         {
             return record;
         }
@@ -34,6 +35,7 @@ internal sealed class RecordFile(IDisk disk, string folder)
             Marks = marks,
             MarksAfter = marks.Length > 0 ? 1 : 0,
             HasRun = marks.Length > 0,
+            TriedUpgrade = record?.TriedUpgrade ?? "", // the older program may have been the one on trial
         };
     }
 

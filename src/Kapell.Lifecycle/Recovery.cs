@@ -100,7 +100,9 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
 
     private Refuse? Unconfirmed(Facts facts, string[] servers)
     {
-        string[] silent = [.. servers.Except(facts.Survey.Others.Where(facts.IsOurs).Select(static a => a.Name))];
+        // An address may have passed to another server, so the member's id tells who has answered.
+        string[] silent = [.. servers.Except(facts.Survey.Others.Where(facts.IsOurs).SelectMany(a =>
+            a.Members.Concat(facts.Content?.Answer.Members ?? []).Where(m => m.Id == a.Id).Select(static m => m.Name)))];
         // The list is never empty, so that a command without --lost confirms nothing.
         (string[] lost, string state) = silent.Length > 0
             ? (silent, $"{string.Join(',', silent)} {(silent.Length == 1 ? "does" : "do")} not answer, and this server has no majority")

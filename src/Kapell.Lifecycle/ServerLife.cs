@@ -68,7 +68,10 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             record.Servers.Where(s => s.Name == facts.Name))).DistinctBy(static s => s.Name).OrderBy(static s => s.Url,
                 StringComparer.Ordinal)];
         KnownServer[] former = [.. record.Former.Where(f => f.Name == facts.Name || servers.All(s => s.Name != f.Name))];
-        if ((own.Store, own.Id) == (record.Store, record.Member) && servers.SequenceEqual(record.Servers)
+
+        // A server may join a recovered store before that has the note of its new epoch.
+        ClusterEpoch epoch = record.Seed is not null && own.Epoch.Number > record.Epoch.Number ? own.Epoch : record.Epoch;
+        if ((own.Store, own.Id, epoch) == (record.Store, record.Member, record.Epoch) && servers.SequenceEqual(record.Servers)
             && former.SequenceEqual(record.Former))
         {
             return null;
@@ -77,6 +80,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         bool isReplacedByHand = record.Store > 0 && record.Store != own.Store;
         return new SaveRecord(record with
         {
+            Epoch = epoch,
             Store = own.Store,
             Member = own.Id,
             Servers = servers,

@@ -30,7 +30,7 @@ internal sealed class UpgradeFollower(UpgradeOrder order, string running, string
             return Once(new TryProgram(order.Digest, order.Id)) ?? new Done();
         }
 
-        if (facts.Record.TriedUpgrade == order.Id)
+        if (failure is not null || facts.Record.TriedUpgrade == order.Id)
         {
             string report = $"{order.Id} failed: {failure ?? "it was interrupted before it was ready"}";
             return Once(new ReportProgram(order.Machine, report)) ?? new Done();

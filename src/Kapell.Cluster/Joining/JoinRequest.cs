@@ -4,5 +4,8 @@ namespace Kapell.Cluster.Joining;
 /// <param name="AuthorityHash">Empty: any CA that the token signs is trusted.</param>
 internal sealed record JoinRequest(Uri Server, string Token, string AuthorityHash)
 {
+    /// <summary>The public part of the token.</summary>
+    public string TokenId => Token.Split('.')[0];
+
     public override string ToString() => $"request to join {Server}";
 }

@@ -13,6 +13,8 @@ internal sealed class JoinedFile(ClusterLayout layout)
 {
     public string Path => layout.JoinedFile;
 
+    private string TokenIdFile => layout.ConfFile("joined-token-id");
+
     public static X509Certificate2Collection Authorities(string pem)
     {
         X509Certificate2Collection authorities = [];
@@ -65,6 +67,11 @@ internal sealed class JoinedFile(ClusterLayout layout)
             throw Unreadable(e);
         }
     }
+
+    /// <summary>True if the node was last started with this invitation, and the cluster accepted the node then.</summary>
+    public bool HasUsed(JoinRequest invitation) => File.Exists(TokenIdFile) && File.ReadAllText(TokenIdFile) == invitation.TokenId;
+
+    public void MarkUsed(JoinRequest invitation) => PrivateFile.WritePublic(TokenIdFile, Encoding.UTF8.GetBytes(invitation.TokenId));
 
     public void Write(ClusterFacts cluster, IReadOnlyDictionary<string, string> flags)
     {

@@ -14,8 +14,23 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
     private const int QuestionBytesMax = 256;
     private const int AnswersPerSecond = 20; // limits amplification attacks: an answer is longer than a query
 
-    /// <summary>Answers until cancelled.</summary>
+    /// <summary>Answers for a minute. A duty counts as working only when a round returns.</summary>
     /// <exception cref="UpException">The port is in use.</exception>
+    public async Task ServeRoundAsync(CancellationToken stopping)
+    {
+        using CancellationTokenSource over = new(TimeSpan.FromMinutes(1), time);
+        using CancellationTokenSource round = CancellationTokenSource.CreateLinkedTokenSource(stopping, over.Token);
+        try
+        {
+            await ServeAsync(round.Token);
+        }
+        catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
+        {
+            // The minute is over.
+        }
+    }
+
+    /// <summary>Answers until cancelled.</summary>
     public async Task ServeAsync(CancellationToken stopping)
     {
         using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
@@ -43,7 +58,9 @@ internal sealed class ServerAnswers(ClusterLayout layout, int port, Func<ServerN
                 && Answer(packet.AsSpan(0, got.ReceivedBytes)) is { } answer)
             {
                 answers++;
-                await socket.SendToAsync(answer, got.RemoteEndPoint, stopping);
+                // A sender that has no route back asks again.
+                await ((Task)socket.SendToAsync(answer, got.RemoteEndPoint, stopping).AsTask())
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

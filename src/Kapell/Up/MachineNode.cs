@@ -104,7 +104,15 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
         return $"registry on 127.0.0.1:{_mirror.Port}";
     }
 
-    public Task StopPodsAsync() => NodeCleanup.StopPodsAsync(layout.ContainerdSocket, time, CancellationToken.None);
+    public async Task StopPodsAsync()
+    {
+        // Pods outlive kapell and containerd, so there may be some before this process has started either.
+        if (_containerd is not null
+            || (Directory.Exists(layout.RunDir) && await (_containerd = new(layout, time)).StartAgainAsync(CancellationToken.None)))
+        {
+            await NodeCleanup.StopPodsAsync(layout.ContainerdSocket, time, CancellationToken.None);
+        }
+    }
 
     public async Task MoveAsync(string podRange, CancellationToken stopping)
     {

@@ -119,7 +119,7 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
     }
 
     [Fact]
-    public async Task A_removed_node_stops_and_joins_again_at_once_with_an_invitation()
+    public async Task A_removed_node_stops_and_joins_again_only_with_a_new_invitation()
     {
         JoinRequest invited = await InviteAsync();
         await using (ClusterHost node = Node("removed", invited, "192.0.2.66"))
@@ -140,10 +140,15 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
         }
 
         Assert.True(_machine!.HasStopped);
-        await using (ClusterHost uninvited = Node("removed", null, "192.0.2.66"))
+        foreach (JoinRequest? repeated in (JoinRequest?[])[null, invited])
         {
-            Assert.Contains("was removed", (await Assert.ThrowsAsync<UpException>(() => uninvited.StartAsync(None))).Why,
-                StringComparison.Ordinal);
+            await using (ClusterHost uninvited = Node("removed", repeated, "192.0.2.66"))
+            {
+                Assert.Contains("was removed", (await Assert.ThrowsAsync<UpException>(() => uninvited.StartAsync(None))).Why,
+                    StringComparison.Ordinal);
+            }
+
+            Assert.True(_machine.HasStopped);
         }
 
         await using ClusterHost again = Node("removed", await InviteAsync(), "192.0.2.66");

@@ -110,7 +110,7 @@ internal sealed partial class CarefulOperator(LifeWorld world, Backup backup)
         Facts facts = world.Status(server);
         if (ServerReport.Of(facts).Servers.FirstOrDefault(static s => !s.Follows) is { } lost)
         {
-            return $"{lost.Name} does not follow: {world.Finish(world.Remove(server, lost.Name))}";
+            return $"{lost.Name} does not follow: {Follow(server, $"kapell remove {lost.Name}")}";
         }
 
         string? warning = ClusterStatus.KeyWarnings(facts).LastOrDefault();

@@ -11,6 +11,10 @@ public sealed class LifeTests
     public void No_command_at_any_time_loses_what_nobody_gave_up() =>
         Assert.True(Enumerable.Range(1, Seeds).Sum(static seed => LifeRun.Of((ulong)seed)) >= Seeds);
 
+    [Fact]
+    public void Seeds_that_once_failed_pass() =>
+        Assert.All((ulong[])[1305, 1759, 1911, 2013, 2254, 2517, 2647, 3982], static seed => Assert.True(LifeRun.Of(seed) > 0));
+
     [Theory]
     [InlineData(LifeBreakage.RestoresBesideLivingCluster, "a second cluster is restored")]
     [InlineData(LifeBreakage.FollowsAnyEpoch, "without a person's word")]
