@@ -53,6 +53,9 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                 return $"{drain.Name} takes no new pods; {CountedNoun.Of(moved, "pod")} moved away";
             case RenewSecrets:
                 return $"{await new KeyUsers(client, layout).RenewSecretsAsync(stopping)} secrets are encrypted with the new key";
+            case RevokeInvitations:
+                int revoked = await new KeyUsers(client, layout).RevokeInvitationsAsync(stopping);
+                return revoked == 0 ? "" : $"{CountedNoun.Of(revoked, "invitation")} revoked, which a removed server may know";
             case RevokeNode revoke:
                 await client.SetDataAsync(RemovedNodes, revoke.Name, KubeTime.Format(time.GetUtcNow()), stopping);
                 await IfNodeExistsAsync(revoke.Name, key => client.DeleteAsync(Resources.Nodes, key, DeleteOptions.None, stopping),

@@ -18,7 +18,7 @@ namespace Kapell.Cluster;
 internal sealed class OperationRunner(ClusterOptions options, TimeProvider time, Action<string> say)
 {
     private const int MisreadsMax = 6;
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500), SilenceMax = TimeSpan.FromSeconds(12);
     private readonly ClusterLayout _layout = new(options.DataDir);
     private readonly long _began = time.GetTimestamp();
     private IReadOnlyList<string> _olderPods = [];
@@ -48,6 +48,7 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
     /// <exception cref="UpException">The operation is refused.</exception>
     public async Task RunAsync(Operation operation, CancellationToken stopping, Func<Wait, Task>? waiting = null)
     {
+        (string lasting, long since, bool isSaid) = ("", 0, false); // the reason of the present wait
         for (int misreads = 0; ;)
         {
             Step step;
@@ -66,6 +67,13 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
             if (step is not Wait wait)
             {
                 return;
+            }
+
+            (lasting, since, isSaid) = wait.Why == lasting ? (lasting, since, isSaid) : (wait.Why, time.GetTimestamp(), false);
+            if (waiting is null && wait.Limit is { } limit && !isSaid && time.GetElapsedTime(since) > SilenceMax)
+            {
+                isSaid = true;
+                say($"waiting for up to {limit.TotalSeconds:0} s: {wait.Why}");
             }
 
             await (waiting?.Invoke(wait) ?? time.DelayAsync(Pause, stopping));

@@ -51,7 +51,8 @@ internal sealed class KeyRotation(bool mustFinish) : Operation
         }
 
         return Spread(facts, state, KeyStep.Trust) ?? Spread(facts, state, KeyStep.Use) ?? AwaitUsers(facts, state)
-            ?? Spread(facts, state, KeyStep.Retire) ?? End(store, state, facts.Authorities[0]);
+            ?? Spread(facts, state, KeyStep.Retire) ?? (state.DueRevision > 0 ? Once(new RevokeInvitations(state.Id)) : null)
+            ?? End(store, state, facts.Authorities[0]);
     }
 
     private static long RevisionOf(MemberAnswer store, string note) => store.Notes.GetValueOrDefault(note)?.Revision ?? 0;
@@ -165,6 +166,7 @@ internal sealed class KeyRotation(bool mustFinish) : Operation
         {
             Says = string.Join("\n  ",
                 ["all servers and nodes use the new keys. The former ones are still accepted, because of:", .. reasons,
+                .. state.DueRevision > 0 ? (string[])["Until then, the keys on a removed server's disk are an administrator's."] : [],
                 "next: start these again, then run kapell certificates rotate-authority; --finish retires the former keys in any case"]),
         };
     }

@@ -13,6 +13,8 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
 
     public override IEnumerable<KnownServer> Servers(MachineRecord record) => record.Servers.Concat(record.Former);
 
+    public override bool NeedsUnreadable(MachineRecord record) => !_isCommitted;
+
     public override void Completed(Step step)
     {
         base.Completed(step);
@@ -111,6 +113,12 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
         if (lost.SequenceEqual(confirmed.Order(StringComparer.Ordinal)))
         {
             return null;
+        }
+
+        if (facts.Survey.Unreadable.Select(static s => s.Name).Intersect(silent).ToArray() is [_, ..] listening)
+        {
+            state += $". Something listens on {string.Join(',', listening)}: if this server was removed and the keys were rotated, the "
+                + "cluster goes on there, and a recovery makes a second one. See kapell status there first";
         }
 
         string names = string.Join(',', lost);

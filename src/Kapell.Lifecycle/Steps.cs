@@ -118,6 +118,9 @@ internal sealed record PublishKeys(string Mark) : ApiStep;
 /// <summary>Rewrites every Secret, so that the new key encrypts it.</summary>
 internal sealed record RenewSecrets(string Id) : ApiStep;
 
+/// <summary>Deletes all bootstrap tokens, which a removed server has read or made. One for a server would hand out the new keys.</summary>
+internal sealed record RevokeInvitations(string Id) : ApiStep;
+
 /// <summary>Reads <see cref="Facts.OlderPods"/>: those that started before a time, and may have cached an old CA or token.</summary>
 internal sealed record FindOlderPods(DateTimeOffset Since) : ApiStep;
 

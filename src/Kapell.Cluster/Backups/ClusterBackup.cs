@@ -116,6 +116,11 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <exception cref="UpException">The store does not answer, or may be stale.</exception>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
+        if (new FileInfo(file) is { Exists: true, Length: > 0 } && SealedFile.IdOf(SealedFile.HeadOf(file)) is null)
+        {
+            throw new UpException($"{file} exists, and is no backup", "choose another name, or delete it");
+        }
+
         StoreMembers members = new(layout, etcdPort, time);
         StoreProgress own = await StoreProgress.ReadAsync(members, etcdPort, time, stopping);
         DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");

@@ -55,6 +55,19 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         return secrets.Items.Count;
     }
 
+    /// <returns>The number of bootstrap tokens that were deleted.</returns>
+    public async Task<int> RevokeInvitationsAsync(CancellationToken stopping)
+    {
+        KubeObject[] tokens = [.. (await client.ListAsync(Resources.Secrets, BootstrapToken.Namespace, stopping)).Items
+            .Where(static s => s.Root.Text("type") == BootstrapToken.SecretType)];
+        foreach (KubeObject token in tokens)
+        {
+            await client.DeleteAsync(Resources.Secrets, token.Key, DeleteOptions.None, stopping);
+        }
+
+        return tokens.Length;
+    }
+
     /// <summary>
     /// Finds pods that may cache an old CA or token: they started before the rotation, and some programs read the mounted files only once.
     /// Terminating pods are ignored, because a rollout is complete while they still run.

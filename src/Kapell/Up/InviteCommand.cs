@@ -104,7 +104,7 @@ internal static class InviteCommand
         if (facts?["server"] is { } elsewhere)
         {
             throw new UpException($"this machine has joined the cluster at {elsewhere}",
-                "run kapell invite where that cluster was started with kapell up");
+                "run the command on one of that cluster's servers");
         }
 
         return facts ?? throw new UpException("the cluster is starting, and not ready yet", $"try again in a moment; see {layout.Logs}");

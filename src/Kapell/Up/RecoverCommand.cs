@@ -31,6 +31,11 @@ internal static class RecoverCommand
         }
 
         ClusterLayout layout = new(dataDir.Value);
+        if (File.Exists(layout.JoinedFile))
+        {
+            throw new UpException($"{layout.DataDir} holds a node, which has no store", "run kapell recover on a server that is left");
+        }
+
         FormatStamp.Check(layout, BuildFacts.Version);
         UpOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!; // null only for --help
         string host = new MachineNode(options.Cluster, false, layout, time, output).Address(PodCidrFiles.Kept(layout));

@@ -121,6 +121,11 @@ internal static class RestoreCommand
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {state.Epoch.Number + 1}\n"
                 + $"  next: kapell up --data-dir {layout.DataDir}");
+            if (at is not null && !File.Exists(file + BackupLog.Ending))
+            {
+                output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");
+            }
+
             if (at is null && File.Exists(file + BackupLog.Ending))
             {
                 output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");

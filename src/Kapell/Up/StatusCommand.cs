@@ -59,7 +59,8 @@ internal static class StatusCommand
         (bool valid, IReadOnlyList<string> dates) = CertificateDates.Read(layout, time);
         if (InstanceLock.Holder(layout) is not { } pid)
         {
-            output.WriteLine($"no kapell runs on {layout.DataDir}\n  next: kapell up --data-dir {layout.DataDir}");
+            output.WriteLine($"no kapell runs on {layout.DataDir}\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} "
+                + $"--data-dir {layout.DataDir}");
             return 3;
         }
 
@@ -119,7 +120,7 @@ internal static class StatusCommand
             Write(output, "backup", [.. newest is null ? []
                 : (string[])[$"of {newest.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"],
                 .. File.Exists(layout.PhraseShownFile) ? []
-                    : (string[])["the recovery phrase has never been shown, and no backup can be restored without it: kapell backup " +
+                    : (string[])["the recovery phrase was never shown here, and no backup can be restored without it: kapell backup " +
                         "phrase"]]);
         }
 

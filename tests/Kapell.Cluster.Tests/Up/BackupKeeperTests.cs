@@ -181,6 +181,8 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         string[] others = [file + ".log", file + ".partial", file + ".store"];
         Array.ForEach(others, static f => File.WriteAllText(f, "a file of the user, which has a similar name"));
         await new ClusterBackup(_layout, _clock).SaveAsync(file, _options.EtcdPort, withVolumes: false, None);
+        await Assert.ThrowsAsync<UpException>(
+            () => new ClusterBackup(_layout, _clock).SaveAsync(others[2], _options.EtcdPort, false, None));
 
         Assert.Equal([file, .. others], Directory.GetFiles(folder).Order(StringComparer.Ordinal));
         Assert.All(others, static f => Assert.StartsWith("a file of the user", File.ReadAllText(f)));

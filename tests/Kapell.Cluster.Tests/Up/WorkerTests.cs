@@ -157,6 +157,17 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
     }
 
     [Fact]
+    public async Task Revoking_the_invitations_deletes_their_tokens_and_no_other_secret()
+    {
+        JoinRequest invited = await InviteAsync();
+        await cluster.CreateAsync(Resources.Secrets, "kube-system", "metadata: {name: bootstrap-token-kept}");
+        await new ApiSteps(cluster.Client, cluster.Cluster.Layout, cluster.Clock).PerformAsync(new RevokeInvitations("id"), None);
+        string[] left = [.. (await cluster.Client.ListAsync(Resources.Secrets, "kube-system", None)).Items.Select(static s => s.Name)];
+        Assert.DoesNotContain("bootstrap-token-" + invited.TokenId, left);
+        Assert.Contains("bootstrap-token-kept", left);
+    }
+
+    [Fact]
     public async Task A_node_follows_its_address()
     {
         using CancellationTokenSource stop = new();
