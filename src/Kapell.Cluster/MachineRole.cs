@@ -4,7 +4,7 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster;
 
-/// <summary>What differs between a server and a worker node. <see cref="ClusterHost"/> has the life cycle that they share.</summary>
+/// <summary>The server-specific or worker-specific code of a machine. <see cref="ClusterHost"/> has the shared life cycle.</summary>
 internal abstract class MachineRole(ClusterOptions options, TimeProvider time, TextWriter output)
 {
     /// <summary>The period in which a machine follows changes of itself and of its cluster.</summary>

@@ -85,7 +85,7 @@ internal enum MemberState
 /// <param name="LastWrite">The time of the store's last write, to two seconds; null if unknown.</param>
 internal sealed record StoreContent(MemberAnswer Answer, DateTimeOffset? LastWrite);
 
-/// <summary>What this server's API server says about the machines.</summary>
+/// <summary>The nodes, removals and upgrade order, as read from the local API server.</summary>
 /// <param name="Revoked">The time of each removal, by the machine's name.</param>
 /// <param name="UpgradeOrder">See <see cref="Lifecycle.UpgradeOrder"/>; empty without one.</param>
 /// <param name="Unready">The servers whose API server fails <c>/readyz</c>.</param>

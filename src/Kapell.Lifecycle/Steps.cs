@@ -17,7 +17,7 @@ internal sealed record Wait(string Why, string Next, TimeSpan? Limit) : Step;
 
 internal sealed record Refuse(string Why, string Next) : Step
 {
-    /// <summary>True if this machine is no longer its node, whose pods run elsewhere.</summary>
+    /// <summary>True if the local pods must stop, because the node was removed or runs on another machine.</summary>
     public bool StopsPods { get; init; }
 }
 

@@ -9,7 +9,7 @@ internal sealed record StoreMember(ulong Id, string Name, bool IsLearner, string
     public string Label => Name.Length > 0 ? Name : new Uri(PeerUrl).Host;
 }
 
-/// <summary>What one etcd member says about itself and its store.</summary>
+/// <summary>The status, member list and notes that one etcd member has returned.</summary>
 /// <param name="Store">The etcd cluster id. A recovery or restore begins a store with a new one.</param>
 internal sealed record MemberAnswer(string Url, string Name, ulong Store, ulong Id)
 {

@@ -8,7 +8,7 @@ internal sealed class UpException(string why, string nextStep) : Exception(why +
     /// <summary>The reason without the next step, for callers that suggest a better one.</summary>
     public string Why { get; } = why;
 
-    /// <summary>What this failure stops if a background duty throws it.</summary>
+    /// <summary>The parts of the machine that stop if a background duty throws this exception.</summary>
     public Ending Ends { get; init; }
 
     /// <summary>
@@ -26,6 +26,6 @@ internal enum Ending
     /// <summary>The process exits. Containers keep running.</summary>
     Host,
 
-    /// <summary>The process also stops its pods, because this machine is no longer their node.</summary>
+    /// <summary>The process also stops its pods, because the cluster has moved them to another machine.</summary>
     HostAndPods,
 }

@@ -96,7 +96,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         }
     }
 
-    /// <summary>Those of the servers whose port accepts a connection.</summary>
+    /// <summary>Returns the servers whose etcd client port accepts a TCP connection.</summary>
     public async Task<IReadOnlyList<KnownServer>> ListeningAsync(IEnumerable<KnownServer> servers, CancellationToken stopping) =>
     [
         .. (await Task.WhenAll(servers.Select(async server =>

@@ -13,7 +13,7 @@ internal sealed class ProgramFolder(ClusterLayout layout, TimeProvider time)
 
     private static readonly TimeSpan KeptFor = TimeSpan.FromDays(1);
 
-    /// <exception cref="UpException">The text is no digest. It comes from cluster-info, and must not name a file elsewhere.</exception>
+    /// <exception cref="UpException">The text is not a SHA-256 digest, and so could be used for path traversal.</exception>
     public string PathOf(string digest) =>
         digest.Length == 64 && digest.All(char.IsAsciiHexDigitLower) ? Path.Combine(layout.Programs, digest)
         : throw new UpException("the upgrade in cluster-info names no SHA-256", "kapell upgrade, on a server, begins again");
