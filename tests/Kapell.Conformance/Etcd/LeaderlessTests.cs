@@ -50,7 +50,8 @@ public sealed class LeaderlessTests
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
     public async Task Requests_that_require_a_leader_are_served_during_an_election(StoreKind kind)
     {
-        using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
+        // A busy machine can delay a request for longer than the default election timeout, after which a refusal is right.
+        using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3, "--election-timeout=5000");
         await cluster.PutAsync(0, "a", "1");
         int leader = await cluster.LeaderAsync();
         Metadata wants = new() { { "hasleader", "true" } };

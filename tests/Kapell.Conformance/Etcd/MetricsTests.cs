@@ -48,6 +48,13 @@ public sealed class MetricsTests
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--metrics", "extensive");
         int leader = await cluster.LeaderAsync();
+
+        // Messages to a member that starts later than the others count as failures.
+        Dictionary<string, double> sums = [];
+        double Failures() => sums["etcd_network_peer_sent_failures_total"] + sums["etcd_network_peer_received_failures_total"];
+        await cluster.UntilAsync("both peers are connected", async () =>
+            (sums = SumsOf(await TextAsync(cluster, leader))).GetValueOrDefault("etcd_network_active_peers") == 2);
+        double failuresAtStart = Failures();
         for (int i = 0; i < 5; i++)
         {
             await cluster.PutAsync(leader, "a", i.ToString(CultureInfo.InvariantCulture));
@@ -60,7 +67,6 @@ public sealed class MetricsTests
         await cluster.Kv(leader).CompactAsync(new CompactionRequest { Revision = 5, Physical = true }, cancellationToken: Cancellation);
 
         // The peer round-trip time is measured every five seconds, starting with the second probe.
-        Dictionary<string, double> sums = [];
         await cluster.UntilAsync("a round trip is measured", async () =>
         {
             sums = SumsOf(await TextAsync(cluster, leader));
@@ -70,7 +76,7 @@ public sealed class MetricsTests
         Assert.Equal(2, sums["etcd_network_known_peers"]);
         Assert.True(sums["etcd_network_peer_sent_bytes_total"] > 0);
         Assert.True(sums["etcd_network_peer_received_bytes_total"] > 0);
-        Assert.Equal(0, sums["etcd_network_peer_sent_failures_total"] + sums["etcd_network_peer_received_failures_total"]);
+        Assert.Equal(failuresAtStart, Failures());
         Assert.True(sums["etcd_disk_wal_write_duration_seconds_count"] >= sums["etcd_disk_wal_fsync_duration_seconds_count"]);
         Assert.True(sums["etcd_disk_wal_fsync_duration_seconds_count"] >= 5);
         Assert.True(sums["etcd_server_apply_duration_seconds_count"] >= 7);
