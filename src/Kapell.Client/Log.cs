@@ -19,8 +19,8 @@ internal static partial class Log
     [LoggerMessage(5, LogLevel.Warning, "{Controller}: {Key} failed, trying again (failure {Count}): {Reason}")]
     public static partial void ReconcileFailed(ILogger log, string controller, string key, int count, string reason);
 
-    [LoggerMessage(6, LogLevel.Debug, "{Controller}: {Key} had a write conflict, trying again")]
-    public static partial void ReconcileConflict(ILogger log, string controller, string key);
+    [LoggerMessage(6, LogLevel.Debug, "{Controller}: {Key} was read from a stale cache, trying again: {Reason}")]
+    public static partial void ReconcileStale(ILogger log, string controller, string key, string reason);
 
     [LoggerMessage(7, LogLevel.Information, "successfully acquired lease {Lease}")]
     public static partial void LeaseAcquired(ILogger log, string lease);

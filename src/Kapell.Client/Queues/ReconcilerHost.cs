@@ -32,6 +32,12 @@ public interface IReconciler<TKey>
 public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue<TKey> queue, ILogger log)
     where TKey : notnull
 {
+    /// <summary>
+    /// How often a key may fail on a missing or an existing object before that counts as a failure. A cache that lags behind the last
+    /// write causes both, as it causes conflicts.
+    /// </summary>
+    private const int StaleAttemptsMax = 3;
+
     /// <summary>Runs the workers until cancelled. Cancellation also cancels the reconciliations in progress.</summary>
     public async Task RunAsync(int workers, CancellationToken cancellation)
     {
@@ -88,9 +94,9 @@ public sealed class ReconcilerHost<TKey>(IReconciler<TKey> reconciler, WorkQueue
         {
             // Shutdown needs no requeue: the next leader reconciles all objects at its start.
         }
-        catch (StatusException e) when (e.IsConflict)
+        catch (StatusException e) when (e.IsConflict || ((e.IsNotFound || e.IsAlreadyExists) && queue.Failures(key) < StaleAttemptsMax))
         {
-            Log.ReconcileConflict(log, reconciler.Name, key.ToString() ?? "");
+            Log.ReconcileStale(log, reconciler.Name, key.ToString() ?? "", e.Message);
             queue.AddRateLimited(key);
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException or JsonException)

@@ -2,6 +2,8 @@ using System.Diagnostics.Metrics;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Queues;
+using Kapell.Machinery;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -43,13 +45,54 @@ public sealed class ReconcilerHostTests
         await running;
     }
 
+    [Theory]
+    [InlineData(404, "NotFound")]
+    [InlineData(409, "AlreadyExists")]
+    public async Task An_error_of_a_stale_cache_is_reported_only_when_it_lasts(int code, string reason)
+    {
+        FakeTimeProvider time = new();
+        using WorkQueue<string> queue = new(time);
+        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
+        Picky reconciler = new()
+        {
+            Name = "stale", Failure = new StatusException(new Status { Code = code, Reason = reason, Message = reason }),
+        };
+        Warnings log = new();
+        Task running = new ReconcilerHost<string>(reconciler, queue, log).RunAsync(1, stop.Token);
+        List<int> warnings = [];
+        for (int attempt = 0; attempt < 4; attempt++)
+        {
+            queue.Add("bad");
+            queue.Add("good"); // the only worker takes it after it has handled the failure
+            await reconciler.Seen.Reader.ReadAsync(stop.Token);
+            await reconciler.Seen.Reader.ReadAsync(stop.Token);
+            warnings.Add(log.Count);
+        }
+
+        Assert.Equal([0, 0, 0, 1], warnings);
+        await stop.CancelAsync();
+        await running;
+    }
+
+    private sealed class Warnings : ILogger
+    {
+        public int Count { get; private set; }
+
+        public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
+
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter) => Count++;
+    }
+
     private sealed class Picky : IReconciler<string>
     {
         public System.Threading.Channels.Channel<string> Seen { get; } = System.Threading.Channels.Channel.CreateUnbounded<string>();
 
         public Exception? Failure { get; set; }
 
-        public string Name => "picky";
+        public string Name { get; init; } = "picky";
 
         public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
         {
