@@ -145,6 +145,7 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
         NextKeys = Keys.Id,
         Authorities = Keys.TrustedAuthorities,
         TrustsNextKeys = Keys.AreTrusted,
+        UsesNextKeys = Keys.AreUsed,
         Folders = Directory.Exists(_layout.DataDir)
             ? [.. new DirectoryInfo(_layout.DataDir).GetDirectories(Facts.StoreFolder + "*").Select(static d => d.Name)] : [],
         OlderPods = _olderPods,

@@ -35,6 +35,9 @@ internal sealed record Facts
     /// <summary>True if this server has applied a step with <see cref="NextKeys"/>.</summary>
     public bool TrustsNextKeys { get; init; }
 
+    /// <summary>True if this server signs with <see cref="NextKeys"/>.</summary>
+    public bool UsesNextKeys { get; init; }
+
     /// <summary>The result of <see cref="FindOlderPods"/>: workloads as <c>NAMESPACE KIND/NAME</c>.</summary>
     public IReadOnlyList<string> OlderPods { get; init; } = [];
 

@@ -37,9 +37,10 @@ internal sealed class KeyFollower : Operation
             return state.ValueOf(store.Note(asked)) is null ? new AskForKeys(store.Url, state.Id) : UnderWay;
         }
 
-        if (state.HasTaken(store.Note(done), KeyStep.Trust) && !facts.TrustsNextKeys)
+        if ((state.HasTaken(store.Note(done), KeyStep.Trust) && !facts.TrustsNextKeys)
+            || (state.HasTaken(store.Note(done), KeyStep.Use) && !facts.UsesNextKeys))
         {
-            return new WriteNotes(store.Url, (done, null)); // the note is about an earlier disk of this server
+            return new WriteNotes(store.Url, (done, null)); // the note is about an earlier disk, or the backup has older keys
         }
 
         // After a recovery the order may be older than the members. A step is safe only once all of them have taken the one before.

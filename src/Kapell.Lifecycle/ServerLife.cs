@@ -105,7 +105,10 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             return Restoration.Refusal(facts.Survey, $"move {facts.PathOf(Facts.StoreFolder)} away; then ") ?? (Step)new StartMember();
         }
 
-        if (record.HasPeers() && facts.Survey.Others.FirstOrDefault(a => a.Name == facts.Name) is { } twin)
+        // A learner has no member list, so at the former address of another server only its id gives it away.
+        if (record.HasPeers()
+            && facts.Survey.Others.FirstOrDefault(
+                a => a.Name == facts.Name || (a.Store, a.Id) == (record.Store, record.Member)) is { } twin)
         {
             return Joining.Twin(facts, twin);
         }

@@ -28,6 +28,10 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
     public bool AreTrusted =>
         Id is not null && File.ReadAllText(layout.PkiFile("ca.crt")).Contains(Read("ca.crt"), StringComparison.Ordinal);
 
+    /// <summary>True if the new CA signs.</summary>
+    public bool AreUsed =>
+        Id is not null && File.ReadAllText(layout.PkiFile("ca.crt")).StartsWith(Read("ca.crt"), StringComparison.Ordinal);
+
     /// <summary>See <see cref="Facts.Authorities"/>.</summary>
     public IReadOnlyList<string> TrustedAuthorities =>
         [.. BlocksOf("ca.crt").Select(static pem => Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(pem))))];

@@ -13,7 +13,8 @@ public sealed class LifeTests
 
     [Fact]
     public void Seeds_that_once_failed_pass() =>
-        Assert.All((ulong[])[1305, 1759, 1911, 2013, 2254, 2517, 2647, 3982], static seed => Assert.True(LifeRun.Of(seed) > 0));
+        Assert.All((ulong[])[1305, 1759, 1911, 2013, 2254, 2517, 2647, 3982, 1798317485692510, 1798317485696138, 1798317485698454,
+            1798317485713682], static seed => Assert.True(LifeRun.Of(seed) > 0));
 
     [Theory]
     [InlineData(LifeBreakage.RestoresBesideLivingCluster, "a second cluster is restored")]

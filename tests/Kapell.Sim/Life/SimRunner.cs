@@ -61,6 +61,7 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
                 StringComparer.Ordinal)],
             NextKeys = machine.Data.NextKeys,
             TrustsNextKeys = machine.Data.Trusted.Contains(machine.Data.NextKeys ?? ""),
+            UsesNextKeys = machine.Data.Signing == machine.Data.NextKeys,
             Clock = TimeSpan.FromSeconds(world.Tick),
             Now = world.Now,
             Random = world.NextId().ToString("x8", CultureInfo.InvariantCulture),
