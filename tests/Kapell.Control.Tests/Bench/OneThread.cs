@@ -55,7 +55,9 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
         while (true)
         {
             // Check the pool before the queue: a pool thread posts its continuation before it becomes idle.
-            bool isIdle = ThreadPool.PendingWorkItemCount == 0 && Working() <= _resting;
+            (long pending, int working) = (ThreadPool.PendingWorkItemCount, Working());
+            _resting = Math.Min(_resting, working); // the first count may include a thread that was only passing through
+            bool isIdle = pending == 0 && working <= _resting;
             lock (_steps)
             {
                 if (_steps.TryDequeue(out (SendOrPostCallback Call, object? State) next))
