@@ -168,8 +168,8 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
     private static async Task<long> KeepAliveOnceAsync(EtcdConnections.Connection connection, long lease, CallOptions options)
     {
         using var call = connection.Lease.LeaseKeepAlive(options);
-        await call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = lease }).ConfigureAwait(false);
-        await call.RequestStream.CompleteAsync().ConfigureAwait(false);
+        await call.RequestStream.SendAsync(new LeaseKeepAliveRequest { ID = lease }, isLast: true, CancellationToken.None)
+            .ConfigureAwait(false);
         return await call.ResponseStream.MoveNext(CancellationToken.None).ConfigureAwait(false) ? call.ResponseStream.Current.TTL
             : throw new RpcException(new Status(StatusCode.Unavailable, "the store closed the keep-alive without an answer"));
     }

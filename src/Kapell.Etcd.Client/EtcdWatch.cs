@@ -101,10 +101,10 @@ internal sealed class EtcdWatch(
         await _writing.WaitAsync(cancellation).ConfigureAwait(false);
         try
         {
-            await call.RequestStream.WriteAsync(new WatchRequest { ProgressRequest = new WatchProgressRequest() }, cancellation)
-                .ConfigureAwait(false);
+            WatchRequest progress = new() { ProgressRequest = new WatchProgressRequest() };
+            await call.RequestStream.SendAsync(progress, isLast: false, cancellation).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is RpcException or InvalidOperationException)
+        catch (RpcException)
         {
             // The reader sees the same stream failure and resumes; the caller requests progress again later.
             return;
@@ -159,14 +159,14 @@ internal sealed class EtcdWatch(
             {
                 _created = false;
                 _call = call = connection.Watch.Watch(new CallOptions(RequireLeader, cancellationToken: cancellation));
-                await call.RequestStream.WriteAsync(new WatchRequest
+                await call.RequestStream.SendAsync(new WatchRequest
                 {
                     CreateRequest = new WatchCreateRequest
                     {
                         Key = EtcdClient.ToWire(prefix), RangeEnd = EtcdClient.ToWire(EtcdRange.EndOfPrefix(prefix.Span)),
                         StartRevision = _next, ProgressNotify = progressNotify,
                     },
-                }, cancellation).ConfigureAwait(false);
+                }, isLast: false, cancellation).ConfigureAwait(false);
             }
 
             if (await call.ResponseStream.MoveNext(cancellation).ConfigureAwait(false))

@@ -36,6 +36,21 @@ public sealed class OutageTests : StoreTest
     }
 
     [Fact]
+    public async Task A_cache_follows_on_at_whatever_moment_its_connection_breaks()
+    {
+        using Forwarder address = new(new Uri(Store.Endpoint).Port);
+        for (int round = 0; round < 40; round++)
+        {
+            await using EtcdClient client = new(EtcdClientOptions.Parse(address.Url), TimeProvider.System);
+            await using EtcdCache cache = await EtcdCache.StartAsync(client, "b/", Late);
+            Thread.SpinWait(round * 100); // the watch is starting
+            address.SwitchTo(new Uri(Store.Endpoint).Port);
+            long written = await Etcd.PutAsync("b/k", "v", Late);
+            await cache.WaitUntilAsync(s => s.Revision >= written, Late);
+        }
+    }
+
+    [Fact]
     public async Task A_store_that_is_replaced_between_a_list_and_its_watch_is_noticed()
     {
         // The stores differ in nothing but one value.

@@ -109,8 +109,11 @@ internal sealed class ExternalProvider : INodeProvider, IDisposable
 
         if (!settings.Address.StartsWith(ProviderSettings.UnixScheme, StringComparison.Ordinal))
         {
-            return GrpcChannel.ForAddress("http://" + settings.Address,
-                new GrpcChannelOptions { Credentials = ChannelCredentials.Insecure });
+            return GrpcChannel.ForAddress("http://" + settings.Address, new GrpcChannelOptions
+            {
+                HttpHandler = new SocketsHttpHandler { UseProxy = false }, DisposeHttpClient = true,
+                Credentials = ChannelCredentials.Insecure,
+            });
         }
 
         SocketsHttpHandler local = LocalSocket.Open(settings.Address[ProviderSettings.UnixScheme.Length..]);

@@ -125,7 +125,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
     private async Task OpenAsync(AsyncDuplexStreamingCall<WatchRequest, WatchResponse> watch, CancellationToken cancellation)
     {
         WatchCreateRequest create = new() { Key = _all.Key, RangeEnd = _all.End, StartRevision = _next };
-        await watch.RequestStream.WriteAsync(new WatchRequest { CreateRequest = create }, cancellation);
+        await watch.RequestStream.SendAsync(new WatchRequest { CreateRequest = create }, isLast: false, cancellation);
         using CancellationTokenSource late = new(Patience, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
         if (!await watch.ResponseStream.MoveNext(either.Token))
@@ -185,7 +185,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
             await new KV.KVClient(upstream.Channel).RangeAsync(new RangeRequest { Key = _all.Key, CountOnly = true }, Soon(cancellation));
             await KeepAliveAsync(upstream, cancellation);
             Volatile.Write(ref _heard, false);
-            await watch.WriteAsync(new WatchRequest { ProgressRequest = new WatchProgressRequest() }, cancellation);
+            await watch.SendAsync(new WatchRequest { ProgressRequest = new WatchProgressRequest() }, isLast: false, cancellation);
             await Task.Delay(TimeSpan.FromSeconds(TtlSeconds / RenewalsPerTtl), time, cancellation);
             if (!Volatile.Read(ref _heard))
             {
@@ -198,8 +198,7 @@ internal sealed class LeasingSession(KeyNamespace leasings, LeasedKv kv, LeasedK
     {
         long asked = time.GetTimestamp();
         using var call = new Lease.LeaseClient(upstream.Channel).LeaseKeepAlive(Soon(cancellation));
-        await call.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = _lease }, cancellation);
-        await call.RequestStream.CompleteAsync();
+        await call.RequestStream.SendAsync(new LeaseKeepAliveRequest { ID = _lease }, isLast: true, cancellation);
         if (!await call.ResponseStream.MoveNext(cancellation))
         {
             throw new RpcException(new Status(StatusCode.Unavailable, "the keep-alive was ended without an answer"));

@@ -58,7 +58,7 @@ internal sealed class ProxyMembers(GrpcProxyOptions options, Upstreams upstreams
         do
         {
             await Task.Delay(TimeSpan.FromSeconds(Math.Max(0.5, options.ResolverTtl / 3.0)), time, stopping);
-            await renewal.RequestStream.WriteAsync(new LeaseKeepAliveRequest { ID = lease.ID }, stopping);
+            await renewal.RequestStream.SendAsync(new LeaseKeepAliveRequest { ID = lease.ID }, isLast: false, stopping);
         }
         while (await renewal.ResponseStream.MoveNext(stopping) && renewal.ResponseStream.Current.TTL > 0);
     }

@@ -77,8 +77,13 @@ public sealed class QuotaSpecTests(ClusterFixture cluster) : IClassFixture<Clust
         await HardAsync("2");
         KubeObject patched = await cluster.MergeAsync(Quotas, key, "{spec: {hard: {cpu: '9'}}, status: {hard: {cpu: '3'}}}", "status");
         Assert.Equal(("2", "3"), (patched.Spec.Get("hard").Text("cpu"), patched.Status.Get("hard").Text("cpu")));
-        await cluster.JumpAsync(TimeSpan.FromMinutes(6)); // the controller recounts every five minutes
-        await HardAsync("2");
+
+        // The controller recounts every five minutes, from a cache that may not show the last write yet.
+        await cluster.UntilAsync("the status to be rewritten", async () =>
+        {
+            await cluster.JumpAsync(TimeSpan.FromMinutes(6));
+            return await cluster.Client.GetAsync(Quotas, key, TestContext.Current.CancellationToken);
+        }, static q => q!.Status.Get("hard").Text("cpu") == "2");
         await cluster.RemoveAsync(Quotas, key);
         await cluster.UntilAsync(Quotas, Ns, "q", static q => q is null);
 
