@@ -1,7 +1,6 @@
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster;
@@ -25,18 +24,28 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
         return $"https://127.0.0.1:{options.SecurePort}";
     }
 
+    /// <summary>Repeats requests as administrator until they succeed.</summary>
+    public async Task AsAdministratorAsync(Func<KubeClient, Task> requests, CancellationToken stopping)
+    {
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, options.SecurePort, time);
+        await UntilAsync("apiserver does not answer", "apiserver", async () =>
+        {
+            await requests(client);
+            return null;
+        }, stopping);
+    }
+
     /// <returns>The node's container runtime.</returns>
-    public async Task<string> NodeReadyAsync(string name, CancellationToken stopping)
+    public async Task<string> NodeReadyAsync(string name, NodeReadiness readiness, CancellationToken stopping)
     {
         using KubeClient client = ClusterRequests.AsAdministrator(layout, options.SecurePort, time);
         KubeObject? node = null;
         await UntilAsync($"node {name} is not Ready", "kubelet", async () =>
-            (node = await client.FindAsync(Resources.Nodes, new ObjectKey("", name), stopping)) is null ? "it did not register"
-            : !node.IsReady() ? node.Condition("Ready").Text("message")
+            readiness.WhyNot(node = await client.FindAsync(Resources.Nodes, new ObjectKey("", name), stopping)) is { } why ? why
             // The first pod also needs the default service account, which a controller creates shortly after the namespace.
             : await client.FindAsync(Resources.ServiceAccounts, new ObjectKey("default", "default"), stopping) is null
                 ? "the service account default/default is missing; see controller-manager.log" : null, stopping);
-        return node!.Status.Get("nodeInfo").Text("containerRuntimeVersion");
+        return NodeReadiness.Describe(node!);
     }
 
     /// <summary>Waits for a number of nodes. Each new node resets the timeout, because thousands take minutes to register.</summary>

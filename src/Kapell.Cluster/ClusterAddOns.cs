@@ -74,7 +74,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         parts.Start("simulated-nodes", Components.SimulatedNodes, () => plan().SimulatedNodes(), startsAgain: true);
         if (options.SimulatedNodesMax > 0)
         {
-            PrivateFile.Write(layout.ConfFile("machines.yaml"), Encoding.UTF8.GetBytes($"address: {layout.MachinesAddress}\n"));
+            PrivateFile.Write(layout.ConfFile("machines.yaml"), Encoding.UTF8.GetBytes($"address: {plan().MachinesAddress}\n"));
             parts.Start("cluster-autoscaler", Components.Autoscaler, () => plan().Autoscaler(), startsAgain: true);
         }
 

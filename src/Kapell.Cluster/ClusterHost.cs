@@ -68,12 +68,15 @@ internal sealed class ClusterHost : IAsyncDisposable
             Nodes.KeepNames(_role.Plan.StandbyDns());
         }
 
+        _role.SaveSettings();
+        string kubeconfig = options.ShareKubeconfig is { } share ? await share(stopping) : _layout.Kubeconfig;
         output.WriteLine($"ready in {_time.GetElapsedTime(began).TotalSeconds:0.0} s; "
             + $"{HostFacts.ResidentBytes(Environment.ProcessId) >> 20} MiB resident");
         if (_role is ServerRole)
         {
-            output.WriteLine($"\n  export KUBECONFIG={ShellText.Quote(_layout.Kubeconfig)}");
+            output.WriteLine($"\n  export KUBECONFIG={ShellText.Quote(kubeconfig)}");
             output.WriteLine("  kubectl run web --image=nginx && kubectl get pods -o wide");
+            output.Write(Nodes.KubectlHint is { } hint ? $"  {hint}\n" : "");
         }
 
         await output.FlushAsync(stopping);

@@ -1,3 +1,6 @@
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Settings;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster;
@@ -7,13 +10,39 @@ internal sealed record ClusterOptions
 {
     /// <summary>The optional components, which <see cref="Disabled"/> may name.</summary>
     public static IReadOnlyList<string> Parts { get; } = ["proxy", "network-policies", "dns", "loadbalancer", "ingress", "local-path",
-        "routes", "history"];
+        "routes", "history", "cni"];
 
     public required string DataDir { get; init; }
     public required string NodeName { get; init; }
 
     /// <summary>The node's IP address; empty to detect it.</summary>
     public string NodeIp { get; init; } = "";
+
+    /// <summary>The interface whose address the node prefers; empty for none.</summary>
+    public string NodeInterface { get; init; } = "";
+
+    /// <summary>See <see cref="NodeMarks"/>.</summary>
+    public IReadOnlyList<string> NodeLabels { get; init; } = [];
+
+    public IReadOnlyList<string> NodeTaints { get; init; } = [];
+
+    /// <summary>More DNS names and addresses for the API server's certificate.</summary>
+    public IReadOnlyList<string> TlsNames { get; init; } = [];
+
+    /// <summary>The user's own flags for components.</summary>
+    public IReadOnlyList<ComponentFlag> ComponentFlags { get; init; } = [];
+
+    /// <summary>Domains with DNS servers of their own, each as <c>DOMAIN=SERVER</c>.</summary>
+    public IReadOnlyList<string> DnsDomains { get; init; } = [];
+
+    /// <summary>A folder of manifests to apply; empty for none.</summary>
+    public string ApplyFolder { get; init; } = "";
+
+    /// <summary>Keeps a copy of the administrator's kubeconfig current for another user, and returns its path. Null makes none.</summary>
+    public Func<CancellationToken, Task<string>>? ShareKubeconfig { get; init; }
+
+    /// <summary>The settings of this start that are not defaults, for <c>kapell config</c> and for servers that join.</summary>
+    public IReadOnlyList<SettingValue> InForce { get; init; } = [];
 
     /// <summary>A virtual IP for external clients, held by one server at a time; empty for none.</summary>
     public string VirtualIp { get; init; } = "";
@@ -52,6 +81,9 @@ internal sealed record ClusterOptions
 
     /// <summary>The history's socket. Null: the layout's, which on Linux only root can create.</summary>
     public string? HistorySocket { get; init; }
+
+    /// <summary>The socket at which the autoscaler asks for simulated nodes. Null: the layout's.</summary>
+    public string? MachinesSocket { get; init; }
 
     /// <summary>True to run neither controllers nor scheduler, so that nothing acts on stored objects.</summary>
     public bool ApiServerOnly { get; init; }
@@ -102,7 +134,15 @@ internal sealed record ClusterOptions
     /// <summary>The ports that a worker node needs, each with its flag.</summary>
     public IEnumerable<(string Flag, int Port)> NodePorts => [("--kubelet-port", KubeletPort), ("--mirror-port", MirrorPort)];
 
+    public NodeMarks Marks => new(NodeName, NodeLabels, NodeTaints);
+
     public bool Runs(string part) => !Disabled.Contains(part);
+
+    /// <summary>
+    /// The address at which pods reach their node's DNS server and balancer. Another CNI may use the node's whole range, so the node then
+    /// has a reserved address.
+    /// </summary>
+    public string GatewayOf(string podRange) => Runs("cni") ? Cidr.Address(podRange, 1) : "240.255.255.254";
 
     /// <summary>Options for a temporary etcd and API server on free loopback ports, used to read a backup.</summary>
     public static ClusterOptions OnLoopback(string dataDir, string name)

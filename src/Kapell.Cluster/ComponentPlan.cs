@@ -2,6 +2,7 @@ using Kapell.Client.Certificates;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
+using Kapell.Cluster.Settings;
 
 namespace Kapell.Cluster;
 
@@ -43,10 +44,18 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     private string Kubeconfig(string name) => layout.ConfFile(name + ".kubeconfig");
 
+    /// <summary>The address of the provider from which the autoscaler requests simulated nodes.</summary>
+    public string MachinesAddress => "unix://" + (options.MachinesSocket ?? layout.MachinesSocket);
+
+    private string Gateway => options.GatewayOf(podRange);
+
+    private IReadOnlyList<string> WithOwn(string component, IReadOnlyList<string> planned) =>
+        OwnedFlags.Merge(planned, [.. options.ComponentFlags.Where(f => f.Part == component)]);
+
     public IReadOnlyList<string> Etcd()
     {
         string own = $"{options.NodeName}={PeerUrl}";
-        return
+        return WithOwn("etcd",
         [
             $"--name={options.NodeName}", $"--data-dir={layout.Etcd}",
             $"--listen-client-urls=https://{options.BindAddress}:{options.EtcdPort}", $"--advertise-client-urls={ClientUrl}",
@@ -61,10 +70,10 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             $"--cipher-suites={string.Join(',', ServerTlsRules.Usual.Suites)}",
             // A lone member becomes leader after one heartbeat.
             .. options.Durable ? Array.Empty<string>() : ["--unsafe-no-fsync", "--heartbeat-interval=20", "--election-timeout=200"],
-        ];
+        ]);
     }
 
-    public IReadOnlyList<string> ApiServer() =>
+    public IReadOnlyList<string> ApiServer() => WithOwn("apiserver",
     [
         $"--etcd-servers={string.Join(',', StoreUrls.Prepend($"https://127.0.0.1:{options.EtcdPort}"))}", "--etcd-follow-members",
         // Only paginated lists need old revisions. With upstream's five minutes, deleted pods would stay in memory for up to ten.
@@ -95,13 +104,13 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--kubelet-client-key={Pki("apiserver-kubelet-client.key")}",
         $"--kubelet-certificate-authority={Pki("ca.crt")}",
         "--kubelet-preferred-address-types=InternalIP,Hostname", // a node's name need not resolve
-    ];
+    ]);
 
     // PodNodeSelector and PodTolerationRestriction steer the pods of a namespace to simulated nodes.
     private IEnumerable<string> Plugins() => options.AdmissionPlugins.Prepend("NodeRestriction")
         .Concat(options.SimulatedNodes + options.SimulatedNodesMax > 0 ? ["PodNodeSelector", "PodTolerationRestriction"] : []).Distinct();
 
-    public IReadOnlyList<string> ControllerManager() =>
+    public IReadOnlyList<string> ControllerManager() => WithOwn("controller-manager",
     [
         $"--kubeconfig={Kubeconfig("controller-manager")}", LeaderElect, Identity, "--allocate-node-cidrs=true",
         $"--cluster-cidr={podNetwork}", $"--service-cluster-ip-range={options.ServiceCidr}",
@@ -111,10 +120,10 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         "--use-service-account-credentials=true",
         // The three extra controllers serve joining machines, and are idle until kapell invite runs.
         "--controllers=*,bootstrap-signer-controller,token-cleaner-controller,kubelet-serving-approver",
-    ];
+    ]);
 
     public IReadOnlyList<string> Scheduler() =>
-        [$"--kubeconfig={Kubeconfig("scheduler")}", LeaderElect, Identity, .. MetricsPort(10259)];
+        WithOwn("scheduler", [$"--kubeconfig={Kubeconfig("scheduler")}", LeaderElect, Identity, .. MetricsPort(10259)]);
 
     private string[] MetricsPort(int port) => options.MetricsAddress.Length == 0 ? ["--secure-port=0"]
         : [$"--secure-port={port}", $"--bind-address={options.MetricsAddress}", $"--client-ca-file={Pki("ca.crt")}",
@@ -125,7 +134,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             $"--socket={options.HistorySocket ?? layout.HistorySocket}",
             $"--servers-file={layout.ApiServersFile}"];
 
-    public IReadOnlyList<string> Kubelet(LocalNode node) =>
+    public IReadOnlyList<string> Kubelet(LocalNode node) => WithOwn("kubelet",
     [
         $"--hostname-override={node.Name}", $"--node-ip={nodeAddress}", $"--container-runtime-endpoint=unix://{layout.ContainerdSocket}",
         .. node.Name == options.NodeName ? (string[])
@@ -134,13 +143,14 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--address={options.BindAddress}", $"--port={node.Port}", $"--tls-cert-file={Pki("kubelet.crt")}",
         $"--tls-private-key-file={Pki("kubelet.key")}",
         $"--client-ca-file={Pki("ca.crt")}", $"--pod-max-pids={PodPidsMax}",
-        .. options.SeccompDefault ? (string[])["--seccomp-default"] : [],
+        .. options.SeccompDefault ? (string[])["--seccomp-default"] : [], $"--local-path-dir={layout.Volumes}",
+        .. options.NodeTaints.Count > 0 ? (string[])[$"--register-with-taints={string.Join(',', options.NodeTaints)}"] : [],
         "--cgroup-driver=cgroupfs", $"--cluster-dns={ClusterDns.Address(options.ServiceCidr)}", "--cluster-domain=cluster.local",
 
         // DiskPressure evicts no pods: on a workstation, other programs often fill the disk.
         "--evict-for=memory.available,pid.available", "--healthz-port=0",
         .. node.Flags,
-    ];
+    ]);
 
     /// <summary>The port of this node's balancer of API servers; 0 without one.</summary>
     public int BalancerPort { get; init; }
@@ -148,7 +158,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     private string[] BalancerAddresses(bool isServer) => [isServer ? "" : $"127.0.0.1:{BalancerPort}", BalancerForPods];
 
     /// <summary>The address at which pods reach the balancer; empty until the node has a pod CIDR.</summary>
-    private string BalancerForPods => podRange.Length == 0 ? "" : $"{Cidr.Address(podRange, 1)}:{BalancerPort}";
+    private string BalancerForPods => podRange.Length == 0 ? "" : $"{Gateway}:{BalancerPort}";
 
     /// <param name="isServer">True if this machine runs an API server, which occupies the port on the loopback.</param>
     public IReadOnlyList<string> ApiServerBalancer(bool isServer) =>
@@ -158,7 +168,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         .. isServer ? (string[])[$"--prefer=127.0.0.1:{options.SecurePort}"] : [],
     ];
 
-    public IReadOnlyList<string> Proxy() =>
+    public IReadOnlyList<string> Proxy() => WithOwn("proxy",
     [
         $"--kubeconfig={Kubeconfig("proxy")}", $"--hostname-override={options.NodeName}", $"--cluster-cidr={podNetwork}",
         $"--service-cluster-ip-range={options.ServiceCidr}", $"--nft-table={layout.NftTable}", $"--pod-bridge-interface={layout.Bridge}",
@@ -167,8 +177,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         "--healthz-bind-address=", // several clusters may share this machine
         $"--metrics-bind-address={(options.MetricsAddress.Length == 0 ? "" : $"{options.MetricsAddress}:10249")}",
         .. BalancerPort > 0 ? (string[])[$"--node-apiserver-address={BalancerForPods}"] : [],
-        .. options.Runs("dns") ? (string[])[$"--node-dns-address={Cidr.Address(podRange, 1)}"] : [],
-    ];
+        .. options.Runs("dns") ? (string[])[$"--node-dns-address={Gateway}"] : [],
+    ]);
 
     public IReadOnlyList<string> Routes() =>
     [
@@ -181,13 +191,14 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// <summary>The flags of a node's own DNS server, which listens on the node's address in the pod network.</summary>
     /// <param name="user">The name of the kubeconfig to use.</param>
     public IReadOnlyList<string> Dns(string user) =>
-        [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={Cidr.Address(podRange, 1)}:9153", .. StandbyDns()];
+        [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={Gateway}:9153", .. StandbyDns()];
 
     /// <summary>The flags of the standby DNS server, which answers while this process is down.</summary>
     public IReadOnlyList<string> StandbyDns() =>
     [
-        $"--bind-address={Cidr.Address(podRange, 1)}", "--cluster-domain=cluster.local", $"--state-file={layout.NamesFile}",
+        $"--bind-address={Gateway}", "--cluster-domain=cluster.local", $"--state-file={layout.NamesFile}",
         "--permit-port-sharing",
+        .. options.DnsDomains.Count > 0 ? (string[])[$"--stub-domains={string.Join(',', options.DnsDomains)}"] : [],
         .. options.Offline ? Array.Empty<string>() : ["--resolv-conf=/etc/resolv.conf"],
     ];
 
@@ -208,7 +219,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     [
         $"--kubeconfig={Kubeconfig("simulated-nodes")}", $"--nodes={options.SimulatedNodes}",
         .. options.SimulatedNodesMax > 0
-            ? (string[])[$"--max-nodes={options.SimulatedNodesMax}", $"--provider-address={layout.MachinesAddress}"] : [],
+            ? (string[])[$"--max-nodes={options.SimulatedNodesMax}", $"--provider-address={MachinesAddress}"] : [],
     ];
 
     /// <summary>The autoscaler's flags. Simulated nodes are free, so scale-down takes one minute instead of upstream's ten.</summary>

@@ -22,21 +22,18 @@ internal static class HostFacts
 
     /// <summary>The first IPv4 address of an interface that is up and not a container device, or else the fallback.</summary>
     /// <param name="except">An address to skip, such as the virtual IP.</param>
-    public static string NodeAddress(string fallback, string except = "")
-    {
-        foreach (NetworkInterface card in CardsToOthers())
-        {
-            IPAddress? address = card.GetIPProperties().UnicastAddresses.Select(u => u.Address)
-                .FirstOrDefault(a => a.AddressFamily == AddressFamily.InterNetwork && !IPAddress.IsLoopback(a)
-                    && !a.ToString().StartsWith("169.254.", StringComparison.Ordinal) && a.ToString() != except);
-            if (address is not null)
-            {
-                return address.ToString();
-            }
-        }
+    /// <param name="preferred">The interface to try first.</param>
+    public static string NodeAddress(string fallback, string except = "", string preferred = "") =>
+        AddressOf(preferred, except) ?? FirstAddress(CardsToOthers(), except) ?? fallback;
 
-        return fallback;
-    }
+    /// <returns>The first IPv4 address of an interface; null if it is missing, down or has none.</returns>
+    public static string? AddressOf(string name, string except = "") => name.Length == 0 ? null : FirstAddress(
+        NetworkInterface.GetAllNetworkInterfaces().Where(n => n.Name == name && n.OperationalStatus != OperationalStatus.Down), except);
+
+    private static string? FirstAddress(IEnumerable<NetworkInterface> cards, string except) =>
+        cards.SelectMany(static c => c.GetIPProperties().UnicastAddresses).Select(static u => u.Address)
+            .Where(static a => a.AddressFamily == AddressFamily.InterNetwork && !IPAddress.IsLoopback(a)).Select(static a => a.ToString())
+            .FirstOrDefault(a => !a.StartsWith("169.254.", StringComparison.Ordinal) && a != except);
 
     /// <summary>The broadcast address of each IPv4 network that this machine shares with others.</summary>
     public static IReadOnlyList<IPAddress> BroadcastAddresses() =>

@@ -11,6 +11,9 @@ internal interface IClusterNodes : IAsyncDisposable
     /// <summary>The port of the local image registry; 0 without one.</summary>
     int MirrorPort { get; }
 
+    /// <summary>How to install kubectl; null if the machine has it.</summary>
+    string? KubectlHint => null;
+
     /// <summary>Chooses the cluster CIDR. An empty <paramref name="wanted"/> leaves the choice to the implementation.</summary>
     Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping);
 

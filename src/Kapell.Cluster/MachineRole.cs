@@ -38,6 +38,9 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
     /// <summary>Starts all components, and waits until the node is Ready.</summary>
     public abstract Task StartAsync(Duties duties, CancellationToken stopping);
 
+    /// <summary>Saves the settings for the next start. Called once the machine is ready, so that a refused one is never kept.</summary>
+    public abstract void SaveSettings();
+
     /// <summary>Adds the role's own facts to the ready file.</summary>
     public abstract void Describe(JsonObject facts);
 

@@ -38,6 +38,12 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         string name = "kapell-server-" + Convert.ToHexStringLower(SHA256.HashData(
             [.. key.ExportSubjectPublicKeyInfo(), .. Encoding.ASCII.GetBytes(invitation.Token)]))[..16]; // a new invitation asks anew
         ClusterState state = await AskAsync(cluster, key, name, stopping);
+        if (state.NamedFiles().FirstOrDefault(static f => !File.Exists(f)) is { } missing)
+        {
+            throw new UpException($"the flags of the cluster's components name {missing}, which this machine lacks",
+                "copy it from a server, and run the same command again");
+        }
+
         Dictionary<string, string> kept = new(flags);
         if (own != HostFacts.NodeAddress(""))
         {

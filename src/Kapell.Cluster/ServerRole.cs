@@ -5,8 +5,10 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
+using Kapell.Machinery;
 
 namespace Kapell.Cluster;
 
@@ -15,12 +17,15 @@ internal sealed class ServerRole : MachineRole
 {
     private readonly IClusterNodes _nodes;
     private readonly ServerMember _member;
+    private readonly ManifestFolder? _manifests;
 
     public ServerRole(ClusterOptions options, IClusterNodes nodes, TimeProvider time, TextWriter output)
         : base(options, time, output)
     {
         Nodes = _nodes = nodes;
         _member = new ServerMember(this, () => Certificates.Ensure());
+        _manifests = options.ApplyFolder.Length == 0 ? null
+            : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);
     }
 
     public ClusterCertificates Certificates =>
@@ -39,6 +44,24 @@ internal sealed class ServerRole : MachineRole
                 RetryAfter = TimeSpan.FromSeconds(1),
             };
             yield return new("disk", "StoreDiskLow", Period, CheckDiskAsync);
+            if (_manifests is not null)
+            {
+                yield return new("apply", "ManifestNotApplied", ManifestFolder.Every, _manifests.ApplyAsync)
+                {
+                    RetryAfter = 2 * ManifestFolder.Every,
+                };
+            }
+
+            if (Options.ShareKubeconfig is { } share)
+            {
+                yield return new("user", "KubeconfigNotRenewed", Period, share);
+            }
+
+            if (!Options.Marks.IsEmpty)
+            {
+                yield return new("labels", "NodeNotLabelled", Period, MarkNodeAsync); // for a Node that was deleted and came back
+            }
+
             if (Options.Durable)
             {
                 BackupKeeper backups = new(Layout, Options.NodeName, Options.EtcdPort, Parts.Say, Time)
@@ -74,9 +97,10 @@ internal sealed class ServerRole : MachineRole
             : Cidr.FirstNodeRange(network);
         Plan = new ComponentPlan(Options, Layout, _nodes.Address(range), network, range);
         await Parts.StepAsync("certificates", () => Task.FromResult(EnsureKeys()));
-        if (Options.KeptFlags.Count > 0)
+        if (Options.KeptFlags.Count > 0 && new KeptFlags(Layout) is var kept && !File.Exists(kept.Path))
         {
-            new KeptFlags(Layout).Write(Options.KeptFlags);
+            // The store is founded with these, even if this first start fails.
+            kept.Write(Options.KeptFlags.Where(static f => f.Key is "node-name" or "node-interface").ToDictionary());
         }
 
         // Only a socket on the wildcard address receives broadcasts. A server bound to one address cannot move, so it needs no discovery.
@@ -107,6 +131,18 @@ internal sealed class ServerRole : MachineRole
         await StartControlPlaneAsync(stopping);
         await Parts.StepAsync("containerd and image registry", () => runtime.Value);
         await StartNodesAsync(stopping);
+        if (_manifests is not null)
+        {
+            await Parts.StepAsync("manifests", () => ApplyAtStartAsync(_manifests, stopping));
+        }
+    }
+
+    public override void SaveSettings()
+    {
+        if (Options.KeptFlags.Count > 0)
+        {
+            new KeptFlags(Layout).Write(Options.KeptFlags, Options.InForce);
+        }
     }
 
     public override void Describe(JsonObject facts)
@@ -134,6 +170,25 @@ internal sealed class ServerRole : MachineRole
             // etcd reloads its own certificates, so it restarts only for a new CA.
             await Parts.RestartAsync(part => part != "etcd" || made.Any(m => m.StartsWith("etcd-ca", StringComparison.Ordinal)));
         }
+    }
+
+    /// <summary>A bad manifest does not stop the start. Its duty tries again, and shows the fault in <c>kapell status</c>.</summary>
+    private static async Task<string> ApplyAtStartAsync(ManifestFolder manifests, CancellationToken stopping)
+    {
+        try
+        {
+            return await manifests.ApplyAsync(stopping);
+        }
+        catch (Exception e) when (e is UpException or UnauthorizedAccessException || Polling.IsTransient(e, stopping))
+        {
+            return "not all applied: " + UpException.Show(e.Message);
+        }
+    }
+
+    private async Task MarkNodeAsync(CancellationToken stopping)
+    {
+        using KubeClient client = Connect();
+        await Options.Marks.EnsureAsync(client, stopping);
     }
 
     private string EnsureKeys()
@@ -171,13 +226,17 @@ internal sealed class ServerRole : MachineRole
         Plan = new ComponentPlan(Options, Layout, Plan.NodeAddress, network, range);
         using KubeClient client = ClusterRequests.AsNode(Layout, Time);
         OwnNode node = new(Options.NodeName, NodeIdentity.Of(Layout), Time);
-        if (await node.IsTakenAsync(client, hasMovedOn: true, stopping))
+        await Server.Polling.UntilAsync($"node {Options.NodeName} cannot be registered", "see kapell logs apiserver", async () =>
         {
-            throw new UpException($"the cluster has a node named {Options.NodeName}, and another machine runs it",
-                "choose another name with --node-name, or stop the node there with kapell down");
-        }
+            if (await node.IsTakenAsync(client, hasMovedOn: true, stopping))
+            {
+                throw new UpException($"the cluster has a node named {Options.NodeName}, and another machine runs it",
+                    "choose another name with --node-name, or stop the node there with kapell down");
+            }
 
-        await node.RegisterAsync(client, Plan.NodeAddress, stopping);
+            await node.RegisterAsync(client, Plan.NodeAddress, stopping);
+            return null;
+        }, stopping);
     }
 
     private async Task StartControlPlaneAsync(CancellationToken stopping)
@@ -203,6 +262,18 @@ internal sealed class ServerRole : MachineRole
             await Parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
         }
 
+        KubeObject? stored = null;
+        bool isReal = _nodes.Gateway(Plan.PodRange) is not null;
+        if (_nodes.LocalNodes.Count > 0)
+        {
+            await Server.AsAdministratorAsync(async client =>
+            {
+                await Options.Marks.EnsureAsync(client, stopping);
+                stored = Platform.IsLinux ? await client.FindAsync(Resources.Nodes, new ObjectKey("", Options.NodeName), stopping) : null;
+            }, stopping);
+        }
+
+        NodeReadiness readiness = new(stored, Time.GetUtcNow(), needsNetwork: Options.Runs("cni") || !isReal);
         foreach (LocalNode node in _nodes.LocalNodes)
         {
             Parts.Start(addOns.PartOf(node, "kubelet"), node.Kubelet, () => Plan.Kubelet(node));
@@ -215,7 +286,8 @@ internal sealed class ServerRole : MachineRole
 
         foreach (LocalNode node in _nodes.LocalNodes)
         {
-            await Parts.StepAsync($"node {node.Name} Ready", () => Server.NodeReadyAsync(node.Name, stopping));
+            await Parts.StepAsync($"node {node.Name}{(Options.Runs("cni") || !isReal ? " Ready" : "")}",
+                () => Server.NodeReadyAsync(node.Name, readiness, stopping));
         }
 
         if (Options.SimulatedNodes + Options.SimulatedNodesMax > 0)

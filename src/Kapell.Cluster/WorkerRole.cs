@@ -9,7 +9,6 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Core.Certificates;
-using Kapell.Core.Pods;
 using Kapell.Core.Tokens;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
@@ -32,6 +31,7 @@ internal sealed class WorkerRole(
     private static readonly string[] BothCertificates = [NodeCertificates.Client, NodeCertificates.Serving];
     private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
     private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
+    private IReadOnlyDictionary<string, string> _saved = new Dictionary<string, string>();
     private ClusterFacts? _cluster;
     private long? _soughtAt;
 
@@ -50,6 +50,10 @@ internal sealed class WorkerRole(
 
     public override async Task StartAsync(Duties duties, CancellationToken stopping)
     {
+        // Until this start is ready, the earlier flags stay. A first join saves those that are checked already, so that it can resume.
+        _saved = File.Exists(Layout.JoinedFile) && invitation is null ? new JoinedFile(Layout).ReadFlags()
+            : flags.Where(static f => !f.Key.EndsWith("-arg", StringComparison.Ordinal) && f.Key is not ("node-label" or "node-taint"))
+                .ToDictionary();
         await Parts.StepAsync("cluster", () => FindClusterAsync(stopping));
         StartBalancer(new Uri(_cluster!.Server)); // set by FindClusterAsync
         await SeekServersAsync(stopping);
@@ -69,8 +73,14 @@ internal sealed class WorkerRole(
         await Parts.StepAsync("containerd and image registry", () => Nodes.StartAsync(podRange, stopping));
         Plan = new ComponentPlan(node, Layout, address, node.ClusterCidr, podRange) { BalancerPort = Plan.BalancerPort };
         await Parts.RestartOutdatedAsync(); // the balancer now also listens on the pods' gateway
+        NodeReadiness? readiness = null;
+        await UntilAsync("the cluster does not answer", AskCluster, async own =>
+        {
+            readiness = new NodeReadiness(await _node.FindAsync(own, stopping), Time.GetUtcNow(), needsNetwork: node.Runs("cni"));
+            return null;
+        }, stopping);
         StartParts(Nodes);
-        await Parts.StepAsync($"node {Options.NodeName} Ready", () => UntilReadyAsync(stopping));
+        await Parts.StepAsync($"node {Options.NodeName}{(node.Runs("cni") ? " Ready" : "")}", () => UntilReadyAsync(readiness!, stopping));
         await UntilAsync("the cluster's servers cannot be listed", AskCluster, async own =>
         {
             await LearnServersAsync(own, stopping); // while the first server is reachable
@@ -78,11 +88,18 @@ internal sealed class WorkerRole(
         }, stopping);
     }
 
+    public override void SaveSettings()
+    {
+        new JoinedFile(Layout).Write(_cluster!, _saved = flags);
+        new KeptFlags(Layout).Write(new Dictionary<string, string>(), Options.InForce);
+    }
+
     public override void Describe(JsonObject facts) => facts["server"] = _cluster!.Server;
 
     public override KubeClient Connect() => ClusterRequests.AsNode(Layout, Time);
 
-    public override string Address() => Options.NodeIp.Length > 0 ? Options.NodeIp : Nodes!.AddressTowards(new Uri(_cluster!.Server));
+    public override string Address() => Options.NodeIp.Length > 0 ? Options.NodeIp
+        : HostFacts.AddressOf(Options.NodeInterface) ?? Nodes!.AddressTowards(new Uri(_cluster!.Server));
 
     public override async Task MoveAsync(string address, CancellationToken stopping)
     {
@@ -207,7 +224,7 @@ internal sealed class WorkerRole(
                     + "--data-dir are added");
         }
 
-        new JoinedFile(Layout).Write(_cluster, flags); // from now on the folder belongs to this node
+        new JoinedFile(Layout).Write(_cluster, _saved); // from now on the folder belongs to this node
         if (invitation is not null)
         {
             new JoinedFile(Layout).MarkUsed(invitation);
@@ -223,7 +240,11 @@ internal sealed class WorkerRole(
         string? range = null;
         await UntilAsync("the cluster has not assigned a pod CIDR to this node",
             "is the cluster up, and is there room in its --cluster-cidr? See, there: kubectl describe node " + Options.NodeName,
-            async own => (range = await _node.RegisterAsync(own, address, stopping)) is null ? "" : null, stopping);
+            async own =>
+            {
+                await Options.Marks.EnsureAsync(own, stopping);
+                return (range = await _node.RegisterAsync(own, address, stopping)) is null ? "" : null;
+            }, stopping);
         return range!;
     }
 
@@ -289,7 +310,7 @@ internal sealed class WorkerRole(
 
         servers.Write([.. found.Select(static s => s.ApiServer)]);
         _cluster = cluster with { Server = "https://" + first.ApiServer };
-        new JoinedFile(Layout).Write(_cluster, flags);
+        new JoinedFile(Layout).Write(_cluster, _saved);
         Parts.Say($"the cluster's servers have new addresses: "
             + $"{string.Join(", ", found.Select(static s => $"{s.Name} {s.ApiServer}"))}");
     }
@@ -310,15 +331,15 @@ internal sealed class WorkerRole(
         Parts.Start("kubelet", node.Kubelet, () => Plan.Kubelet(node));
     }
 
-    private async Task<string> UntilReadyAsync(CancellationToken stopping)
+    private async Task<string> UntilReadyAsync(NodeReadiness readiness, CancellationToken stopping)
     {
         KubeObject? node = null;
         await UntilAsync($"node {Options.NodeName} is not Ready", "see " + Path.Combine(Layout.Logs, "kubelet.log"), async own =>
         {
             Parts.ThrowIfEnded();
-            return (node = await _node.FindAsync(own, stopping))?.IsReady() == true ? null : "";
+            return readiness.WhyNot(node = await _node.FindAsync(own, stopping));
         }, stopping);
-        return node!.Status.Get("nodeInfo").Text("containerRuntimeVersion");
+        return NodeReadiness.Describe(node!);
     }
 
     private async Task UntilAsync(string what, string next, Func<KubeClient, Task<string?>> attempt, CancellationToken stopping)
@@ -367,7 +388,8 @@ internal sealed class WorkerRole(
 
         if (node is null || !_node.IsClaimed(node))
         {
-            await _node.RegisterAsync(own, Plan.NodeAddress, stopping); // the Node was deleted, or lost its annotation
+            await Options.Marks.EnsureAsync(own, stopping); // the Node was deleted, or lost its annotation
+            await _node.RegisterAsync(own, Plan.NodeAddress, stopping);
         }
 
         await LearnServersAsync(own, stopping);
@@ -388,7 +410,7 @@ internal sealed class WorkerRole(
 
         X509Certificate2Collection authorities = ClusterFinder.Authorities(info, _cluster!.Server); // set by StartAsync
         _cluster = _cluster with { AuthorityPem = authorities.ExportCertificatePems() + "\n" };
-        new JoinedFile(Layout).Write(_cluster, flags);
+        new JoinedFile(Layout).Write(_cluster, _saved);
         bool signs = !mark.EndsWith(" " + KeyStep.Trust, StringComparison.Ordinal);
         await ReplaceCertificatesAsync(
             BothCertificates.Where(n => signs && !_certificates.IsGood(n, authorities[0].ExportCertificatePem())),

@@ -292,6 +292,7 @@ public static class EtcdCommand
                 $"{host.Shared.Header.ClusterId:x}");
             ServerLog.Capabilities(logger, EtcdVersion.ClusterShort);
             ServerLog.ReadyToServe(logger);
+            ServerLog.NotifyReady(logger);
         }
     }
 

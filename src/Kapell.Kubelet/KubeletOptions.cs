@@ -76,6 +76,15 @@ internal sealed record KubeletOptions
     /// <summary>True if CPU limits are enforced with a CFS quota.</summary>
     public bool CpuQuota { get; init; } = true;
 
+    /// <summary>True if an OOM kill on cgroup v2 takes one process instead of the whole container.</summary>
+    public bool OomKillsOneProcess { get; init; }
+
+    /// <summary>The files of Docker's format with the node's registry credentials. The first that exists counts.</summary>
+    public IReadOnlyList<string> RegistryAuthFiles { get; init; } = [];
+
+    /// <summary>The folder of this node's local-path volumes; empty if the path in each volume counts.</summary>
+    public string LocalPathDir { get; init; } = "";
+
     public EvictionSettings Eviction { get; init; } = new();
 
     public GarbageSettings Garbage { get; init; } = new();

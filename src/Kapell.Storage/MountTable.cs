@@ -60,12 +60,33 @@ public static class MountTable
             .OrderByDescending(static m => m.Length)];
     }
 
+    /// <summary>True if the mount that holds a path passes new mounts on to its copies in other namespaces.</summary>
+    [SupportedOSPlatform("linux")]
+    public static bool IsShared(string path) => Holding(RealPath(path)).LastOrDefault() is { } mount
+        && mount.Skip(6).TakeWhile(static w => w != "-").Any(static w => w.StartsWith("shared:", StringComparison.Ordinal));
+
+    /// <summary>True if the only mount on a folder shows that same folder.</summary>
+    [SupportedOSPlatform("linux")]
+    public static bool IsBoundToItself(string path) => RealPath(path) is var real && Holding(real) is [.., var outer, var own]
+        && own[4] == real && outer[4] != real && own[2] == outer[2] && own[3] == Path.Join(outer[3], Path.GetRelativePath(outer[4], real));
+
+    /// <summary>The mounts on a path and on its ancestors, the innermost and newest last.</summary>
+    private static string[][] Holding(string real) =>
+        [.. Mounts().Where(m => (real + "/").StartsWith(m[4].TrimEnd('/') + "/", StringComparison.Ordinal))
+            .OrderBy(static m => m[4].Length)];
+
     private static string Listed(string path) =>
         Path.Join(RealPath(DurableFile.ParentOf(path)), Path.GetFileName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))));
 
-    // The fifth field is the mount point. Blanks, tabs, line feeds and backslashes are octal escapes; a carriage return is not.
-    private static IEnumerable<string> Points() =>
+    private static IEnumerable<string> Points() => Mounts().Select(static m => m[4]);
+
+    // The third to fifth fields are the device, the mounted folder in it, and the mount point.
+    private static IEnumerable<string[]> Mounts() =>
         File.ReadAllText("/proc/self/mountinfo").Split('\n').Select(static line => line.Split(' ')).Where(static w => w.Length > 4)
-            .Select(static w => w[4].Replace("\\040", " ", StringComparison.Ordinal).Replace("\\011", "\t", StringComparison.Ordinal)
-                .Replace("\\012", "\n", StringComparison.Ordinal).Replace("\\134", "\\", StringComparison.Ordinal));
+            .Select(static w => (string[])[.. w[..3], Unescape(w[3]), Unescape(w[4]), .. w[5..]]);
+
+    // Blanks, tabs, line feeds and backslashes are octal escapes; a carriage return is not.
+    private static string Unescape(string path) =>
+        path.Replace("\\040", " ", StringComparison.Ordinal).Replace("\\011", "\t", StringComparison.Ordinal)
+            .Replace("\\012", "\n", StringComparison.Ordinal).Replace("\\134", "\\", StringComparison.Ordinal);
 }

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Manifests;
 using Kapell.Kubelet.Simulation;
 using Kapell.Machinery;
 
@@ -362,7 +363,7 @@ public sealed class TestCluster : IAsyncDisposable, IDisposable
         ArgumentNullException.ThrowIfNull(ns);
         try
         {
-            await new Applier(Client, TimeProvider.System).ApplyAsync(objects, ns, cancellation).ConfigureAwait(false);
+            await new Applier(Client, "kapell-testing", TimeProvider.System).ApplyAsync(objects, ns, cancellation).ConfigureAwait(false);
         }
         catch (StatusException e)
         {

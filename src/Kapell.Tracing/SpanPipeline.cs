@@ -34,7 +34,14 @@ public sealed class SpanPipeline : IDisposable
 
     /// <summary>Exports in batches over OTLP with gRPC. No work waits for the collector; spans that it refuses are dropped.</summary>
     public static Func<TracerProviderBuilder, TracerProviderBuilder> ExportTo(Uri collector) =>
-        builder => builder.AddOtlpExporter(exporter => (exporter.Endpoint, exporter.Protocol) = (collector, OtlpExportProtocol.Grpc));
+        builder => builder.AddOtlpExporter(exporter =>
+        {
+            (exporter.Endpoint, exporter.Protocol) = (collector, OtlpExportProtocol.Grpc);
+            exporter.HttpClientFactory = () => new HttpClient(new SocketsHttpHandler { UseProxy = false })
+            {
+                Timeout = TimeSpan.FromMilliseconds(exporter.TimeoutMilliseconds),
+            };
+        });
 
     /// <summary>Exports the remaining spans, waiting a few seconds at most.</summary>
     public void Dispose()

@@ -22,6 +22,7 @@ internal static class CommandFault
         KubeconfigException => $"{e.Message}\n  next: name another file with --kubeconfig or KUBECONFIG",
         StatusException or TimeoutException => $"{e.Message}\n  next: {IsItUp}",
         HttpRequestException or SocketException => $"the cluster does not answer: {e.GetBaseException().Message}\n  next: {IsItUp}",
+        OperationCanceledException => $"a request was not answered in time\n  next: the same command again; {IsItUp}",
         JsonException => $"what was read is not valid JSON: {e.Message}\n  next: {IsItUp}",
         _ => $"{e.GetBaseException().Message}{(isVerbose ? "" : "\n  next: the same command with --v=4 shows where it happened")}",
     };

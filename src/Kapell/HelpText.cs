@@ -15,10 +15,11 @@ internal static class HelpText
           kapell COMMAND [flags]
 
         A cluster on this machine:
-          up                  bring it up (needs root), and run it until Ctrl-C
+          up                  bring it up, and run it until Ctrl-C; real containers need root
           join                make this machine a node of another one's cluster
           down                stop it and its containers; the data stays
           status              show whether it is up and healthy
+          config              show its settings, and where each came from
           logs [PART]         show the logs of its components
           invite              print the command that another machine joins with, as a node or as one more server
           kubeconfig          print the file that lets kubectl on another machine use the cluster

@@ -103,6 +103,8 @@ internal static class Program
                 return await UpgradeGuard.RunAsync(args, MachineClock.Current, output);
             case "status":
                 return await StatusCommand.RunAsync(args, MachineClock.Current, output);
+            case "config":
+                return await ConfigCommand.RunAsync(args, MachineClock.Current, output);
             case "logs":
                 return await RunUntilInterruptedAsync(stopping => LogsCommand.RunAsync(args, MachineClock.Current, output, stopping));
             case "invite":

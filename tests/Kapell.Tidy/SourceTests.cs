@@ -100,6 +100,14 @@ public sealed partial class SourceTests
             .Except(["RequestBodies.cs", "PatchEngine.cs", "ClusterFinder.cs", "ManifestFiles.cs"]));
     }
 
+    /// <summary>.NET's default sends every request to the proxy of the environment, also one for a socket or a pod.</summary>
+    [Fact]
+    public void Every_HTTP_client_says_whether_it_uses_a_proxy() => Assert.Empty(
+        Repository.Files("*.cs", "src").Where(static f => File.ReadAllText(f) is var text
+            && (NewHandler().Count(text) > Regex.Count(text, "UseProxy = ") || DefaultHandler().IsMatch(text)
+                || Regex.Count(text, @"GrpcChannel\.ForAddress") > Regex.Count(text, "HttpHandler = ")))
+            .Select(Repository.Relative));
+
     [Theory]
     [InlineData("CreateTracerProviderBuilder", "SpanPipeline.cs")]
     [InlineData("MeterListener", "MeterText.cs")]
@@ -178,6 +186,12 @@ public sealed partial class SourceTests
     // Matches event IDs in LoggerMessage attributes (named or positional) and in EventId constructors.
     [GeneratedRegex(@"(?:EventId = |new EventId\(|LoggerMessage\(\s*)(\d+)")]
     private static partial Regex EventNumber();
+
+    [GeneratedRegex(@"new SocketsHttpHandler|SocketsHttpHandler \w+(\(.*\) =>| =) new\(")]
+    private static partial Regex NewHandler();
+
+    [GeneratedRegex(@"new HttpClient\(\)|HttpClient \w+ = new\(\)|HttpClientHandler")]
+    private static partial Regex DefaultHandler();
 
     // Advice to the user, after a colon, does not match.
     [GeneratedRegex(@"(?<!: )\brm (-\S+ )*(-[a-z]*[rR]|--recursive)|\bfind .* -delete\b|""rm"", \[""-")]

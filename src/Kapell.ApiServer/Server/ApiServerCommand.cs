@@ -5,6 +5,7 @@ using Kapell.ApiServer.Server;
 using Kapell.Base;
 using Kapell.Component.Ports;
 using Kapell.Etcd.Client;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer;
@@ -45,7 +46,7 @@ public static class ApiServerCommand
             options = WithAdvertiseAddress(options);
             EtcdClient etcd = new(ApiServerBuilder.ClientOptions(options, options.EtcdServers), time);
             await using ApiServerHost host = new(options, etcd, time, seed, logs);
-            await host.RunAsync(static () => { }, stopping);
+            await host.RunAsync(() => output.Write(ServiceManager.Take().Ready("serving") is { } fault ? fault + "\n" : ""), stopping);
             return 0;
         }
         catch (FlagException e)

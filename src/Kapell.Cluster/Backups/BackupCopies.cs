@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -41,7 +42,14 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         PrivateFile.Write(SettingsFile, JsonBytes.Of(new JsonObject(settings.Select(s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value)))));
     }
 
-    public void End() => File.Delete(SettingsFile);
+    public void End()
+    {
+        if (File.Exists(SettingsFile))
+        {
+            File.Delete(SettingsFile);
+            DurableFile.SyncName(SettingsFile);
+        }
+    }
 
     /// <summary>Uploads the two newest backups with their logs, if a bucket is configured.</summary>
     /// <exception cref="UpException">The upload failed.</exception>

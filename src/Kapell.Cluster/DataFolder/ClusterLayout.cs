@@ -129,8 +129,8 @@ internal sealed class ClusterLayout(string dataDir)
 
     public string ContainerdSocket => Path.Combine(RunDir, "containerd.sock");
 
-    /// <summary>The address of the provider from which the autoscaler requests simulated nodes.</summary>
-    public string MachinesAddress => "unix://" + Path.Combine(RunDir, "machines.sock");
+    /// <summary>The socket of the provider from which the autoscaler requests simulated nodes.</summary>
+    public string MachinesSocket => Path.Combine(RunDir, "machines.sock");
 
     /// <summary>A file that exists if this machine has joined a cluster as a worker node.</summary>
     public string JoinedFile => ConfFile("joined.json");

@@ -39,7 +39,24 @@ internal sealed class KeptFlags(ClusterLayout layout)
         }
     }
 
-    public void Write(IReadOnlyDictionary<string, string> flags) => PrivateFile.WritePublic(Path, Encoding.UTF8.GetBytes(
-        new JsonObject { ["flags"] = new JsonObject(
-            flags.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value))) }.ToJsonString()));
+    /// <summary>The settings of the last start that became ready. Older releases saved only their flags.</summary>
+    public IReadOnlyList<SettingValue> ReadInForce()
+    {
+        SettingValue[] saved = [.. Read().Select(f => new SettingValue(f.Key, f.Value, Path))]; // Read reports a damaged file
+        JsonElement root = File.Exists(Path) ? JsonElement.Parse(File.ReadAllBytes(Path)) : default;
+        return !root.Has("inForce") ? saved
+            : [.. root.Items("inForce").Select(static s => new SettingValue(s.Text("name"), s.Text("value"), s.Text("from")))];
+    }
+
+    public void Write(IReadOnlyDictionary<string, string> flags, IReadOnlyList<SettingValue>? inForce = null)
+    {
+        JsonObject all = new() { ["flags"] = new JsonObject(flags.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value))) };
+        if (inForce is not null)
+        {
+            all["inForce"] = new JsonArray(
+                [.. inForce.Select(static s => new JsonObject { ["name"] = s.Name, ["value"] = s.Text, ["from"] = s.From })]);
+        }
+
+        PrivateFile.WritePublic(Path, Encoding.UTF8.GetBytes(all.ToJsonString()));
+    }
 }

@@ -23,6 +23,9 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     /// <summary>The virtual IP to add to the API server's certificate; empty for none.</summary>
     public string VirtualIp { get; init; } = "";
 
+    /// <summary>The user's further names and addresses of the API server.</summary>
+    public IReadOnlyList<string> MoreNames { get; init; } = [];
+
     /// <param name="moreNodes">The names of the nodes after the first.</param>
     /// <returns>The names of the certificates and keys that were issued; renewals have their reason in parentheses.</returns>
     /// <exception cref="UpException">A CA or key file is damaged.</exception>
@@ -41,7 +44,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         EnsureLeaf(store, "etcd-server", new("etcd", [], CertificateUse.Server, local), made);
         EnsureLeaf(store, "etcd-peer", new("etcd", [], CertificateUse.Peer, local), made);
         EnsureStoreClient(store, made);
-        string[] outside = VirtualIp.Length > 0 ? [VirtualIp] : [];
+        string[] outside = VirtualIp.Length > 0 ? [VirtualIp, .. MoreNames] : [.. MoreNames];
         EnsureLeaf(cluster, "apiserver", new("kube-apiserver", [], CertificateUse.Server, [.. local, .. service, .. outside]), made);
         EnsureLeaf(cluster, "apiserver-kubelet-client", new(ClusterUsers.KubeletClient, [], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "kubelet", new(node, ["system:nodes"], CertificateUse.Server, local), made);
@@ -253,7 +256,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
 
                 why = soon ? " " + Until(leaf) : "";
                 // Keep the earlier names and addresses, which clients may still use.
-                facts = sameSubject ? facts with { AlternativeNames = [.. facts.AlternativeNames.Union(have).Take(NamesMax)] } : facts;
+                facts = sameSubject ? facts with { AlternativeNames = [.. facts.AlternativeNames.Union(have.Take(NamesMax))] } : facts;
             }
             catch (Exception e) when (e is CryptographicException or ArgumentException)
             {

@@ -21,7 +21,8 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             NextKeys.LinkFile("ca"), NextKeys.LinkFile("etcd-ca"), NextKeys.LinkFile("front-proxy-ca"),
             ClusterPki.EncryptionFile, ClusterLayout.PhraseName];
 
-    private static readonly string[] SettingFiles = ["admission.yaml", "audit-policy.yaml", "cluster-cidr", "service-cidr"];
+    private static readonly string[] SettingFiles = ["admission.yaml", "audit-policy.yaml", "cluster-cidr", "service-cidr",
+        "simulated-cidr"];
 
     /// <summary>The entries with the parts of the machine's record that all servers share.</summary>
     private const string EpochPath = "conf/" + RecordFile.EpochName, ServersPath = "conf/" + RecordFile.ServersName;
@@ -29,7 +30,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     /// <summary>Flags that must be the same on all servers. All other flags are per machine.</summary>
     private static readonly string[] SharedFlags =
         ["disable", "enable-admission-plugins", "runtime-config", "seccomp-default", "secure-port", "etcd-port", "etcd-peer-port",
-            "voters", "virtual-ip", "backup-volumes"];
+            "voters", "virtual-ip", "backup-volumes", "tls-san", "etcd-arg", "apiserver-arg", "controller-manager-arg", "scheduler-arg"];
 
     public ClusterEpoch Epoch => ClusterEpoch.Parse(Files.GetValueOrDefault(EpochPath));
 
@@ -44,8 +45,15 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             files[Path.GetRelativePath(layout.DataDir, path)] = File.ReadAllText(path);
         }
 
-        return new ClusterState(files, new KeptFlags(layout).Read().Where(static f => SharedFlags.Contains(f.Key)).ToDictionary());
+        // A flag such as etcd's listen-metrics-urls has this server's own address.
+        return new ClusterState(files, new KeptFlags(layout).ReadInForce().Where(static s => SharedFlags.Contains(s.Name)).ToDictionary(
+            static s => s.Name, static s => string.Join('\n',
+                s.Text.Split('\n').Where(static l => !l.Contains("-urls=", StringComparison.Ordinal)))));
     }
+
+    /// <summary>The files that the components read because of the shared flags.</summary>
+    public IEnumerable<string> NamedFiles() => Flags.Values.SelectMany(static v => v.Split('\n')).Select(static l => l.Split('=', 2))
+        .Where(static p => p is [var name, ['/', ..]] && name.Split('-')[^1] is "file" or "config").Select(static p => p[1]);
 
     /// <summary>Writes keys and settings into a data folder without a store. Keys are readable by their owner only.</summary>
     /// <param name="own">Flags of this machine, which are kept beside the shared ones.</param>

@@ -12,6 +12,7 @@ public static class LocalSocket
         UnixDomainSocketEndPoint address = new(path);
         return new SocketsHttpHandler
         {
+            UseProxy = false,
             ConnectCallback = async (_, cancellation) =>
             {
                 Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);

@@ -48,6 +48,7 @@ internal static class GatewayCommand
             await RefuseLoopAsync(remotes, addresses, listen.Value, stopping);
             Socket[] listeners = [.. addresses.Select(TcpRelay.Listen)];
             ServerLog.GatewayReady(logger, string.Join(", ", remotes));
+            ServerLog.NotifyReady(logger);
             await new TcpRelay(new RemoteSet(remotes, prng), delay.Value > TimeSpan.Zero ? delay.Value : TimeSpan.FromMinutes(5), time,
                 logger)
                 .RunAsync(listeners, stopping);

@@ -101,6 +101,7 @@ internal static class GrpcProxyCommand
         ProxyPages pages = new(upstreams, calls, watches, time);
         await using WebApplication app = await StartAsync(options, tls, binder, pages, time, logs, stopping);
         ServerLog.ProxyStarted(logger, options.ListenAddress, string.Join(", ", upstreams.Endpoints));
+        ServerLog.NotifyReady(logger);
         Task held = leasing?.RunAsync(stopping) ?? Task.CompletedTask;
         await Task.WhenAll(members.RegisterAsync(stopping), upstreams.FollowAsync(stopping), held,
             Task.Delay(Timeout.InfiniteTimeSpan, time, stopping))

@@ -69,6 +69,15 @@ internal static partial class ServerLog
     [LoggerMessage(EventId = 1021, Level = LogLevel.Information, Message = "enabled capabilities for version {Version}")]
     public static partial void Capabilities(ILogger logger, string version);
 
+    /// <summary>Tells systemd that this process serves, and logs if that fails.</summary>
+    public static void NotifyReady(ILogger logger)
+    {
+        if (Storage.ServiceManager.Take().Ready("serving") is { } fault)
+        {
+            Notice(logger, fault);
+        }
+    }
+
     [LoggerMessage(EventId = 1022, Level = LogLevel.Information, Message = "ready to serve client requests")]
     public static partial void ReadyToServe(ILogger logger);
 

@@ -1,12 +1,9 @@
 using System.Buffers.Binary;
+using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Kubelet.DevicePlugins.V1Beta1;
 using Kapell.Kubelet.Plugins;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Kapell.Kubelet.DevicePlugins;
 
@@ -14,13 +11,15 @@ namespace Kapell.Kubelet.DevicePlugins;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string, Exception> failed) : IAsyncDisposable
 {
-    private const int HeadBytes = 5; // gRPC message prefix: compression flag and length
-    private const int RequestBytesMax = 64 * 1024;
-    private WebApplication? _app;
+    private const int HeadBytes = UnaryConnection.PrefixBytes;
+    private const string What = "registering a device plugin";
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Socket _listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+    private Task _accepting = Task.CompletedTask;
 
     /// <exception cref="IOException">The socket cannot be created.</exception>
     /// <exception cref="ArgumentException">The socket's path is too long.</exception>
-    public async Task StartAsync(CancellationToken cancellation)
+    public void Start()
     {
         // Deleting the plugins' sockets makes them register again: each plugin watches its own.
         Directory.CreateDirectory(plugins.Folder);
@@ -29,48 +28,89 @@ internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string,
             File.Delete(socket);
         }
 
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
-        {
-            kestrel.Limits.MaxRequestBodySize = RequestBytesMax;
-            kestrel.AllowAlternateSchemes = true;
-            kestrel.ListenUnixSocket(Path.Combine(plugins.Folder, "kubelet.sock"), static l => l.Protocols = HttpProtocols.Http2);
-        });
-        _app = builder.Build();
-        _app.Run(AnswerAsync);
-        await _app.StartAsync(cancellation);
-    }
-
-    public ValueTask DisposeAsync() => _app?.DisposeAsync() ?? ValueTask.CompletedTask;
-
-    private async Task AnswerAsync(HttpContext context)
-    {
-        using MemoryStream body = new();
-        await context.Request.Body.CopyToAsync(body, context.RequestAborted);
-        context.Response.ContentType = "application/grpc";
-        StatusCode code = StatusCode.OK;
         try
         {
-            byte[] bytes = body.ToArray();
-            if (context.Request.Path != "/v1beta1.Registration/Register" || bytes.Length < HeadBytes || bytes[0] != 0
-                || BinaryPrimitives.ReadInt32BigEndian(bytes.AsSpan(1)) != bytes.Length - HeadBytes)
+            _listener.Bind(new UnixDomainSocketEndPoint(Path.Combine(plugins.Folder, "kubelet.sock")));
+            _listener.Listen();
+        }
+        catch (SocketException e)
+        {
+            throw new IOException($"{plugins.Folder}: {e.Message}", e);
+        }
+
+        _accepting = AcceptAsync(_stopping.Token);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync();
+        await _accepting;
+        _listener.Dispose();
+        _stopping.Dispose();
+    }
+
+    private async Task AcceptAsync(CancellationToken stopping)
+    {
+        List<Task> connections = [];
+        try
+        {
+            while (true)
+            {
+                connections.Add(ServeAsync(await _listener.AcceptAsync(stopping), stopping));
+                connections.RemoveAll(static c => c.IsCompleted);
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or SocketException)
+        {
+            Report(e, stopping);
+        }
+
+        await Task.WhenAll(connections);
+    }
+
+    private async Task ServeAsync(Socket client, CancellationToken stopping)
+    {
+        try
+        {
+            await using NetworkStream stream = new(client, ownsSocket: true);
+            await new UnaryConnection(stream, RegisterAsync).RunAsync(stopping);
+        }
+        catch (IOException e) when (e.InnerException is SocketException)
+        {
+            // A client may close its connection at any time, and does so without reading the last frames.
+        }
+        catch (Exception e)
+        {
+            Report(e, stopping);
+        }
+    }
+
+    private void Report(Exception e, CancellationToken stopping)
+    {
+        if (!stopping.IsCancellationRequested)
+        {
+            failed(What, e);
+        }
+    }
+
+    private async Task<string?> RegisterAsync(byte[] body, CancellationToken cancellation)
+    {
+        try
+        {
+            if (body.Length < HeadBytes || body[0] != 0 || BinaryPrimitives.ReadInt32BigEndian(body.AsSpan(1)) != body.Length - HeadBytes)
             {
                 throw new PluginRefusedException("this socket serves only v1beta1.Registration/Register, uncompressed");
             }
 
-            RegisterRequest request = RegisterRequest.Parser.ParseFrom(bytes.AsSpan(HeadBytes));
+            RegisterRequest request = RegisterRequest.Parser.ParseFrom(body.AsSpan(HeadBytes));
             await plugins.AddAsync(request.ResourceName, [request.Version],
-                Path.Combine(plugins.Folder, Path.GetFileName(request.Endpoint)),
-                context.RequestAborted);
-            await context.Response.Body.WriteAsync(new byte[HeadBytes], context.RequestAborted);
+                Path.Combine(plugins.Folder, Path.GetFileName(request.Endpoint)), cancellation);
+            return null;
         }
         catch (Exception e) when (e is PluginRefusedException or RpcException or InvalidProtocolBufferException or IOException)
         {
-            failed("registering a device plugin", e);
-            code = StatusCode.Unknown;
-            context.Response.AppendTrailer("grpc-message", Uri.EscapeDataString(e.Message));
+            Report(e, cancellation);
+            return e.Message;
         }
-
-        context.Response.AppendTrailer("grpc-status", code.ToString("D"));
     }
 }

@@ -43,9 +43,12 @@ internal sealed partial class HostFiles : IHostFiles
         }
     }
 
-    public void Bind(SafeFileHandle source, string target)
+    public void Bind(SafeFileHandle source, string target) => MountWith(BindFlag, FileCalls.PathOf(source), target);
+
+    /// <summary>Calls mount(2) without a file system type.</summary>
+    public static void MountWith(int flags, string source, string target)
     {
-        if (Mount(FileCalls.PathOf(source), target, "", BindFlag, "") != 0)
+        if (Mount(source, target, "", (nuint)flags, "") != 0)
         {
             throw FileCalls.Error($"mounting on {target}");
         }

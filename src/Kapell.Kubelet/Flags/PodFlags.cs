@@ -10,7 +10,8 @@ namespace Kapell.Kubelet.Flags;
 internal sealed class PodFlags
 {
     private readonly FlagSet _flags;
-    private readonly FlagValue<string> _manifests, _logs, _domain, _resolv, _logSize, _infra, _providers, _providerFolder;
+    private readonly FlagValue<string> _manifests, _logs, _domain, _resolv, _logSize, _infra, _providers, _providerFolder, _auth,
+        _localPath;
     private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority;
     private readonly FlagValue<int> _maxPods, _perCore, _logFiles, _parallel;
     private readonly FlagValue<long> _pids, _ids;
@@ -46,11 +47,15 @@ internal sealed class PodFlags
         _logFiles = table.Int("container-log-max-files", "containerLogMaxFiles", 5, "How many log files a container may have.");
         _logsEvery = table.Duration("container-log-monitor-interval", "containerLogMonitorInterval", TimeSpan.FromSeconds(10),
             "How often the sizes of logs are checked.");
+        _localPath = table.String("local-path-dir", "", "",
+            "The folder of kapell local-path. A volume is found in it by its name, also after the folder has moved.");
 
         _flags.Group("Images");
         _infra = table.String("pod-infra-container-image", "", "", "The sandbox image: never collected.");
         _serial = table.Bool("serialize-image-pulls", "serializeImagePulls", false, "Pull one image at a time.");
         _parallel = table.Int("max-parallel-image-pulls", "maxParallelImagePulls", 4, "How many images are pulled at a time.");
+        _auth = table.String("registry-auth", "", "",
+            "Docker's config.json with registry credentials for all pods; default: that in root-dir, ~/.docker or /.docker.");
         _providers = table.String("image-credential-provider-config", "", "",
             "A CredentialProviderConfig, or a folder of them: programs that give credentials for registries.");
         _providerFolder = table.String("image-credential-provider-bin-dir", "", "", "The folder of these programs.");
@@ -88,6 +93,7 @@ internal sealed class PodFlags
             ContainerLogsEvery = Positive("container-log-monitor-interval", _logsEvery.Value), InfraImage = _infra.Value,
             RegistryPullMax = _serial.Value ? 1 : Math.Max(1, _parallel.Value), CredentialProviderConfig = _providers.Value,
             CredentialProviderDir = _providerFolder.Value, ShutdownStages = Stages(), IdsPerPod = _ids.Value,
+            RegistryAuthFiles = _auth.Value.Length > 0 ? [_auth.Value] : [], LocalPathDir = _localPath.Value,
         };
     }
 

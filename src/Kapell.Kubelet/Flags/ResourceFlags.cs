@@ -11,7 +11,7 @@ internal sealed class ResourceFlags
     private readonly FlagValue<string> _driver, _root, _systemCgroup, _kubeCgroup, _cpus, _cpuPolicy, _memoryPolicy, _topology, _scope;
     private readonly FlagValue<IReadOnlyList<string>> _system, _kube, _enforce, _cpuOptions, _memory, _topologyOptions;
     private readonly FlagValue<TimeSpan> _reconcile;
-    private readonly FlagValue<bool> _quota;
+    private readonly FlagValue<bool> _quota, _oneProcess;
 
     public ResourceFlags(SettingTable table)
     {
@@ -20,6 +20,8 @@ internal sealed class ResourceFlags
             "The cgroup driver. A runtime that reports its driver overrides this; without a running systemd it is cgroupfs.");
         _root = table.String("cgroup-root", "cgroupRoot", "", "The parent cgroup of all pods.");
         _quota = table.Bool("cpu-cfs-quota", "cpuCFSQuota", true, "Enforce CPU limits.");
+        _oneProcess = table.Bool("single-process-oom-kill", "singleProcessOOMKill", false,
+            "With cgroup v2, an OOM kill takes one process instead of the whole container, as it always does with v1.");
         _system = table.List("system-reserved", "systemReserved", [],
             "Resources reserved for the system: cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000", FieldForm.Pairs);
         _kube = table.List("kube-reserved", "kubeReserved", [], "Resources reserved for Kubernetes components.", FieldForm.Pairs);
@@ -69,7 +71,7 @@ internal sealed class ResourceFlags
         return options with
         {
             SystemdCgroups = _driver.Value == "systemd", CgroupRoot = _root.Value.TrimEnd('/'), CpuQuota = _quota.Value,
-            Reserved = reserved, LimitsPods = _enforce.Value.Contains("pods"),
+            OomKillsOneProcess = _oneProcess.Value, Reserved = reserved, LimitsPods = _enforce.Value.Contains("pods"),
             ReservedCgroups = [.. Enforced("system-reserved", _systemCgroup.Value, system),
                 .. Enforced("kube-reserved", _kubeCgroup.Value, kube)],
             Allocation = Allocation(cpus, reserved.GetValueOrDefault("cpu")),

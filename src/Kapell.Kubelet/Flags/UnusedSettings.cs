@@ -37,7 +37,6 @@ internal static class UnusedSettings
         table.NoEffect("/showHiddenMetricsForVersion", "no metrics are hidden");
         table.NoEffect("/memoryThrottlingFactor /memoryReservationPolicy", "memory.high, memory.low and memory.min are never set");
         table.NoEffect("qos-reserved/qosReserved", "upstream needs an alpha feature gate for it, and that feature is missing");
-        table.NoEffect("/singleProcessOOMKill", "the runtime decides whether an OOM kill takes the whole container");
         table.NoEffect("/preloadedImagesVerificationAllowlist", "every pod may use any image that is on the node");
         table.NoEffect("/tlsCurvePreferences", "the system's TLS library chooses the curves");
         table.NoEffect("/logging.flushFrequency /logging.options.json.infoBufferSize /logging.options.text.infoBufferSize",

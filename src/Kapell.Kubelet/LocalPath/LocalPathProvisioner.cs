@@ -177,11 +177,17 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
             return;
         }
 
-        FolderTree.Delete(Path.Combine(_folder, volume.Name));
-        if (!volume.IsDeleting)
+        string folder = Path.Combine(_folder, volume.Name);
+        FolderTree.Delete(folder);
+        try
         {
-            await _client.DeleteAsync(Resources.PersistentVolumes, volume.Key, new DeleteOptions { PreconditionUid = volume.Uid },
-                cancellation);
+            await (volume.IsDeleting ? Task.CompletedTask : _client.DeleteAsync(Resources.PersistentVolumes, volume.Key,
+                new DeleteOptions { PreconditionUid = volume.Uid }, cancellation));
+        }
+        catch (Exception e) when (e is not StatusException { IsNotFound: true } && volume.Spec.Get("local").Text("path") != folder)
+        {
+            Directory.CreateDirectory(folder); // by which the next attempt recognizes a volume that has moved
+            throw;
         }
     }
 
@@ -197,11 +203,8 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         .SelectMany(static t => t.Items("matchExpressions")).SelectMany(static e => e.Items("values")).Select(static v => v.GetString());
 
     /// <summary>
-    /// True if this provisioner created the volume and its path is directly inside the volumes folder. No other path is ever deleted,
+    /// True if this provisioner created the volume directly inside the volumes folder. No other path is ever deleted,
     /// whatever a volume's spec says.
     /// </summary>
-    private bool IsHere(KubeObject volume) => volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == Provisioner
-        && volume.Spec.Get("local").Text("path") == Path.Combine(_folder, volume.Name)
-        && volume.Name.StartsWith("pvc-", StringComparison.Ordinal)
-        && !volume.Name.Contains('/', StringComparison.Ordinal);
+    private bool IsHere(KubeObject volume) => LocalPathName.FolderOf(volume, _folder) is not null;
 }

@@ -22,6 +22,14 @@ internal sealed record MachineInfo
     /// <summary>How many processes and threads the kernel allows.</summary>
     public decimal Pids { get; init; } = 1 << 22;
 
+    /// <summary>True for cgroup v2 with the memory controller.</summary>
+    public bool HasUnifiedMemory { get; init; }
+
+    /// <summary>True if cgroups can limit swap.</summary>
+    public bool LimitsSwap { get; init; }
+
+    public bool HasSeLinux { get; init; }
+
     public string MachineId { get; init; } = "";
 
     public string BootId { get; init; } = "";
@@ -39,7 +47,8 @@ internal sealed record MachineInfo
         return new MachineInfo
         {
             MemoryBytes = Memory(cgroups), Cpus = CpuLimit(cgroups), StorageBytes = new DriveInfo(rootDir).TotalSize,
-            OomScoreMin = LowestScore(),
+            OomScoreMin = LowestScore(), HasSeLinux = File.Exists("/sys/fs/selinux/enforce"), LimitsSwap = HasSwapFiles(cgroups),
+            HasUnifiedMemory = Lines(cgroups + "/cgroup.controllers").SelectMany(static l => l.Split(' ')).Contains("memory"),
             Pids = Number(Lines("/proc/sys/kernel/pid_max").FirstOrDefault()),
             MachineId = Lines("/etc/machine-id").FirstOrDefault("").Trim(),
             BootId = Lines("/proc/sys/kernel/random/boot_id").FirstOrDefault("").Trim(),
@@ -58,6 +67,10 @@ internal sealed record MachineInfo
         decimal limit = Number(Lines(cgroups + "/memory.max").Concat(Lines(cgroups + "/memory/memory.limit_in_bytes")).FirstOrDefault());
         return limit > 0 && limit < total ? limit : total;
     }
+
+    // The root of cgroup v2 has no limits, so its children tell.
+    private static bool HasSwapFiles(string cgroups) => File.Exists(cgroups + "/memory/memory.memsw.limit_in_bytes")
+        || (Directory.Exists(cgroups) && Directory.GetDirectories(cgroups).Append(cgroups).Any(d => File.Exists(d + "/memory.swap.max")));
 
     private static decimal CpuLimit(string cgroups)
     {

@@ -88,7 +88,16 @@ public abstract class NodeHost
                 systemd = null; // containerd before version 2
             }
 
-            return new MachineChecks(log).Fit(options, systemd);
+            options = new MachineChecks(log).Fit(options, systemd);
+            if (SharedFolder.Ensure(options.RootDir) is { } fault)
+            {
+                Log.TaskFailed(log, "making --root-dir a shared mount, which CSI drivers need", fault);
+            }
+
+            return options.RegistryAuthFiles.Count > 0 ? options : options with
+            {
+                RegistryAuthFiles = DockerConfig.UsualFiles(options.RootDir, Environment.GetEnvironmentVariable("HOME") ?? "/root"),
+            };
         }
 
         internal override MachineTopology Topology(MachineInfo machine) => MachineTopology.Read(machine);

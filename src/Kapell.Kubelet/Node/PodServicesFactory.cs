@@ -45,10 +45,13 @@ internal static class PodServicesFactory
         VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
         VolumeManager volumes = new(options, payloads,
-            new ClaimedVolumes(objects, ownership, driven, nfs), driven, nfs, files, meters, time);
+            new ClaimedVolumes(objects, ownership, driven, nfs) { LocalPathDir = options.LocalPathDir }, driven, nfs, files, meters, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
-        VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log);
+        VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log)
+        {
+            Labels = machine.HasSeLinux ? new SeLinuxLabels(objects) : null,
+        };
         CredentialProviders providers = new(
             CredentialProviderConfig.Read(options.CredentialProviderConfig, options.CredentialProviderDir),
             new HostPrograms(options.CredentialProviderDir, time), time, log);

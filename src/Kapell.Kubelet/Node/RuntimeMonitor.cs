@@ -78,7 +78,7 @@ internal sealed class RuntimeMonitor(CriClient cri, RuntimeAbilities features, P
     {
         _question.Ask();
         _version ??= await cri.Runtime.VersionAsync(new VersionRequest { Version = "0.1.0" }, cancellationToken: cancellation);
-        StatusResponse status = await cri.Runtime.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        StatusResponse status = await cri.Runtime.StatusAsync(new StatusRequest { Verbose = true }, cancellationToken: cancellation);
         features.Update(status, _version);
         List<string> wrong = [];
         foreach ((string type, string words) in ((string, string)[])

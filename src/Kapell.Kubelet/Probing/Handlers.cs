@@ -117,7 +117,8 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     private static async Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation)
     {
         string host = podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp;
-        using GrpcChannel channel = GrpcChannel.ForAddress($"http://{host}:{grpc.Long("port")}");
+        using GrpcChannel channel = GrpcChannel.ForAddress($"http://{host}:{grpc.Long("port")}",
+            new GrpcChannelOptions { HttpHandler = new SocketsHttpHandler { UseProxy = false }, DisposeHttpClient = true });
         Marshaller<byte[]> bytes = Marshallers.Create(static b => b, static b => b);
         Method<byte[], byte[]> method = new(MethodType.Unary, "grpc.health.v1.Health", "Check", bytes, bytes);
         byte[] request = new Google.Protobuf.WellKnownTypes.StringValue { Value = grpc.Text("service") }.ToByteArray(); // also field 1

@@ -24,7 +24,9 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
 
     /// <summary>Starts probing a running container; a second call for the same container changes nothing.</summary>
     /// <param name="readyBefore">True if the container was ready before a kubelet restart; it stays ready until a probe fails.</param>
-    public void Ensure(Pod pod, ContainerSpec spec, ContainerInfo info, string podIp, bool readyBefore, Action changed)
+    /// <param name="startedBefore">True if the container had started before a kubelet restart; its startup probe is over.</param>
+    public void Ensure(Pod pod, ContainerSpec spec, ContainerInfo info, string podIp, bool readyBefore, Action changed,
+        bool startedBefore = false)
     {
         if (_containers.ContainsKey(info.Id) || !Kinds.Any(k => spec.Json.Has(k.Field)))
         {
@@ -40,7 +42,11 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
 
         foreach ((ProbeKind kind, string field) in Kinds)
         {
-            if (spec.Json.Has(field))
+            if (kind == ProbeKind.Startup && startedBefore)
+            {
+                probes.Set(kind, true);
+            }
+            else if (spec.Json.Has(field))
             {
                 probes.Tasks.Add(RunAsync(new Probed(pod, spec, info, podIp), spec.Json.Get(field), kind, probes, changed));
             }

@@ -37,9 +37,15 @@ internal static class CgroupPaths
     /// <summary>Converts a cgroup path to its name on disk, which differs with the systemd cgroup driver.</summary>
     public static string OnDisk(KubeletOptions options, string path) => options.SystemdCgroups ? SystemdSlices.PathOf(path) : path;
 
-    /// <summary>The cgroup on disk that containerd makes for a container or a sandbox.</summary>
-    public static string OfContainer(KubeletOptions options, Pod pod, string id) =>
-        OnDisk(options, ForPod(options.CgroupRoot, pod)) + (options.SystemdCgroups ? $"/cri-containerd-{id}.scope" : "/" + id);
+    /// <summary>The cgroup on disk that containerd or CRI-O makes for a container or a sandbox.</summary>
+    public static string OfContainer(KubeletOptions options, Pod pod, string id, bool isCriO) =>
+        OnDisk(options, ForPod(options.CgroupRoot, pod)) + (options.SystemdCgroups, isCriO) switch
+        {
+            (true, true) => $"/crio-{id}.scope",
+            (true, false) => $"/cri-containerd-{id}.scope",
+            (false, true) => "/crio-" + id,
+            (false, false) => "/" + id,
+        };
 
     /// <summary>All possible cgroup paths of a pod, because the QoS class of an orphaned pod is unknown.</summary>
     public static IEnumerable<string> AllFor(string root, string uid) =>

@@ -183,6 +183,20 @@ internal sealed class ImagePuller(
             }
         }
 
-        return [.. keyring.Lookup(image), .. await providers.LookupAsync(image, cancellation)];
+        return [.. keyring.Lookup(image), .. OfNode(pod, image), .. await providers.LookupAsync(image, cancellation)];
+    }
+
+    // The file is read for each pull, so a new password needs no restart.
+    private IReadOnlyList<AuthConfig> OfNode(Pod pod, string image)
+    {
+        try
+        {
+            return options.RegistryAuthFiles.FirstOrDefault(File.Exists) is { } file ? DockerConfig.Read(file).Lookup(image) : [];
+        }
+        catch (FormatException e)
+        {
+            events.Warning(pod, "FailedToRetrieveImagePullSecret", "Unable to read the node's registry credentials: " + e.Message);
+            return [];
+        }
     }
 }

@@ -69,6 +69,10 @@ public static class NodeCleanup
     /// <exception cref="IOException">A mount cannot be removed.</exception>
     public static void Unmount(string path) => new HostFiles().UnmountAll(path);
 
+    /// <summary>Removes the mount with which a kubelet has made its root folder shared. Any other mount on it stays.</summary>
+    /// <exception cref="IOException">The mount cannot be removed.</exception>
+    public static void Unshare(string kubeletFolder) => SharedFolder.Release(kubeletFolder);
+
     /// <summary>Removes the cgroups of the pods recorded in a kubelet's root folder.</summary>
     /// <param name="last">True if no other kubelet runs on this machine, so the empty parent cgroups are removed too.</param>
     public static void RemoveCgroups(string kubeletFolder, bool last)

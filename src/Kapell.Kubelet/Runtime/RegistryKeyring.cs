@@ -11,7 +11,7 @@ namespace Kapell.Kubelet.Runtime;
 /// <remarks>Kubernetes: pkg/credentialprovider/keyring.go</remarks>
 internal sealed class RegistryKeyring
 {
-    private const string DefaultRegistry = "index.docker.io";
+    private static readonly string[] DockerHub = ["docker.io", "index.docker.io", "registry-1.docker.io", "registry.hub.docker.com"];
     private readonly SortedDictionary<string, List<AuthConfig>> _entries = new(
         Comparer<string>.Create((a, b) => string.CompareOrdinal(b, a)));
 
@@ -37,14 +37,14 @@ internal sealed class RegistryKeyring
     }
 
     /// <param name="image">The image as written in the pod; without a registry, Docker Hub is assumed.</param>
-    public IReadOnlyList<AuthConfig> Lookup(string image)
-    {
-        string name = ImageName.Repository(image);
-        List<AuthConfig> found = [.. _entries.Where(e => Matches(e.Key, name)).SelectMany(e => e.Value)];
-        bool isDefault = name.StartsWith("docker.io/", StringComparison.Ordinal)
-            || name.StartsWith(DefaultRegistry + "/", StringComparison.Ordinal);
-        return found.Count == 0 && isDefault && _entries.TryGetValue(DefaultRegistry, out List<AuthConfig>? usual) ? usual : found;
-    }
+    public IReadOnlyList<AuthConfig> Lookup(string image) =>
+        ImageName.Repository(image).Split('/', 2) is [var host, var path] ? Lookup(host, path) : [];
+
+    /// <param name="host">A registry's host. One without a dot is not taken for a user of Docker Hub, as it is in an image's name.</param>
+    public IReadOnlyList<AuthConfig> Lookup(string host, string path) => [.. (DockerHub.Contains(host) ? DockerHub : [host])
+        .SelectMany(h => _entries.Where(e => Matches(e.Key, $"{h}/{path}")).SelectMany(static e => e.Value)).Distinct()];
+
+    public bool IsEmpty => _entries.Count == 0;
 
     /// <summary>Adds a JSON map from image patterns to credentials.</summary>
     public void AddAll(JsonElement registries)
@@ -56,13 +56,19 @@ internal sealed class RegistryKeyring
 
         foreach (JsonProperty entry in registries.EnumerateObject())
         {
+            AuthConfig auth = Read(entry.Value);
+            if (auth.CalculateSize() == 0)
+            {
+                continue; // docker login leaves an empty entry when a helper program keeps the password
+            }
+
             string key = Key(entry.Name);
             if (!_entries.TryGetValue(key, out List<AuthConfig>? list))
             {
                 _entries[key] = list = [];
             }
 
-            list.Add(Read(entry.Value));
+            list.Add(auth);
         }
     }
 
@@ -102,11 +108,20 @@ internal sealed class RegistryKeyring
 
     private static AuthConfig Read(JsonElement entry)
     {
-        AuthConfig auth = new() { Username = entry.Text("username"), Password = entry.Text("password"),
-            IdentityToken = entry.Text("identitytoken") };
-        if (entry.Get("auth").TryGetBytesFromBase64Safe(out byte[] both) && both.Length > 0)
+        // Go reads JSON keys in any case.
+        string Field(string name) => entry.ValueKind != JsonValueKind.Object ? "" : entry.EnumerateObject()
+            .Where(p => p.Name.Equals(name, StringComparison.OrdinalIgnoreCase) && p.Value.ValueKind == JsonValueKind.String)
+            .Select(static p => p.Value.ToString()).LastOrDefault("");
+        AuthConfig auth = new()
         {
-            string[] parts = Encoding.UTF8.GetString(both).Split(':', 2);
+            Username = Field("username"), Password = Field("password"), IdentityToken = Field("identitytoken"),
+            RegistryToken = Field("registrytoken"),
+        };
+        string coded = string.Concat(Field("auth").Where(static c => !char.IsWhiteSpace(c))).Replace('-', '+').Replace('_', '/');
+        byte[] both = new byte[coded.Length];
+        if (Convert.TryFromBase64String(coded.PadRight((coded.Length + 3) / 4 * 4, '='), both, out int length) && length > 0)
+        {
+            string[] parts = Encoding.UTF8.GetString(both, 0, length).Split(':', 2);
             auth.Username = parts[0];
             auth.Password = parts.Length > 1 ? parts[1].TrimEnd('\0') : "";
         }

@@ -20,6 +20,28 @@ internal static class ResourceSettings
 
     public static long Quota(decimal cores) => cores <= 0 ? 0 : Math.Max(QuotaMin, ResourceAmounts.Whole(cores * PeriodMicroseconds));
 
+    /// <summary>A container's settings on one machine: it gets no swap, and on cgroup v2 an OOM kill takes all its processes.</summary>
+    /// <remarks>Kubernetes: pkg/kubelet/kuberuntime/kuberuntime_container_linux.go</remarks>
+    public static LinuxContainerResources For(Pod pod, ContainerSpec spec, MachineInfo machine, KubeletOptions options)
+    {
+        LinuxContainerResources result = For(pod, spec, machine.MemoryBytes, machine.OomScoreMin, options.CpuQuota);
+        if (machine.HasUnifiedMemory && !options.OomKillsOneProcess)
+        {
+            result.Unified["memory.oom.group"] = "1";
+        }
+
+        if (machine is { LimitsSwap: true, HasUnifiedMemory: true })
+        {
+            result.Unified["memory.swap.max"] = "0";
+        }
+        else if (machine.LimitsSwap)
+        {
+            result.MemorySwapLimitInBytes = result.MemoryLimitInBytes; // in cgroup v1 it counts memory and swap together
+        }
+
+        return result;
+    }
+
     public static LinuxContainerResources For(Pod pod, ContainerSpec spec, decimal memoryCapacity, long oomScoreMin, bool cpuQuota = true)
     {
         JsonElement requests = spec.Json.Get("resources", "requests");

@@ -17,8 +17,12 @@ internal sealed class RuntimeAbilities
 
     public IReadOnlyList<RuntimeHandler> Handlers => _said.RuntimeHandlers;
 
-    /// <summary>Whether the runtime injects CDI devices itself. containerd does by default since version 2.</summary>
-    public bool InjectsDevices => IsAtLeast("containerd", 2, 0) || _version.RuntimeName == "cri-o";
+    /// <summary>Whether the runtime injects CDI devices itself. containerd shows this setting in its verbose status.</summary>
+    public bool InjectsDevices => _said.Info.GetValueOrDefault("config", "") is var config
+        && config.Contains("\"enableCDI\":", StringComparison.Ordinal) ? config.Contains("\"enableCDI\":true", StringComparison.Ordinal)
+        : IsAtLeast("containerd", 2, 0) || IsCriO;
+
+    public bool IsCriO => _version.RuntimeName == "cri-o";
 
     /// <summary>
     /// Whether the runtime mounts image volumes. The CRI does not report this feature, and older runtimes ignore the mount's image, so the

@@ -40,7 +40,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             ? new KubeletTraces(collector, options.TracesPerMillion, options.NodeName) : null;
         using CriClient cri = host.Connect(options, time);
         cri.Traces = traces;
-        VersionResponse version = await ConnectAsync(cri, time, stopping);
+        VersionResponse version = await ConnectAsync(cri, options.RuntimeTimeout, time, stopping);
         options = await host.FitAsync(options, cri, _log, stopping);
         MachineInfo machine = host.Look(options);
         options = options.PodsPerCore == 0 ? options
@@ -60,7 +60,8 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             new KubeletEvents(recorder, options.NodeName, _log), handlers, time, _log);
         using DevicePluginSet plugins = shared.DevicePlugins;
         using KubeletMeters meters = shared.Meters;
-        shared.RuntimeAbilities.Update(await cri.Runtime.StatusAsync(new StatusRequest(), cancellationToken: stopping), version);
+        shared.RuntimeAbilities.Update(
+            await cri.Runtime.StatusAsync(new StatusRequest { Verbose = true }, cancellationToken: stopping), version);
         shared.Volumes.Prepare();
         shared.QosCgroups.LimitReserved();
         Directory.CreateDirectory(options.PodLogsDir);
@@ -76,8 +77,12 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         };
         await using KubeletServer server = new(options, shared, cri, agent, time, logs, new ServerExtras(pages, serving, api?.Rotation));
         options = options with { Port = await server.StartAsync(stopping) };
-        await using RegistrationSocket registration = await ListenForPluginsAsync(plugins, stopping);
+        await using RegistrationSocket registration = ListenForPlugins(plugins);
         Log.Serving(_log, options.Address, options.Port, options.NodeName, version.RuntimeName, version.RuntimeVersion);
+        if (Storage.ServiceManager.Take().Ready("serving") is { } fault)
+        {
+            Log.Setting(_log, fault);
+        }
 
         RuntimeMonitor monitor = new(cri, shared.RuntimeAbilities, agent.Relist, time, _log);
         List<Func<CancellationToken, Task>> parts = [agent.RunAsync, monitor.RunAsync, .. NodeParts(shared, cri, agent)];
@@ -166,12 +171,15 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         }
     }
 
-    private async Task<RegistrationSocket> ListenForPluginsAsync(DevicePluginSet plugins, CancellationToken stopping)
+    private RegistrationSocket ListenForPlugins(DevicePluginSet plugins)
     {
         RegistrationSocket socket = new(plugins, (what, why) => Log.TaskFailed(_log, what, why.Message));
         try
         {
-            await (host.HasDevicePlugins ? socket.StartAsync(stopping) : Task.CompletedTask);
+            if (host.HasDevicePlugins)
+            {
+                socket.Start();
+            }
         }
         catch (Exception e) when (e is IOException or ArgumentException)
         {
@@ -225,7 +233,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         }
     }
 
-    private static async Task<VersionResponse> ConnectAsync(CriClient cri, TimeProvider time, CancellationToken stopping)
+    private static async Task<VersionResponse> ConnectAsync(CriClient cri, TimeSpan limit, TimeProvider time, CancellationToken stopping)
     {
         long begun = time.GetTimestamp();
         while (true)
@@ -236,7 +244,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             }
             catch (RpcException e) when (!stopping.IsCancellationRequested)
             {
-                if (time.GetElapsedTime(begun) > TimeSpan.FromSeconds(20))
+                if (time.GetElapsedTime(begun) > limit)
                 {
                     throw new KubeletStartException(
                         $"the container runtime does not answer at {cri.Address} ({e.Status.Detail}): is containerd running?");

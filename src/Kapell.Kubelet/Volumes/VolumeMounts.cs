@@ -15,6 +15,9 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
 {
     private const string ConfigError = "CreateContainerConfigError";
 
+    /// <summary>Null on a machine without SELinux.</summary>
+    public SeLinuxLabels? Labels { get; init; }
+
     /// <param name="volumes">The host path of each volume, or the image ID of an image volume, by name.</param>
     /// <exception cref="StartException">A mount cannot be prepared. The message contains no host path.</exception>
     public async Task<IReadOnlyList<Mount>> ForAsync(
@@ -49,6 +52,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
                 ContainerPath = path,
                 Readonly = fromApi || mount.Bool("readOnly") || IsClaimedToRead(pod, name),
                 RecursiveReadOnly = IsRecursive(mount, name, recursive),
+                SelinuxRelabel = Labels is not null && await Labels.AppliesAsync(pod, VolumeOf(pod, name), cancellation),
                 HostPath = Part(pod, spec, mount, mounts.Count, source, fromApi, environment),
                 Propagation = mount.Text("mountPropagation") switch
                 {

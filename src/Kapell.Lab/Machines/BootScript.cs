@@ -71,10 +71,11 @@ internal static class BootScript
         mount -t tmpfs -o ro,size=0 none "$LABS"
         mount -t tmpfs -o mode=1777 tmpfs /tmp; mount -t tmpfs -o mode=1777 tmpfs /dev/shm
         echo "$NAME" >/etc/hostname
+        [ -s /run/lab/disk/machine-id ] || rm -f /etc/kapell/config.yaml # the host's settings, which the overlay shows at the first boot
         [ -s /run/lab/disk/machine-id ] || tr -d - </proc/sys/kernel/random/uuid >/run/lab/disk/machine-id
         cp /run/lab/disk/machine-id /etc/machine-id
         printf '127.0.0.1 localhost\n%s %s\n' "$ADDRESS" "$NAME" >/etc/hosts
-        : >/etc/resolv.conf
+        rm -f /etc/resolv.conf; : >/etc/resolv.conf # with systemd-resolved it is a link into the host's /run
         # Container volumes need shared mount propagation.
         mount --make-rshared /
         echo "machine is up"
@@ -88,6 +89,7 @@ internal static class BootScript
     public const string Enter = """
         for group in $CGROUPS; do [ ! -d "$group/init" ] || group=$group/init; echo 0 >"$group/cgroup.procs"; done
         init=$1; shift
+        unset SUDO_USER # kapell up would put this machine's kubeconfig into that user's home
         exec nsenter --target "$init" --mount --uts --ipc --net --pid --cgroup --wd=/ -- "$@"
         """;
 }

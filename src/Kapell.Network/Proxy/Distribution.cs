@@ -22,7 +22,7 @@ internal sealed record Distribution(string Install, IReadOnlyDictionary<string, 
     private static readonly Distribution Arch = new("pacman -S --needed", new Dictionary<string, string>
     {
         ["containernetworking-plugins"] = "cni-plugins", ["iptables"] = "iptables-nft", ["mount"] = "util-linux",
-        ["conntrack"] = "conntrack-tools",
+        ["conntrack"] = "conntrack-tools", ["kubernetes-client"] = "kubectl",
     });
 
     public static Distribution Own { get; } = Of(File.Exists("/etc/os-release") ? File.ReadAllText("/etc/os-release") : "");

@@ -103,7 +103,9 @@ internal sealed partial class ComponentImages
     private string Reference(string name, string tag) => Tag().IsMatch(tag) ? $"{_repository.Value.TrimEnd('/')}/{name}:{tag}"
         : throw new FlagException($"\"{tag}\" cannot be the tag of {name}: use letters, digits, dots, dashes and underscores");
 
-    private string Program()
+    /// <summary>The native program to put into an image.</summary>
+    /// <exception cref="FlagException">The program is missing or not the native one.</exception>
+    public string Program()
     {
         FileInfo given = new(_program.Value.Length > 0 ? _program.Value : Environment.ProcessPath!); // ProcessPath is not null on Linux
         string file = given.Exists ? (given.ResolveLinkTarget(returnFinalTarget: true) ?? given).FullName

@@ -20,6 +20,9 @@ internal sealed class FallbackImages(string folder, RegistryProbe? registries, A
     /// </summary>
     public Task Building { get; set; } = Task.CompletedTask;
 
+    /// <summary>The flag because of which no registry is asked, for messages.</summary>
+    public string NoPullsBy { get; init; } = "--offline";
+
     /// <summary>
     /// The subfolder for fallback images. They are kept apart from the user's archives, which are served even if the registry is reachable.
     /// </summary>
@@ -62,8 +65,8 @@ internal sealed class FallbackImages(string folder, RegistryProbe? registries, A
 
     /// <summary>Says why a node that asks no registry lacks an image. Null if containerd goes on to the image's registry.</summary>
     public string? WhyAbsent(string name) => registries is not null ? null
-        : !Building.IsCompleted && ImageBuilder.References.Contains(name) ? "this node runs --offline and is still building the image"
-        : "not found: this node runs --offline and has no archive of the image; add one with kapell images import";
+        : !Building.IsCompleted && ImageBuilder.References.Contains(name) ? $"this node runs {NoPullsBy} and is still building the image"
+        : $"not found: this node runs {NoPullsBy} and has no archive of the image; add one with kapell images import";
 
     public IReadOnlyCollection<string> References => _images.References;
 

@@ -9,7 +9,7 @@ namespace Kapell.Cli.Images;
 /// <summary>Builds the images that a first cluster needs without any registry: pause, busybox and nginx, from Debian's packages.</summary>
 internal static class ImageBuilder
 {
-    public const string PauseReference = "registry.k8s.io/pause:3.10";
+    public const string PauseReference = ContainerdConfig.PauseImage;
     public const string BusyboxReference = "docker.io/library/busybox:latest";
     public const string NginxReference = "docker.io/library/nginx:latest";
     public const string SearchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

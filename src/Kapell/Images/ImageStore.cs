@@ -15,6 +15,7 @@ internal sealed record BlobPlace(string Archive, long Offset, long Bytes, string
 internal sealed class ImageStore(string folder, Action<string> report)
 {
     private const long IndexBytesMax = 4 << 20;
+    private static readonly string[] Endings = [".tar", ".tgz", ".tar.gz", ".tar.zst", ".tar.xz", ".tar.bz2"];
     private readonly Lock _gate = new(); // guards the three fields below
     private Dictionary<string, string> _digestByReference = new(StringComparer.Ordinal);
     private Dictionary<string, BlobPlace> _blobs = new(StringComparer.Ordinal);
@@ -88,7 +89,8 @@ internal sealed class ImageStore(string folder, Action<string> report)
     private void Refresh()
     {
         string[] archives = Directory.Exists(folder)
-            ? [.. Directory.GetFiles(folder, "*.tar").Order(StringComparer.Ordinal)]
+            ? [.. Directory.GetFiles(folder).Where(static f => Endings.Any(e => f.EndsWith(e, StringComparison.Ordinal)))
+                .Order(StringComparer.Ordinal)]
             : [];
         string seen = string.Join('\n', archives.Select(a => $"{a} {File.GetLastWriteTimeUtc(a).Ticks} {new FileInfo(a).Length}"));
         if (seen == _seen)
@@ -118,6 +120,11 @@ internal sealed class ImageStore(string folder, Action<string> report)
 
     private static void ReadArchive(string archive, Dictionary<string, string> references, Dictionary<string, BlobPlace> blobs)
     {
+        if (!archive.EndsWith(".tar", StringComparison.Ordinal))
+        {
+            throw new InvalidDataException("it is compressed; next: kapell images import, and remove it");
+        }
+
         using FileStream file = new(archive, FileMode.Open, FileAccess.Read, FileShare.Read | FileShare.Delete);
         using TarReader tar = new(file);
         JsonObject? index = null;
@@ -143,7 +150,7 @@ internal sealed class ImageStore(string folder, Action<string> report)
 
         if (index is null)
         {
-            throw new InvalidDataException("it holds no index.json, so it is not an OCI image layout");
+            throw new InvalidDataException("it holds no index.json, so it is not an OCI image layout; next: kapell images import");
         }
 
         foreach (JsonNode item in (index["manifests"]?.AsArray() ?? []).OfType<JsonNode>())
@@ -155,6 +162,7 @@ internal sealed class ImageStore(string folder, Action<string> report)
             }
 
             found[digest] = place with { MediaType = (string?)item["mediaType"] ?? "application/vnd.oci.image.manifest.v1+json" };
+            NameParts(file, found[digest], found);
             string? name = (string?)item["annotations"]?["io.containerd.image.name"]
                 ?? (string?)item["annotations"]?["org.opencontainers.image.ref.name"];
             if (name is not null)
@@ -166,6 +174,28 @@ internal sealed class ImageStore(string folder, Action<string> report)
         foreach ((string digest, BlobPlace place) in found)
         {
             blobs[digest] = place;
+        }
+    }
+
+    /// <summary>
+    /// Gives the manifests in an index for several platforms their media types, so that each can be pulled by its digest.
+    /// </summary>
+    private static void NameParts(FileStream file, BlobPlace index, Dictionary<string, BlobPlace> found)
+    {
+        if (index.Bytes > IndexBytesMax || !(index.MediaType.Contains(".index.", StringComparison.Ordinal)
+            || index.MediaType.Contains(".list.", StringComparison.Ordinal)))
+        {
+            return;
+        }
+
+        using SliceStream content = new(file, index.Offset, index.Bytes);
+        foreach (JsonNode part in (JsonNode.Parse(content)?["manifests"]?.AsArray() ?? []).OfType<JsonNode>())
+        {
+            if ((string?)part["digest"] is { } digest && (string?)part["mediaType"] is { } type
+                && found.TryGetValue(digest, out BlobPlace? place))
+            {
+                found[digest] = place with { MediaType = type };
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
 
@@ -17,7 +18,8 @@ internal static class ImagesCommand
                 + "cluster runs.\n" +
             "build makes pause, busybox and nginx, which pods then get even if their registry answers; with a name, it makes an image from "
                 + "Debian packages and your files.\n" +
-            "import takes what docker save, podman save and skopeo copy write; - is the standard input.");
+            "import takes what docker save, podman save and skopeo copy write, also compressed with gzip, zstd, xz or bzip2; - is the "
+                + "standard input.");
         FlagValue<string> dir = flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
         flags.Group("build NAME");
         FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with their dependencies.");
@@ -33,6 +35,9 @@ internal static class ImagesCommand
             static e => e.IndexOf('=') > 0 ? null : $"\"{e}\" is not NAME=VALUE");
         FlagValue<string> user = flags.String("user", "", "The user or id that containers run as; empty is root.");
         ComponentImages components = new(flags);
+        flags.Group("build --node [NAME]");
+        FlagValue<bool> node = flags.Bool("node", false,
+            "Build an image that runs kapell up or join in a container, with the native kapell of --program.");
         flags.Group("import FILE");
         FlagValue<string> name = flags.String("name", "", "The image's name, for an archive that has none.");
         flags.Examples.Add("kapell images build");
@@ -46,7 +51,7 @@ internal static class ImagesCommand
             return flags.HelpWanted ? 0 : 2;
         }
 
-        string folder = Path.GetFullPath(dir.Value);
+        string folder = (flags.WasSet("dir") ? null : ConfigFile.PathIn(ConfigFile.Usual, "images")) ?? Path.GetFullPath(dir.Value);
         string? argument = flags.Arguments.ElementAtOrDefault(1);
         if (flags.Arguments.Count > 2)
         {
@@ -55,6 +60,12 @@ internal static class ImagesCommand
 
         switch (flags.Arguments[0])
         {
+            case "build" when node.Value && (components.AreWanted || packages.Value.Count + copies.Value.Count > 0):
+                throw new FlagException("--node builds a fixed image; leave out --components, --package and --copy");
+            case "build" when node.Value:
+                await NodeImage.BuildAsync(ImageStore.Normalize(argument ?? NodeImage.Reference), components.Program(), folder, output,
+                    stopping);
+                return 0;
             case "build" when components.AreWanted && (argument is not null || packages.Value.Count + copies.Value.Count > 0):
                 throw new FlagException("--components builds a fixed set of images; leave out NAME, --package and --copy");
             case "build" when components.AreWanted:

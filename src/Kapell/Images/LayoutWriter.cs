@@ -17,6 +17,7 @@ internal sealed class LayoutWriter : IDisposable
     private readonly FileDraft _draft;
     private readonly TarWriter _tar;
     private readonly HashSet<string> _written = new(StringComparer.Ordinal);
+    private readonly JsonArray _forDocker = [];
     private bool _complete;
 
     public LayoutWriter(string path)
@@ -25,6 +26,11 @@ internal sealed class LayoutWriter : IDisposable
         _tar = new TarWriter(_draft.Stream, TarEntryFormat.Ustar);
         Add("oci-layout", new MemoryStream("{\"imageLayoutVersion\":\"1.0.0\"}"u8.ToArray()));
     }
+
+    /// <summary>
+    /// True to add <c>manifest.json</c>, without which <c>docker load</c> reads no archive unless it uses containerd's store.
+    /// </summary>
+    public bool IsForDocker { get; init; }
 
     /// <returns>The blob's descriptor.</returns>
     public JsonObject Blob(byte[] content, string mediaType)
@@ -54,6 +60,12 @@ internal sealed class LayoutWriter : IDisposable
         {
             ["schemaVersion"] = 2, ["mediaType"] = ManifestType, ["config"] = config, ["layers"] = new JsonArray([.. layers]),
         };
+        static JsonNode PathOf(JsonNode? blob) => "blobs/" + blob!["digest"]!.ToString().Replace(':', '/');
+        _forDocker.Add((JsonNode)new JsonObject
+        {
+            ["Config"] = PathOf(config), ["RepoTags"] = new JsonArray(reference),
+            ["Layers"] = new JsonArray([.. manifest["layers"]!.AsArray().Select(PathOf)]),
+        });
         return Named(Blob(Encoding.UTF8.GetBytes(manifest.ToJsonString()), ManifestType), reference);
     }
 
@@ -83,6 +95,11 @@ internal sealed class LayoutWriter : IDisposable
     {
         JsonObject index = new() { ["schemaVersion"] = 2, ["manifests"] = new JsonArray([.. manifests]) };
         Add("index.json", new MemoryStream(Encoding.UTF8.GetBytes(index.ToJsonString())));
+        if (IsForDocker)
+        {
+            Add("manifest.json", new MemoryStream(Encoding.UTF8.GetBytes(_forDocker.ToJsonString())));
+        }
+
         _complete = true;
     }
 

@@ -180,7 +180,7 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
             await layer.CopyToAsync(gzip, stopping);
         }
 
-        using LayoutWriter layout = new(path);
+        using LayoutWriter layout = new(path) { IsForDocker = true };
         await using FileStream content = File.OpenRead(packed);
         JsonObject descriptor = layout.Blob(content, LayoutWriter.LayerType + "+gzip");
         string madeBy = "kapell images build " + string.Join(' ', options.Packages);

@@ -14,10 +14,18 @@ internal sealed class RegistryProbe(HttpMessageHandler handler, TimeProvider tim
     private readonly Lock _gate = new(); // guards _answers
     private readonly Dictionary<string, (long At, Task<string?> Fault)> _answers = new(StringComparer.Ordinal);
 
+    /// <summary>True for a registry that containerd reaches in another way than this probe. It counts as reachable.</summary>
+    public Func<string, bool> IsConfigured { get; init; } = static _ => false;
+
     /// <param name="registry">The registry's name as in image references, such as <c>docker.io</c>.</param>
     /// <returns>Null when the registry answers, else the reason why it cannot be used.</returns>
     public Task<string?> FaultAsync(string registry)
     {
+        if (IsConfigured(registry))
+        {
+            return Task.FromResult<string?>(null);
+        }
+
         lock (_gate)
         {
             if (!_answers.TryGetValue(registry, out (long At, Task<string?> Fault) known)

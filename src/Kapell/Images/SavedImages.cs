@@ -1,12 +1,13 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Text.Json.Nodes;
+using Kapell.Cli.Node;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
 /// <summary>
-/// Reads an archive of images as <c>docker save</c>, <c>podman save</c> and <c>skopeo copy</c> write them, packed with gzip or not, and
+/// Reads an archive of images as <c>docker save</c>, <c>podman save</c> and <c>skopeo copy</c> write them, compressed or not, and
 /// writes them as the layout that the local registry serves.
 /// </summary>
 internal sealed class SavedImages : IDisposable
@@ -25,14 +26,23 @@ internal sealed class SavedImages : IDisposable
     public static async Task<SavedImages> OpenAsync(string path, string work, CancellationToken stopping)
     {
         FileStream file = path == "-" ? await CopyAsync(Console.OpenStandardInput(), work, stopping) : File.OpenRead(path);
-        bool isPacked = file.ReadByte() == 0x1f && file.ReadByte() == 0x8b;
+        file = file.CanSeek ? file : await CopyAsync(file, work, stopping); // a pipe
+        string? packer = (file.ReadByte(), file.ReadByte(), file.ReadByte(), file.ReadByte()) switch
+        {
+            (0x1f, 0x8b, _, _) => "gzip",
+            (0x28, 0xb5, 0x2f, 0xfd) or ( >= 0x50 and <= 0x5f, 0x2a, 0x4d, 0x18) => "zstd",
+            (0xfd, '7', 'z', 'X') => "xz",
+            ('B', 'Z', 'h', _) => "bzip2",
+            _ => null,
+        };
         file.Position = 0;
-        if (isPacked)
+        if (packer is not null)
         {
             await using FileStream packed = file;
             try
             {
-                file = await CopyAsync(new GZipStream(packed, CompressionMode.Decompress), work, stopping);
+                file = packer == "gzip" ? await CopyAsync(new GZipStream(packed, CompressionMode.Decompress), work, stopping)
+                    : await UnpackAsync(packer, packed.Name, work, stopping);
             }
             catch (InvalidDataException e)
             {
@@ -66,7 +76,8 @@ internal sealed class SavedImages : IDisposable
         {
             using (LayoutWriter layout = new(partial))
             {
-                layout.Complete(_files.ContainsKey("manifest.json") ? Docker(layout, name, names) : Layout(layout, name, names));
+                layout.Complete(_files.ContainsKey("manifest.json") && !HasNamedIndex(name) ? Docker(layout, name, names)
+                    : Layout(layout, name, names));
             }
 
             DurableFile.Rename(partial, Path.Combine(folder, FileName(names[0])));
@@ -91,9 +102,25 @@ internal sealed class SavedImages : IDisposable
             await source.CopyToAsync(file, stopping);
         }
 
+        await file.FlushAsync(stopping);
         file.Position = 0;
         return file;
     }
+
+    /// <summary>.NET has none of these formats, so the machine's program reads them.</summary>
+    private static async Task<FileStream> UnpackAsync(string packer, string packed, string work, CancellationToken stopping)
+    {
+        string plain = Path.Combine(work, "plain.tar"), program = HostProcess.Find(packer)
+            ?? throw new CommandFailedException($"the archive is compressed with {packer}\n  next: install the program {packer}");
+        ProcessResult result = await HostProcess.RunAsync("sh", ["-c", "exec \"$0\" -dc <\"$1\" >\"$2\"", program, packed, plain],
+            stopping);
+        return result.ExitCode == 0 ? File.OpenRead(plain) : throw new InvalidDataException(result.Error.Trim());
+    }
+
+    /// <summary>Docker 25 and containerd write both lists. Only <c>index.json</c> has the manifests, and so the images' digests.</summary>
+    private bool HasNamedIndex(string given) =>
+        _files.ContainsKey("index.json") && Parse("index.json")["manifests"] is JsonArray { Count: > 0 } all
+        && (all.All(static m => m?["annotations"]?["io.containerd.image.name"] is not null) || (given.Length > 0 && all.Count == 1));
 
     private List<JsonObject> Docker(LayoutWriter layout, string given, List<string> names)
     {

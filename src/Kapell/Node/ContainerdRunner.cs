@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Net.Sockets;
-using Kapell.Cli.Images;
 using Kapell.Client;
-using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
 
@@ -14,9 +12,12 @@ namespace Kapell.Cli.Node;
 /// </summary>
 internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 {
-    private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(20);
+    /// <summary>Generous, because containerd reads all its containers first, and a failure ends it at once.</summary>
+    public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(90);
 
-    private string ConfigFile => Path.Combine(layout.Containerd, "config.toml");
+    public static string ConfigFileOf(ClusterLayout layout) => Path.Combine(layout.Containerd, "config.toml");
+
+    private string ConfigFile => ConfigFileOf(layout);
 
     private string PidFile => Path.Combine(layout.Containerd, "containerd.pid");
 
@@ -25,15 +26,24 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     /// <param name="masquerade">True if the CNI bridge plugin masquerades pod egress. False if the component routes does that, or
     /// offline.</param>
     /// <returns>True if a running instance was adopted.</returns>
-    public async Task<bool> StartAsync(NodePrograms programs, int mirrorPort, bool offline, string podCidr, bool masquerade,
+    public async Task<bool> StartAsync(NodePrograms programs, RuntimeSettings settings, int mirrorPort, string podCidr, bool masquerade,
         CancellationToken stopping)
     {
         Directory.CreateDirectory(layout.Containerd);
         Directory.CreateDirectory(layout.RunDir);
         ClusterMark.Ensure(layout);
-        WriteMirror(mirrorPort, offline);
-        WriteCni(podCidr, masquerade);
-        string config = Config(programs);
+        new RegistryHosts(layout, settings, mirrorPort).Write();
+        if (settings.HasOwnNetwork)
+        {
+            WriteCni(podCidr, masquerade);
+        }
+        else
+        {
+            CopyMissingPlugins(programs);
+        }
+
+        ContainerdConfig wanted = new(layout, programs, settings);
+        string config = wanted.Toml();
         bool sameConfig = File.Exists(ConfigFile) && await File.ReadAllTextAsync(ConfigFile, stopping) == config;
         if (FindRunning() is { } pid)
         {
@@ -47,9 +57,18 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
                 $"end it: kill -9 {pid}");
         }
 
-        UnsyncedFile.WriteText(ConfigFile, config);
-        await LaunchAsync(programs.Containerd, stopping);
-        return false;
+        byte[]? before = File.Exists(ConfigFile) ? await File.ReadAllBytesAsync(ConfigFile, stopping) : null;
+        UnsyncedFile.Replace(ConfigFile, System.Text.Encoding.UTF8.GetBytes(config));
+        try
+        {
+            await LaunchAsync(programs.Containerd, wanted.Variables, stopping);
+            return false;
+        }
+        catch (UpException) when (before is not null)
+        {
+            UnsyncedFile.Replace(ConfigFile, before); // kapell down needs a containerd that starts
+            throw;
+        }
     }
 
     /// <summary>Starts containerd with its last configuration, unless it is running.</summary>
@@ -67,16 +86,23 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
 
         await StopAsync(stopping);
-        await LaunchAsync(program, stopping);
+        await LaunchAsync(program, [], stopping);
         return true;
     }
 
-    private async Task LaunchAsync(string program, CancellationToken stopping)
+    private async Task LaunchAsync(string program, Dictionary<string, string> variables, CancellationToken stopping)
     {
         File.Delete(layout.ContainerdSocket);
+        CniRecords.DeleteEmpty(layout);
+        long logged = File.Exists(LogFile) ? new FileInfo(LogFile).Length : 0;
         ProcessStartInfo start = new("/bin/sh", [
             "-c", "exec setsid \"$0\" --config \"$1\" >>\"$2\" 2>&1 </dev/null", program, ConfigFile, LogFile,
         ]);
+        foreach ((string name, string value) in variables)
+        {
+            start.Environment[name] = value;
+        }
+
         using Process process = Process.Start(start)!;
         UnsyncedFile.WriteText(PidFile, process.Id.ToString());
         long began = time.GetTimestamp();
@@ -86,6 +112,16 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             Check(time.GetElapsedTime(began) < StartTimeout,
                 $"containerd did not answer on {layout.ContainerdSocket} in {StartTimeout.TotalSeconds:0} s", "see " + LogFile);
             await time.DelayAsync(TimeSpan.FromMilliseconds(20), stopping);
+        }
+
+        // containerd goes on without a plugin whose settings are wrong, and a kubelet would wait for it in vain.
+        using StreamReader log = new(new FileStream(LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite) { Position = logged });
+        if (Array.Find((await log.ReadToEndAsync(stopping)).Split('\n'),
+            static l => l.Contains("failed to load plugin", StringComparison.Ordinal)
+            && l.Contains("io.containerd.grpc.v1.cri", StringComparison.Ordinal)) is { } refusal)
+        {
+            await StopAsync(stopping);
+            throw new UpException("containerd cannot run pods: " + refusal, $"check --containerd-setting and --runtime; see {LogFile}");
         }
     }
 
@@ -128,7 +164,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         try
         {
             return !IsZombie(pid) && File.ReadAllText($"/proc/{pid}/cmdline").Contains(ConfigFile, StringComparison.Ordinal)
-                && ClusterMark.IsOf(layout, pid) ? pid : null;
+                && (!Environment.IsPrivilegedProcess || ClusterMark.IsOf(layout, pid)) ? pid : null; // only root sees a process's files
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -184,19 +220,6 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         return fault ?? lines.LastOrDefault() ?? "(its log is empty)";
     }
 
-    private void WriteMirror(int port, bool offline)
-    {
-        // containerd falls back to the real registry when the mirror lacks an image, unless a server line overrides it.
-        string folder = Path.Combine(layout.Containerd, "certs.d/_default");
-        Directory.CreateDirectory(folder);
-        UnsyncedFile.WriteText(Path.Combine(folder, "hosts.toml"), $"""
-            {(offline ? $"server = \"http://127.0.0.1:{port}\"" : "")}
-            [host."http://127.0.0.1:{port}"]
-              capabilities = ["pull", "resolve"]
-
-            """);
-    }
-
     private void WriteCni(string podCidr, bool masquerade)
     {
         string folder = Path.Combine(layout.Cni, "net.d");
@@ -204,7 +227,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         UnsyncedFile.WriteText(Path.Combine(folder, "10-kapell.conflist"), $$"""
             {
               "cniVersion": "0.4.0",
-              "name": "kapell-{{layout.Id}}",
+              "name": "{{CniRecords.NetworkOf(layout)}}",
               "plugins": [
                 {
                   "type": "bridge",
@@ -225,45 +248,15 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             """);
     }
 
-    internal string Config(NodePrograms programs) => $"""
-        version = 2
-        root = "{layout.Containerd}/root"
-        state = "{layout.RunDir}/state"
-        disabled_plugins = [
-          "io.containerd.internal.v1.tracing", "io.containerd.tracing.processor.v1.otlp", "io.containerd.snapshotter.v1.zfs",
-          "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.aufs",
-        ]
-
-        [grpc]
-          address = "{layout.ContainerdSocket}"
-        [metrics]
-          address = ""
-        # Since 2.0 on by default, at one socket for the whole machine: it belongs to the machine's own containerd.
-        [plugins."io.containerd.nri.v1.nri"]
-          disable = true
-
-        [plugins."io.containerd.grpc.v1.cri"]
-          sandbox_image = "{ImageBuilder.PauseReference}"
-          disable_tcp_service = true
-          stream_server_address = "127.0.0.1"
-          stream_server_port = "0"
-          disable_apparmor = {(Directory.Exists("/sys/kernel/security/apparmor") ? "false" : "true")}
-          restrict_oom_score_adj = {(HostFacts.MayLowerOomScore() ? "false" : "true")}
-          enable_unprivileged_ports = true
-          enable_unprivileged_icmp = true
-          [plugins."io.containerd.grpc.v1.cri".registry]
-            config_path = "{layout.Containerd}/certs.d"
-          [plugins."io.containerd.grpc.v1.cri".containerd]
-            snapshotter = "overlayfs"
-            default_runtime_name = "runc"
-            [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
-              runtime_type = "io.containerd.runc.v2"
-              [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-                SystemdCgroup = false
-                BinaryName = "{programs.Runtime}"
-          [plugins."io.containerd.grpc.v1.cri".cni]
-            bin_dir = "{programs.CniFolder}"
-            conf_dir = "{layout.Cni}/net.d"
-
-        """;
+    /// <summary>Another CNI's installer brings only its own plugin, and expects the basic ones beside it.</summary>
+    private static void CopyMissingPlugins(NodePrograms programs)
+    {
+        Directory.CreateDirectory(ContainerdConfig.UsualCniPlugins);
+        Directory.CreateDirectory(ContainerdConfig.UsualCniSettings);
+        foreach (string plugin in NodePackages.CniPlugins.Where(
+            static p => !Path.Exists(Path.Combine(ContainerdConfig.UsualCniPlugins, p))))
+        {
+            DurableFile.Copy(Path.Combine(programs.CniFolder, plugin), Path.Combine(ContainerdConfig.UsualCniPlugins, plugin));
+        }
+    }
 }

@@ -17,7 +17,6 @@ namespace Kapell.Cli.Node;
 [SupportedOSPlatform("linux")]
 internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvider time, ILogger log) : IAsyncDisposable
 {
-    private const string Results = "/var/lib/cni/results"; // libcni's cache, shared by all runtimes of the machine
     private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(200);
     private readonly CancellationTokenSource _stopping = new();
     private readonly SemaphoreSlim _changed = new(1); // starts signalled, for changes while kapell was down
@@ -92,9 +91,9 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvid
 
     private async Task RestoreAsync(CancellationToken stopping)
     {
-        string network = "kapell-" + layout.Id;
-        Attachment[] pods = Directory.Exists(Results)
-            ? [.. Directory.GetFiles(Results, network + "-*").Select(f => Attachment.Read(f, network, File.ReadAllText(f)))
+        string network = CniRecords.NetworkOf(layout);
+        Attachment[] pods = Directory.Exists(CniRecords.Results)
+            ? [.. Directory.GetFiles(CniRecords.Results, network + "-*").Select(f => Attachment.Read(f, network, File.ReadAllText(f)))
                 .OfType<Attachment>()] : [];
         if (pods.Length == 0)
         {

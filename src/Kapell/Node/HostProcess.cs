@@ -46,7 +46,7 @@ internal static class HostProcess
     /// <summary>Finds a program in PATH and in the system folders that a user's PATH may lack.</summary>
     public static string? Find(string program, params string[] moreFolders)
     {
-        IEnumerable<string> folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
+        IEnumerable<string> folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)
             .Concat(["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"]).Concat(moreFolders);
         return folders.Where(f => f.Length > 0).Select(f => Path.Combine(f, program)).FirstOrDefault(File.Exists);
     }

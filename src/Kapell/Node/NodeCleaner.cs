@@ -20,13 +20,14 @@ namespace Kapell.Cli.Node;
 internal static class NodeCleaner
 {
     /// <summary>Lets the pods end with their hooks and grace periods. <see cref="StopContainersAsync"/> kills what is left.</summary>
-    public static async Task TerminatePodsAsync(ClusterLayout layout, TimeProvider time, TextWriter output, CancellationToken stopping)
+    public static async Task TerminatePodsAsync(ClusterLayout layout, TimeSpan graceMax, TimeProvider time, TextWriter output,
+        CancellationToken stopping)
     {
         try
         {
             if (HasPods(layout) && await new ContainerdRunner(layout, time).StartAgainAsync(stopping))
             {
-                await GracefulStop.RunAsync(layout.ContainerdSocket, time, output, stopping);
+                await GracefulStop.RunAsync(layout.ContainerdSocket, graceMax, time, output, stopping);
             }
         }
         catch (Exception e) when (e is UpException or RpcException or IOException)
@@ -55,6 +56,7 @@ internal static class NodeCleaner
         int shims = await KillShimsAsync(layout, time, stopping);
         await RemoveNetworkAsync(layout, output, stopping);
         MachinePaths.Unlink(layout);
+        await new ShutdownUnit(layout).RemoveAsync(stopping);
         bool last = !Directory.Exists(PodCidrFiles.DefaultFolder)
             || new PodCidrFiles(PodCidrFiles.DefaultFolder).Others(layout).All(o => InstanceLock.Holder(o.Cluster) is null);
         NodeCleanup.RemoveCgroups(layout.Kubelet, last);
@@ -194,6 +196,7 @@ internal static class NodeCleaner
                 }
             }
 
+            NodeCleanup.Unshare(layout.Kubelet);
             foreach (string left in namespaces.Where(File.Exists))
             {
                 NodeCleanup.Unmount(left);
@@ -209,7 +212,8 @@ internal static class NodeCleaner
         }
     }
 
-    private static IEnumerable<int> Shims(ClusterLayout layout)
+    /// <summary>The process ids of the cluster's containerd shims.</summary>
+    public static IEnumerable<int> Shims(ClusterLayout layout)
     {
         foreach (string folder in Directory.GetDirectories("/proc"))
         {

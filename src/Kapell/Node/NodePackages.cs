@@ -11,16 +11,24 @@ internal static class NodePackages
 {
     // The plugin folders of Debian, Fedora, and the CNI project's release archives.
     private static readonly string[] CniFolders = ["/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin"];
-    private static readonly string[] CniPlugins = ["bridge", "host-local", "loopback", "portmap"];
+    private const string Kubectl = "kubernetes-client";
+
+    public static IReadOnlyList<string> CniPlugins { get; } = ["bridge", "host-local", "loopback", "portmap"];
+
+    /// <summary>The command that installs kubectl; null if the machine has it.</summary>
+    public static string? KubectlHint() => HasKubectl() ? null : "kubectl is not installed; next: " + (
+        OperatingSystem.IsWindows() ? "winget install Kubernetes.kubectl"
+        : OperatingSystem.IsMacOS() ? "brew install kubectl"
+        : HostProcess.Find("snap") is not null ? "sudo snap install kubectl --classic" // Ubuntu has no package
+        : "sudo " + Distribution.Own.CommandFor([Kubectl]));
 
     /// <exception cref="UpException">A program is missing and cannot be installed automatically. The message has the command.</exception>
-    public static async Task<(NodePrograms Programs, bool Installed)> EnsureAsync(bool mayInstall, TextWriter output,
-        CancellationToken stopping)
+    public static async Task<NodePrograms> EnsureAsync(bool mayInstall, bool withKubectl, TextWriter output, CancellationToken stopping)
     {
         List<string> missing = Missing();
         if (missing.Count == 0)
         {
-            return (Locate(), false);
+            return Locate();
         }
 
         string command = Distribution.Own.CommandFor(missing);
@@ -36,11 +44,19 @@ internal static class NodePackages
         await HostProcess.MustRunAsync("apt-get", ["update", "-q"], hint, stopping, environment: quiet);
         await HostProcess.MustRunAsync("apt-get", ["install", "-y", "-q", "--no-install-recommends", .. missing], hint, stopping,
             environment: quiet);
+        if (withKubectl && !HasKubectl())
+        {
+            // Not every distribution has the package. The start then ends with the hint.
+            _ = await HostProcess.RunAsync("apt-get", ["install", "-y", "-q", "--no-install-recommends", Kubectl], stopping, null, quiet);
+        }
+
         List<string> still = Missing();
         return still.Count == 0
-            ? (Locate(), true)
+            ? Locate()
             : throw new UpException("after installing, this machine still lacks: " + string.Join(", ", still), hint);
     }
+
+    private static bool HasKubectl() => HostProcess.Find(OperatingSystem.IsWindows() ? "kubectl.exe" : "kubectl", "/snap/bin") is not null;
 
     private static List<string> Missing()
     {

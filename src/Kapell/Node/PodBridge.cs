@@ -1,7 +1,6 @@
 using System.Globalization;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
@@ -20,10 +19,22 @@ internal static class PodBridge
 
     private const string BridgeFilter = "/proc/sys/net/bridge/bridge-nf-call-iptables";
 
-    public static async Task EnsureAsync(string name, string podRange, string serviceCidr, CancellationToken stopping)
+    /// <summary>Loads <c>br_netfilter</c> if necessary. Without it, replies between pods on one bridge skip the reverse NAT.</summary>
+    /// <returns>False if the kernel lacks it.</returns>
+    public static async Task<bool> HasFilterAsync(CancellationToken stopping)
     {
-        string gateway = Cidr.Address(podRange, 1);
-        string prefix = podRange[(podRange.IndexOf('/', StringComparison.Ordinal) + 1)..];
+        if (!File.Exists(BridgeFilter) && HostProcess.Find("modprobe") is { } modprobe)
+        {
+            await HostProcess.RunAsync(modprobe, ["br_netfilter"], stopping);
+        }
+
+        return File.Exists(BridgeFilter);
+    }
+
+    public static async Task EnsureAsync(string name, string podRange, ClusterOptions options, CancellationToken stopping)
+    {
+        (string gateway, string serviceCidr) = (options.GatewayOf(podRange), options.ServiceCidr);
+        string prefix = options.Runs("cni") ? podRange[(podRange.IndexOf('/', StringComparison.Ordinal) + 1)..] : "32";
         if (!HostFacts.HasInterface(name))
         {
             await IpAsync(["link", "add", "name", name, "type", "bridge"], stopping);
@@ -39,13 +50,7 @@ internal static class PodBridge
         }
 
         UnsyncedFile.WriteText("/proc/sys/net/ipv4/ip_forward", "1");
-        if (!File.Exists(BridgeFilter) && HostProcess.Find("modprobe") is { } modprobe)
-        {
-            await HostProcess.RunAsync(modprobe, ["br_netfilter"], stopping);
-        }
-
-        // Replies between pods on one bridge skip the reverse NAT without br_netfilter, and the client drops them.
-        if (!File.Exists(BridgeFilter))
+        if (!await HasFilterAsync(stopping))
         {
             throw new UpException("this kernel does not pass bridged packets to netfilter, so services would not answer between "
                 + "pods", "modprobe br_netfilter");

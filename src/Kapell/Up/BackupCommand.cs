@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.S3;
@@ -26,7 +27,7 @@ internal static class BackupCommand
                 + $"{S3Settings.AddressingVariable}=virtual. The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and "
                 + $"AWS_REGION hold the credentials. {S3Settings.RoleVariable}=web-identity, container or instance uses a role instead, "
                 + "with the variables that AWS defines for it.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
+        DataDirFlag dataDir = new(flags, "The server's folder.");
         FlagValue<bool> volumes = flags.Bool("backup-volumes", false, "With save: include this machine's local-path volumes.");
         FlagValue<int> lockDays = flags.Int("lock-days", 0, "With copy-to: protect each copy with S3 Object Lock for this many days.");
         FlagValue<string> lockMode = flags.Choice("lock-mode", "governance", ["governance", "compliance"],

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Keys;
@@ -19,7 +20,7 @@ internal static class CertificatesCommand
             "Lists the certificates of all machines with their expiry dates. Kapell renews them by itself. Run it on a server.\n" +
             $"  {Rotate}   rotate the CAs, the service account key and the encryption key for secrets, one server at a time. Former keys " +
             "are accepted until they are no longer in use. After any failure the same command resumes");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
+        DataDirFlag dataDir = new(flags, "The server's folder.");
         FlagValue<bool> finish = flags.Bool("finish", false,
             $"With {Rotate}: retire the former keys even if a pod, or a node that is down, may still use them.");
         flags.Examples.Add("kapell certificates " + Rotate);
@@ -65,7 +66,7 @@ internal static class CertificatesCommand
             using KubeClient client = ClusterRequests.AsAdministrator(layout, securePort, time);
             string[] servers = [.. layout.Record.Read().Servers.Select(static s => s.Name)];
             all.AddRange(await list.OthersAsync(client, name, servers, securePort, etcdPort,
-                UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster.EtcdPeerPort, stopping)); // null only for --help
+                UpOptions.AsLastStarted(layout).EtcdPeerPort, stopping));
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {

@@ -76,9 +76,19 @@ internal static class Detached
         return file.Position;
     }
 
-    private static bool IsWaiting(ClusterLayout layout, int pid) =>
-        File.Exists(layout.WaitingFile)
-            && File.ReadLines(layout.WaitingFile).FirstOrDefault() == pid.ToString(System.Globalization.CultureInfo.InvariantCulture);
+    /// <summary>True while the process waits for a majority of the servers.</summary>
+    public static bool IsWaiting(ClusterLayout layout, int pid)
+    {
+        try
+        {
+            return File.Exists(layout.WaitingFile)
+                && File.ReadLines(layout.WaitingFile).FirstOrDefault() == pid.ToString(System.Globalization.CultureInfo.InvariantCulture);
+        }
+        catch (FileNotFoundException)
+        {
+            return false; // the wait has just ended
+        }
+    }
 
     /// <summary>True once the process has brought the cluster or node up.</summary>
     public static bool IsReady(ClusterLayout layout, int pid)

@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
 
@@ -12,9 +13,10 @@ internal static class DownCommand
     {
         FlagSet flags = new("kapell down",
             "Stops the cluster of a data folder and its containers. The data stays: kapell up brings everything back.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
+        DataDirFlag dataDir = new(flags, "The cluster's folder.");
         FlagValue<bool> keep = flags.Bool("keep-containers", false, "Leave the containers running; the next kapell up takes them over.");
         FlagValue<bool> now = flags.Bool("now", false, "Kill the containers at once, without preStop hooks and grace periods.");
+        FlagValue<TimeSpan> grace = flags.Duration("grace-max", TimeSpan.Zero, "The longest grace period of a pod; 0 gives each its own.");
         FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if the store loses its quorum.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromSeconds(60),
             "How long the components may take to stop before they are killed.");
@@ -52,12 +54,13 @@ internal static class DownCommand
             output.WriteLine($"no kapell runs on {layout.DataDir}");
         }
 
-        if (Platform.IsLinux && !keep.Value)
+        if (Platform.IsLinux && !keep.Value && !NodeChoice.HasSimulatedNode(layout))
         {
             layout = NodeCleaner.AsStarted(layout);
             if (!now.Value)
             {
-                await NodeCleaner.TerminatePodsAsync(layout, time, output, CancellationToken.None); // while DNS still answers
+                await NodeCleaner.TerminatePodsAsync(layout, grace.Value > TimeSpan.Zero ? grace.Value : TimeSpan.MaxValue, time, output,
+                    CancellationToken.None); // while DNS still answers
             }
 
             new DnsStandby(layout).Stop();

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 
@@ -22,7 +23,7 @@ internal static class InviteCommand
             "Prints the command that another machine joins the cluster of a data folder with. Run it where kapell up runs.\n" +
             "The first time it also creates the RBAC bindings for joining machines and nodes: kubectl get clusterrolebindings shows "
                 + "them.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
+        DataDirFlag dataDir = new(flags, "The cluster's folder.");
         FlagValue<bool> isForServer = flags.Bool("control-plane", false,
             "Invite one more server instead of worker nodes. The command works once, within an hour, and gives that machine the cluster's "
                 + "keys.");
@@ -62,6 +63,12 @@ internal static class InviteCommand
         try
         {
             JsonNode facts = await RunningAsync(layout, stopping);
+            if (NodeChoice.HasSimulatedNode(layout))
+            {
+                throw new UpException("this cluster's node is simulated, and has no network for other machines' pods",
+                    "invite from a cluster with a real node; or add simulated ones with kapell up --simulated-nodes");
+            }
+
             JoinCommandLine command =
                 await new Invitation(layout, (int)facts["securePort"]!, Settings(layout, facts),
                     time) { IsForServer = isForServer.Value }.MakeAsync(address, until, stopping);

@@ -1,6 +1,6 @@
 using System.Runtime.Versioning;
-using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
@@ -24,6 +24,9 @@ internal static class JoinCommand
             throw new UpException("kapell join runs containers and needs root for that", CalledAs.Again("sudo", "join", args));
         }
 
+        ClusterLayout layout = new(options.Cluster.DataDir);
+        await NodeChoice.ChooseAsync(NodeChoice.Real, layout, options.Install, "", output);
+        await UpCommand.CheckComponentsAsync(options.Cluster, options.Settings, time);
         if (options.Request is { Token: var token })
         {
             TokenArgument.Hide(token);
@@ -36,7 +39,6 @@ internal static class JoinCommand
             return await Detached.RunAsync("join", options.Cluster, args, time, output);
         }
 
-        ClusterLayout layout = new(options.Cluster.DataDir);
         MachineRecord record = layout.Record.Read();
         bool isServer = !File.Exists(layout.JoinedFile) && (record.HasPeers() || record.Pending?.Kind == PendingKind.Join);
         if (options.IsServer || (options.Request is null && isServer))
@@ -44,9 +46,20 @@ internal static class JoinCommand
             return await RunServerAsync(layout, options, isServer, time, output);
         }
 
+        RefuseServerSettings(options);
         WorkerRole worker = new(options.Cluster, options.Request, options.Flags,
-            cluster => new MachineNode(cluster, options.Install, layout, time, output), time, output);
+            cluster => new MachineNode(cluster, options.Runtime, options.Install, time, output), time, output);
         return await UpCommand.RunAsync("join", new ClusterHost(worker), layout, output);
+    }
+
+    /// <exception cref="UpException">The configuration file has a setting that would have no effect on a worker.</exception>
+    public static void RefuseServerSettings(JoinOptions options)
+    {
+        if (options.Settings.Foreign.FirstOrDefault(static s => s is not { Name: "node", Text: NodeChoice.Real }) is { } foreign)
+        {
+            throw new UpException($"{foreign.From}: {foreign.Name} is a setting of servers, and this machine is a worker node",
+                "remove it from the file");
+        }
     }
 
     /// <summary>
@@ -66,8 +79,9 @@ internal static class JoinCommand
 
         if (!hasStore && options.Request is { } invitation)
         {
-            ServerJoin join = new(layout, invitation, options.Cluster.NodeName, options.Cluster.NodeIp, options.Flags, time,
-                output.WriteLine);
+            ServerJoin join = new(layout, invitation, options.Cluster.NodeName,
+                options.Cluster.NodeIp.Length > 0 ? options.Cluster.NodeIp : HostFacts.AddressOf(options.Cluster.NodeInterface) ?? "",
+                options.Flags, time, output.WriteLine);
             bool isJoined = false;
             await Foreground.RunAsync(async stopping =>
             {
@@ -94,8 +108,8 @@ internal static class JoinCommand
                 "run kapell invite --control-plane on a server, and use the command that it prints");
         }
 
-        return await UpCommand.RunAsync(
-            [$"--data-dir={layout.DataDir}", $"--install={(options.Install ? "true" : "false")}",
-                $"--ready-timeout={GoDuration.Format(options.Cluster.ReadyTimeout)}"], time, output);
+        // As saved flags alone, the typed ones would lose against the configuration file.
+        return await UpCommand.RunAsync([.. options.Settings.Values.Where(static s => s.From == StartSettings.CommandLine)
+            .SelectMany(static s => s.Text.Split('\n').Select(v => $"--{s.Name}={v}")), "--node=real"], time, output);
     }
 }

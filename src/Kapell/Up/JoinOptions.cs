@@ -1,4 +1,6 @@
 using Kapell.Base;
+using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
@@ -8,35 +10,24 @@ namespace Kapell.Cli.Up;
 /// <summary>The parsed flags of <c>kapell join</c>.</summary>
 /// <param name="Request">Null to restart a node that has joined before.</param>
 /// <param name="IsServer">True if the machine joins as a server, false if as a worker node.</param>
-/// <param name="Flags">The flags to save for later starts, by name.</param>
-internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request, IReadOnlyDictionary<string, string> Flags, bool Detach,
+internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runtime, StartSettings Settings, JoinRequest? Request,
+    bool Detach,
     bool Install, bool IsServer)
 {
     private const string NodeName = "node-name";
+    private static readonly string[] OfInvitation = ["token", "ca-hash", "control-plane"];
 
     /// <summary>Flags that apply to one start only, and are not saved.</summary>
-    private static readonly string[] Passing = ["token", "ca-hash", "control-plane", "detach", "data-dir", "install", "ready-timeout"];
+    private static readonly string[] Passing = [.. OfInvitation, "detach", "data-dir", "install", "ready-timeout"];
+
+    /// <summary>The flags to save for later starts, by name.</summary>
+    public IReadOnlyDictionary<string, string> Flags => Settings.ToSave;
 
     /// <summary>Parses the arguments. Returns null after printing the help for <c>--help</c>.</summary>
     public static JoinOptions? Parse(IReadOnlyList<string> args, TextWriter output)
     {
-        FlagSet flags = new("kapell join [https://HOST:PORT]",
-            "Makes this machine a node of a cluster that kapell up runs on another one. There, kapell invite prints the whole command.\n" +
-            "Run again after a stop or a crash, without an invitation, the node is back with the flags that it had. Needs root for the "
-                + "containers.");
-        NodeFlags node = new(flags, "The node's data folder; the process id is in DIR/kapell.pid.");
-        node.AddPorts(flags);
-        flags.Group("Invitation");
-        FlagValue<string> token = flags.String("token", "",
-            $"The bootstrap token, ID.SECRET. The program hides it in the process list, but sudo shows its own copy while it waits: use "
-                + $"--detach, or the variable {TokenArgument.Variable}.");
-        FlagValue<string> hash = flags.String("ca-hash", "", "The hash of the public key that the cluster's CA must have, sha256:HEX.");
-        FlagValue<bool> server = flags.Bool("control-plane", false,
-            "Become one more server, with a copy of the store. Needs an invitation from kapell invite --control-plane. From then on kapell "
-                + "up starts this machine.");
-        node.AddLogs(flags);
-        flags.Examples.Add("kapell join https://192.0.2.10:6443 --token abcdef.0123456789abcdef --ca-hash sha256:1234...");
-        flags.Examples.Add("kapell join                        # again, after the machine was off");
+        (SettingFlags typed, _) = Declare();
+        FlagSet flags = typed.Set;
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -49,20 +40,53 @@ internal sealed record JoinOptions(ClusterOptions Cluster, JoinRequest? Request,
             throw new FlagException($"unknown argument \"{flags.Arguments[1]}\"");
         }
 
-        JoinRequest? request = RequestOf(flags.Arguments, TokenArgument.Take(token.Value), hash.Value);
-        JoinedFile before = new(new ClusterLayout(node.DataDir));
+        JoinRequest? request = RequestOf(flags.Arguments, TokenArgument.Take(flags.ValueOf("token")), flags.ValueOf("ca-hash"));
+
         // A new invitation resets the saved flags, except the node's name: the volumes belong to that node, even if the host name has
         // changed.
-        foreach ((string name, string text) in before.ReadFlags()
-            .Where(f => flags.Names.Contains(f.Key) && !flags.WasSet(f.Key) && (request is null || f.Key == NodeName)))
+        StartSettings settings = StartSettings.Resolve(typed, new UpFlags().All, Passing, layout => new JoinedFile(layout).ReadFlags()
+            .Where(f => request is null || f.Key == NodeName).Select(f => new SettingValue(f.Key, f.Value, layout.JoinedFile)));
+        // Every user can read these.
+        settings = settings with { Values = [.. settings.Values.Where(static s => !OfInvitation.Contains(s.Name))] };
+        (SettingFlags all, NodeFlags node) = Declare();
+        settings.Fill(all);
+        try
         {
-            flags.SetFromText(name, text, before.Path);
+            NodeFlags.CheckInterface(settings);
+            ClusterOptions options = node.Read();
+            settings = settings.Keeping(NodeName, options.NodeName, "the host name");
+            return new JoinOptions(options with { InForce = settings.Values }, node.ReadRuntime(), settings, request, node.Detach.Value,
+                node.Install.Value, flags.ValueOf("control-plane") == "true");
         }
+        catch (FlagException e)
+        {
+            throw settings.Located(e);
+        }
+    }
 
-        ClusterOptions options = node.Read();
-        Dictionary<string, string> kept = flags.Names.Except(Passing).Where(flags.WasSet).ToDictionary(static n => n, flags.TextOf);
-        kept[NodeName] = options.NodeName;
-        return new JoinOptions(options, request, kept, node.Detach.Value, node.Install.Value, server.Value);
+    public static (SettingFlags All, NodeFlags Node) Declare()
+    {
+        FlagSet flags = new("kapell join [https://HOST:PORT]",
+            "Makes this machine a node of a cluster that kapell up runs on another one. There, kapell invite prints the whole command.\n" +
+            "Run again after a stop or a crash, without an invitation, the node is back with the flags that it had. Needs root for the "
+                + "containers.");
+        SettingFlags all = new(flags);
+        NodeFlags node = new(all, "The node's data folder; the process id is in DIR/kapell.pid.");
+        node.AddComponents(["kubelet", "proxy"]);
+        flags.Group("Ports");
+        node.AddPorts(flags);
+        flags.Group("Invitation");
+        flags.String("token", "",
+            $"The bootstrap token, ID.SECRET. The program hides it in the process list, but sudo shows its own copy while it waits: use "
+                + $"--detach, or the variable {TokenArgument.Variable}.");
+        flags.String("ca-hash", "", "The hash of the public key that the cluster's CA must have, sha256:HEX.");
+        flags.Bool("control-plane", false,
+            "Become one more server, with a copy of the store. Needs an invitation from kapell invite --control-plane. From then on kapell "
+                + "up starts this machine.");
+        node.AddLogs(flags);
+        flags.Examples.Add("kapell join https://192.0.2.10:6443 --token abcdef.0123456789abcdef --ca-hash sha256:1234...");
+        flags.Examples.Add("kapell join                        # again, after the machine was off");
+        return (all, node);
     }
 
     private static JoinRequest? RequestOf(IReadOnlyList<string> arguments, string token, string hash)

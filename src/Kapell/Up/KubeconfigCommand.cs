@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
@@ -23,7 +24,7 @@ internal static class KubeconfigCommand
             "Prints a kubeconfig for machines outside the cluster, with a new certificate and a context for each server. The current "
                 + "context is the virtual address if there is one (kapell up --virtual-ip), else a server that is ready.\n"
                 + "Run it on a server.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
+        DataDirFlag dataDir = new(flags, "The server's folder.");
         FlagValue<string> user = flags.String("user", Administrator,
             "The user that the certificate names. Without --group, others than " + Administrator + " have only the permissions of their " +
                 "role bindings.");
@@ -98,7 +99,8 @@ internal static class KubeconfigCommand
             throw new UpException("this server does not know the servers' addresses yet", "try again in a moment");
         }
 
-        string[] shared = new KeptFlags(layout).Read().TryGetValue("virtual-ip", out string? ip) && ip.Length > 0 ? [ip] : [];
+        string[] shared = [.. new KeptFlags(layout).ReadInForce().Where(static s => s is { Name: "virtual-ip", Text.Length: > 0 })
+            .Select(static s => s.Text)];
         (string Name, string Url, bool IsReady)[] all = await Task.WhenAll(members.Select(async member =>
         {
             string host = new Uri(member.Url).Host;

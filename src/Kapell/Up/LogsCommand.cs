@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 
@@ -15,7 +16,7 @@ internal static class LogsCommand
         FlagSet flags = new("kapell logs [PART]",
             "Shows what one part of the cluster has logged: apiserver, etcd, kubelet, containerd, up. Without PART: all parts of kapell, "
                 + "in the order of time.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
+        DataDirFlag dataDir = new(flags, "The cluster's folder.");
         FlagValue<int> tail = flags.Int("tail", 50, "How many of the last lines to show; -1 for all.");
         FlagValue<bool> follow = flags.Bool("follow", false, "Keep printing new lines until Ctrl-C.");
         flags.Examples.Add("kapell logs kubelet --tail 200");

@@ -5,7 +5,6 @@ using Kapell.Cli.Node;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
 using Microsoft.Extensions.Logging;
 
@@ -13,13 +12,15 @@ namespace Kapell.Cli.Up;
 
 /// <summary>Runs this machine's container runtime: external programs, the cluster's private containerd, and the local registry.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class MachineNode(ClusterOptions options, bool mayInstall, ClusterLayout layout, TimeProvider time, TextWriter output)
-: IClusterNodes
+internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtime, bool mayInstall, TimeProvider time, TextWriter output)
+    : IClusterNodes
 {
     /// <summary>How long the start waits for the fallback images if the Debian mirror is slow or unreachable.</summary>
     private static readonly TimeSpan BuildWait = TimeSpan.FromSeconds(30);
 
-    private readonly DnsStandby _names = new(layout);
+    private readonly ClusterLayout _layout = new(options.DataDir);
+    private readonly DnsStandby _names = new(new ClusterLayout(options.DataDir));
+    private string _podNetwork = options.ClusterCidr;
     private MirrorServer? _mirror;
     private FileLogs? _mirrorLogs;
     private RegistryProbe? _registries;
@@ -33,21 +34,29 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
 
     public IReadOnlyList<LocalNode> LocalNodes =>
         [new(options.NodeName, options.KubeletPort, Components.Kubelet,
-            [$"--resolv-conf={MachinePaths.ResolverFile()}",
-                .. MachinePaths.LogsOf(layout) is { } logs ? (string[])[$"--pod-logs-dir={logs}"] : []])];
+            [$"--resolv-conf={MachinePaths.ResolverFile()}", $"--registry-auth={runtime.AuthFile}",
+                .. MachinePaths.LogsOf(_layout) is { } logs ? (string[])[$"--pod-logs-dir={logs}"] : []])];
+
+    /// <summary>True on a server, whose user needs kubectl next.</summary>
+    public bool WantsKubectl { get; init; }
+
+    public string? KubectlHint => NodePackages.KubectlHint();
 
     public int MirrorPort => _mirror?.Port ?? 0;
 
     public Task<string>? PreparingImages { get; private set; }
 
-    public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) =>
-        new PodNetwork(layout, new PodCidrFiles(PodCidrFiles.DefaultFolder), NodeIdentity.SharesNetwork, time)
+    public async Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) => _podNetwork =
+        await new PodNetwork(_layout, new PodCidrFiles(PodCidrFiles.DefaultFolder), NodeIdentity.SharesNetwork, time)
             .ChooseAsync(wanted, stopping);
 
-    public string Address(string podRange) => options.NodeIp.Length > 0 ? options.NodeIp
-        : HostFacts.NodeAddress(Cidr.Address(podRange, 1), options.VirtualIp);
+    /// <param name="podRange">Empty for a simulated node.</param>
+    public static string AddressOf(ClusterOptions options, string podRange) => options.NodeIp.Length > 0 ? options.NodeIp
+        : HostFacts.NodeAddress(podRange.Length > 0 ? options.GatewayOf(podRange) : "127.0.0.1", options.VirtualIp, options.NodeInterface);
 
-    public string? Gateway(string podRange) => Cidr.Address(podRange, 1);
+    public string Address(string podRange) => AddressOf(options, podRange);
+
+    public string? Gateway(string podRange) => options.GatewayOf(podRange);
 
     public Task<string> StartAsync(string podRange, CancellationToken stopping)
     {
@@ -58,19 +67,24 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
 
     private async Task<string> StartPartsAsync(string podRange, CancellationToken stopping)
     {
-        MachinePaths.Link(layout);
+        NodePath.RefuseIfMovedWhileRunning(_layout);
+        MachinePaths.Link(_layout);
         Directory.CreateDirectory(options.Images);
-        (_programs, _) = await NodePackages.EnsureAsync(mayInstall, output, stopping);
+        _programs = await NodePackages.EnsureAsync(mayInstall, WantsKubectl, output, stopping);
         if (!File.Exists(ImageBuilder.PauseFile(options.Images)) && RuntimeInformation.OSArchitecture == Architecture.X64)
         {
             ImageBuilder.BuildPause(options.Images);
         }
 
-        _mirrorLogs = new FileLogs(Path.Combine(layout.Logs, "mirror.log"), options.LogLevel, time);
+        _mirrorLogs = new FileLogs(Path.Combine(_layout.Logs, "mirror.log"), options.LogLevel, time);
         ILogger log = _mirrorLogs.CreateLogger("images");
         ImageStore images = new(options.Images, message => Log.ImageArchive(log, message));
-        _registries = options.Offline ? null : new RegistryProbe(new SocketsHttpHandler(), time);
-        FallbackImages standIns = new(options.Images, _registries, message => Log.ImageArchive(log, message), SayStandIn);
+        _registries = runtime.NoPullsBy is not null ? null
+            : new RegistryProbe(new SocketsHttpHandler { UseProxy = true }, time) { IsConfigured = runtime.Configures };
+        FallbackImages standIns = new(options.Images, _registries, message => Log.ImageArchive(log, message), SayStandIn)
+        {
+            NoPullsBy = runtime.NoPullsBy ?? "",
+        };
         if (!ImageBuilder.References.All(r => images.References.Contains(r) || standIns.References.Contains(r)))
         {
             standIns.Building = _building = BuildImagesAsync(FallbackImages.FolderIn(options.Images), log, stopping);
@@ -84,22 +98,29 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
             output.WriteLine("  " + memory);
         }
 
-        foreach (string fault in await Firewall.OpenAsync(layout, podRange, mend: true, stopping))
+        foreach (string fault in await Firewall.OpenAsync(_layout, podRange, mend: true, stopping))
         {
             output.WriteLine($"  {fault.Replace("; next: ", "\n  next: ", StringComparison.Ordinal)}");
         }
 
         _hasNetwork = true;
-        await PodBridge.EnsureAsync(layout.Bridge, podRange, options.ServiceCidr, stopping);
+        await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
         await NamespaceFolder.PrepareAsync(stopping);
         if (options.Runs("routes"))
         {
-            await OldMasquerade.RemoveAsync(layout, stopping);
+            await OldMasquerade.RemoveAsync(_layout, stopping);
         }
 
-        _containerd = new ContainerdRunner(layout, time);
+        OomScore.Protect([Environment.ProcessId]);
+        _containerd = new ContainerdRunner(_layout, time) { StartTimeout = options.ReadyTimeout };
         await StartContainerdAsync(podRange, stopping);
-        _hostPorts = new HostPorts(layout, _programs.CniFolder, time, log);
+        OomScore.Protect(NodeCleaner.Shims(_layout).Append(_containerd.FindRunning() ?? Environment.ProcessId)); // of an older release
+        if (await new ShutdownUnit(_layout).EnsureAsync(runtime.ShutdownGrace, stopping) is { } unit)
+        {
+            output.WriteLine("  " + unit);
+        }
+
+        _hostPorts = new HostPorts(_layout, _programs.CniFolder, time, log);
         _hostPorts.Start();
         return $"registry on 127.0.0.1:{_mirror.Port}";
     }
@@ -108,17 +129,17 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
     {
         // Pods outlive kapell and containerd, so there may be some before this process has started either.
         if (_containerd is not null
-            || (Directory.Exists(layout.RunDir) && await (_containerd = new(layout, time)).StartAgainAsync(CancellationToken.None)))
+            || (Directory.Exists(_layout.RunDir) && await (_containerd = new(_layout, time)).StartAgainAsync(CancellationToken.None)))
         {
-            await NodeCleanup.StopPodsAsync(layout.ContainerdSocket, time, CancellationToken.None);
+            await NodeCleanup.StopPodsAsync(_layout.ContainerdSocket, time, CancellationToken.None);
         }
     }
 
     public async Task MoveAsync(string podRange, CancellationToken stopping)
     {
         await StopPodsAsync(); // the kubelet restarts the pods
-        await PodBridge.RemoveAsync(layout.Bridge, stopping); // drops the old gateway address
-        await PodBridge.EnsureAsync(layout.Bridge, podRange, options.ServiceCidr, stopping);
+        await PodBridge.RemoveAsync(_layout.Bridge, stopping); // drops the old gateway address
+        await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
         await StartContainerdAsync(podRange, stopping);
     }
 
@@ -156,10 +177,10 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
             await _containerd.StopAsync(CancellationToken.None);
         }
 
-        if (_hasNetwork && !NodeCleaner.HasPods(layout))
+        if (_hasNetwork && !NodeCleaner.HasPods(_layout))
         {
             _names.Stop();
-            await NodeCleaner.RemoveNetworkAsync(layout, output, CancellationToken.None); // also when the start failed
+            await NodeCleaner.RemoveNetworkAsync(_layout, output, CancellationToken.None); // also when the start failed
         }
     }
 
@@ -171,12 +192,12 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
         string? silent = _registries is null ? "--offline" : await _registries.FaultAsync("docker.io");
         if (silent is null)
         {
-            return "docker.io answers";
+            return runtime.Configures("docker.io") ? "docker.io as the settings say; the first pull tries that" : "docker.io answers";
         }
 
         if (await Task.WhenAny(_building, time.DelayAsync(BuildWait, _ending!.Token)) != _building) // set by StartAsync
         {
-            return $"pause, busybox and nginx are still being built; see {Path.Combine(layout.Logs, "mirror.log")}";
+            return $"pause, busybox and nginx are still being built; see {Path.Combine(_layout.Logs, "mirror.log")}";
         }
 
         string? fault = await _building;
@@ -194,7 +215,8 @@ internal sealed class MachineNode(ClusterOptions options, bool mayInstall, Clust
 
     /// <summary>Starts or adopts containerd. A running instance reloads the rewritten CNI configuration by itself.</summary>
     private Task<bool> StartContainerdAsync(string podRange, CancellationToken stopping) => _containerd!.StartAsync(
-        _programs!, _mirror!.Port, options.Offline, podRange, masquerade: !options.Offline && !options.Runs("routes"), stopping);
+        _programs!, runtime with { HasOwnNetwork = options.Runs("cni"), ClusterRanges = [_podNetwork, options.ServiceCidr] },
+        _mirror!.Port, podRange, masquerade: !options.Offline && !options.Runs("routes"), stopping);
 
     /// <returns>The error message, or null on success.</returns>
     private static async Task<string?> BuildImagesAsync(string folder, ILogger log, CancellationToken stopping)

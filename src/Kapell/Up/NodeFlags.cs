@@ -1,6 +1,11 @@
+using System.Net;
 using Kapell.Base;
+using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Settings;
 using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
 
@@ -10,18 +15,25 @@ namespace Kapell.Cli.Up;
 internal sealed class NodeFlags
 {
     private const int NodeNameMax = 63;
-    private readonly FlagValue<string> _dataDir, _images, _node, _address;
+    private readonly FlagValue<string> _dataDir, _images, _node, _address, _interface;
+    private readonly FlagValue<IReadOnlyList<string>> _labels, _taints, _domains;
+    private readonly SettingFlags _all;
+    private readonly RuntimeFlags _runtime;
     private readonly FlagValue<bool> _offline;
     private readonly FlagValue<TimeSpan> _ready;
     private FlagValue<int>? _kubelet, _mirror, _verbosity;
     private FlagValue<string>? _metrics;
 
     /// <param name="dataDirHelp">The help text of <c>--data-dir</c>.</param>
-    public NodeFlags(FlagSet flags, string dataDirHelp)
+    public NodeFlags(SettingFlags all, string dataDirHelp)
     {
+        FlagSet flags = (_all = all).Set;
+        flags.String("config", "", $"A YAML file with these flags as its keys. Default: {ConfigFile.Usual}, if it exists.");
         _dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, dataDirHelp);
         Detach = flags.Bool("detach", false, "Run in the background; return when the node is Ready, or fail with the reason.");
-        _offline = flags.Bool("offline", false, "Images come only from the local folder; no registry is ever asked.");
+        _offline = flags.Bool("offline", false,
+            "Cut the node off from the outside: images come only from the local folder, and pods reach neither other networks nor their "
+                + "DNS servers. See --pull-images.");
         Install = flags.Bool("install", true, "Install missing Debian packages (when root).");
         _images = flags.String("images", ClusterLayout.DefaultImages,
             "Folder of image archives (OCI layouts in .tar) that the local registry serves.");
@@ -29,7 +41,13 @@ internal sealed class NodeFlags
         flags.Group("Node and network");
         _node = flags.String("node-name", MachineName, "Name of the node: lower case letters, digits, '-' and '.', at most 63.");
         _address = flags.String("node-ip", "",
-            "The node's IPv4 address, where the other nodes reach it; empty: the first that is not on a container interface.");
+            "The node's IPv4 address, where the other nodes reach it; empty: that of --node-interface, or else the first.");
+        _interface = flags.String("node-interface", "",
+            "The interface whose address the node takes, while it has one. A new cluster takes that of the default route.");
+        _labels = flags.List("node-label", [], "KEY=VALUE: labels of the node.");
+        _taints = flags.List("node-taint", [], "KEY=VALUE:EFFECT: taints of the node.");
+        _domains = flags.List("dns-domain", [], "DOMAIN=ADDRESS[:PORT]: the DNS server that this node's pods ask for one domain.");
+        _runtime = new RuntimeFlags(all);
     }
 
     /// <summary>The default node name, derived from the host name.</summary>
@@ -51,6 +69,20 @@ internal sealed class NodeFlags
                 + "Prometheus' charts look for them. The API server's /metrics has them without this flag.");
     }
 
+    /// <summary>Declares <c>--COMPONENT-arg</c> for each component.</summary>
+    public void AddComponents(IEnumerable<string> components)
+    {
+        _all.Set.Group("Flags of the components");
+        foreach (string component in components)
+        {
+            _all.Repeated(component + "-arg", $"NAME=VALUE: a flag of kapell {component}"
+                + (component == "kubelet" ? ", or a field of KubeletConfiguration." : "."));
+        }
+    }
+
+    /// <exception cref="FlagException">A flag's value is invalid.</exception>
+    public RuntimeSettings ReadRuntime() => _runtime.Read(_offline.Value);
+
     public void AddLogs(FlagSet flags)
     {
         flags.Group("Logs");
@@ -63,8 +95,18 @@ internal sealed class NodeFlags
         CheckNodeName(_node.Value);
         CheckIpv4("node-ip", _address.Value);
         CheckIpv4("metrics-address", _metrics!.Value); // AddPorts has run
+        CheckEach("node-label", _labels.Value, NodeMarks.FaultOfLabel);
+        CheckEach("node-taint", _taints.Value, NodeMarks.FaultOfTaint);
+        CheckEach("dns-domain", _domains.Value,
+            static d => d.Split('=', 2) is [var domain, var server] && IPEndPoint.TryParse(server, out _)
+            && Names.IsDns1123Subdomain(domain.TrimEnd('.')).Count == 0 ? null : "write it like corp.example=192.0.2.53");
+        CheckEach("dns-domain", _domains.Value, static d => ("." + d.Split('=')[0].TrimEnd('.'))
+            .EndsWith(".cluster.local", StringComparison.Ordinal) ? "the cluster itself answers for cluster.local" : null);
+        CheckEach("images", [_images.Value], static folder => folder.Length > 0 ? null : "name a folder");
         return new ClusterOptions
         {
+            NodeInterface = _interface.Value, NodeLabels = _labels.Value, NodeTaints = _taints.Value, DnsDomains = _domains.Value,
+            ComponentFlags = [.. ComponentFlag.Parts.SelectMany(c => _all.Items(c + "-arg").Select(a => ComponentFlag.Parse(c, a)))],
             DataDir = DataDir, Offline = _offline.Value, Images = Path.GetFullPath(_images.Value), NodeName = _node.Value,
             NodeIp = _address.Value, MetricsAddress = _metrics.Value,
             // Callers run AddPorts and AddLogs before Read.
@@ -73,9 +115,28 @@ internal sealed class NodeFlags
         };
     }
 
+    /// <param name="faultOf">Returns what is wrong with one item, or null.</param>
+    public static void CheckEach(string flag, IEnumerable<string> items, Func<string, string?> faultOf)
+    {
+        foreach (string item in items)
+        {
+            if (faultOf(item) is { } fault)
+            {
+                throw new FlagException($"--{flag} \"{item}\": {fault}");
+            }
+        }
+    }
+
+    /// <summary>An interface that was saved may be gone for a while. One that a person has just named must be there.</summary>
+    public static void CheckInterface(StartSettings settings) => CheckEach("node-interface",
+        settings.Values.Except(settings.Saved).Where(static s => s is { Name: "node-interface", Text.Length: > 0 })
+            .Select(static s => s.Text),
+        static name => HostFacts.AddressOf(name) is null ? "this machine has no such interface with an IPv4 address; see ip address"
+            : null);
+
     private static void CheckIpv4(string flag, string address)
     {
-        if (address.Length > 0 && !(System.Net.IPAddress.TryParse(address, out System.Net.IPAddress? ip)
+        if (address.Length > 0 && !(IPAddress.TryParse(address, out IPAddress? ip)
             && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
         {
             throw new FlagException($"--{flag}: \"{address}\" is not an IPv4 address");

@@ -21,7 +21,9 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
     public async Task<string> ChooseAsync(string wanted, CancellationToken stopping)
     {
         using IDisposable alone = await book.LockAsync(time, stopping);
-        string kept = PodCidrFiles.Kept(layout) is { Length: > 0 } before ? before : Directory.Exists(layout.Etcd) ? Default(First) : "";
+        string kept = PodCidrFiles.Kept(layout) is { Length: > 0 } before ? before
+            : File.Exists(SimulatedMachine.RangeFile(layout)) ? File.ReadAllText(SimulatedMachine.RangeFile(layout)).Trim()
+            : Directory.Exists(layout.Etcd) ? Default(First) : "";
         string chosen = wanted.Length > 0 ? wanted : kept;
         IReadOnlyList<(string Range, ClusterLayout Cluster)> others = book.Others(layout);
         (string Name, IPAddress Address,
@@ -41,8 +43,11 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
         {
             // Prefer the CIDR of this cluster's bridge, which may be left from a deleted data folder and keeps its address.
             IEnumerable<string> all = Enumerable.Range(First, Last - First + 1).Select(Default)
-                .Where(c => !foreign.Any(o => Overlap(c, o)) && !others.Any(o => Overlap(c, o.Range)));
-            chosen = all.OrderByDescending(c => Addresses().Any(a => a.Name == layout.Bridge && Overlap(c, a))).FirstOrDefault()
+                .Where(c => !foreign.Any(o => Overlap(c, o)) && !others.Any(o => Overlap(c, o.Range) && Runs(o.Cluster)));
+
+            // When none is free, share the range of a stopped cluster. Those two then cannot run at the same time.
+            chosen = all.OrderBy(c => others.Count(o => Overlap(c, o.Range)))
+                .ThenByDescending(c => Addresses().Any(a => a.Name == layout.Bridge && Overlap(c, a))).FirstOrDefault()
                 ?? throw new UpException($"all ranges from {Default(First)} to {Default(Last)} are in use on this machine",
                     "choose another with --cluster-cidr");
         }
@@ -53,9 +58,7 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
                     ? "stop that cluster with kapell down, or choose another range with --cluster-cidr for a new cluster"
                     : "choose another with --cluster-cidr");
         }
-        else if (others.FirstOrDefault(
-            o => Overlap(chosen, o.Range) && InstanceLock.Holder(o.Cluster) is { } holder
-                && sharesNetwork(holder)) is { Cluster: { } running })
+        else if (others.FirstOrDefault(o => Overlap(chosen, o.Range) && Runs(o.Cluster)) is { Cluster: { } running })
         {
             throw new UpException($"the pods' range {chosen} belongs to the cluster in {running.DataDir}, which runs",
                 $"stop it with: kapell down --data-dir {running.DataDir}; or choose another range with --cluster-cidr for a new cluster");
@@ -64,6 +67,8 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
         book.Write(layout, chosen);
         return chosen;
     }
+
+    private bool Runs(ClusterLayout cluster) => InstanceLock.Holder(cluster) is { } holder && sharesNetwork(holder);
 
     private static string Default(int second) => $"10.{second}.0.0/16";
 

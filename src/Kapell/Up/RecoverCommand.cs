@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
@@ -19,7 +20,7 @@ internal static class RecoverCommand
             "Continues the cluster with this server alone, after the permanent loss of a majority of the servers (quorum loss).\n" +
             "Without --lost it only says what would be lost. Nothing old is deleted, and a server that comes back joins again by "
                 + "itself.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
+        DataDirFlag dataDir = new(flags, "The server's folder.");
         FlagValue<IReadOnlyList<string>> lost = flags.List("lost", [],
             "The names of the servers that are lost, separated by commas: all that do not answer.");
         flags.Examples.Add("kapell recover --lost=server2,server3");
@@ -37,9 +38,9 @@ internal static class RecoverCommand
         }
 
         FormatStamp.Check(layout, BuildFacts.Version);
-        UpOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!; // null only for --help
-        string host = new MachineNode(options.Cluster, false, layout, time, output).Address(PodCidrFiles.Kept(layout));
-        StoreRecovery store = new(layout, options.Cluster, time);
+        ClusterOptions options = UpOptions.AsLastStarted(layout);
+        string host = MachineNode.AddressOf(options, PodCidrFiles.Kept(layout));
+        StoreRecovery store = new(layout, options, time);
         InstanceLock? locked = null;
         OperationRunner runner = null!;
         async Task PerformAsync(HostStep step, CancellationToken stopping)
@@ -48,7 +49,7 @@ internal static class RecoverCommand
             if (step is not StopServer)
             {
                 runner.Content = step is InspectStore ? await store.InspectAsync(isRunning: holder is not null, stopping)
-                    : await store.BuildAsync($"https://{host}:{options.Cluster.EtcdPeerPort}", stopping);
+                    : await store.BuildAsync($"https://{host}:{options.EtcdPeerPort}", stopping);
                 return;
             }
 
@@ -60,7 +61,7 @@ internal static class RecoverCommand
             locked = InstanceLock.Take(layout);
         }
 
-        runner = new OperationRunner(options.Cluster, time, output.WriteLine)
+        runner = new OperationRunner(options, time, output.WriteLine)
         {
             Member = () => locked is null && InstanceLock.Holder(layout) is not null ? MemberState.Running : MemberState.Stopped,
             PerformHostStep = PerformAsync,

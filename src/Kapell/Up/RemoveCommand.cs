@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
@@ -13,7 +14,7 @@ internal static class RemoveCommand
         FlagSet flags = new("kapell remove NODE",
             "Removes a machine from the cluster permanently, also one that is lost: its pods are evicted and its certificates revoked. " +
                 "Run it on a server.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The folder of this server.");
+        DataDirFlag dataDir = new(flags, "The folder of this server.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long the eviction of its pods may take.");
         FlagValue<bool> keep = flags.Bool("keep-keys", false,
             "Do not rotate the cluster's keys after removing a server. Safe only if you control that server's disk, which holds them.");

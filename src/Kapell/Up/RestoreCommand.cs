@@ -1,10 +1,10 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Lifecycle;
@@ -27,7 +27,7 @@ internal static class RestoreCommand
                 + "starts it.\n" +
             "With --at, FILE may be a folder of backups; without FILE it is this server's.\n" +
             $"Asks for the recovery phrase; scripts put it into the variable {PhraseVariable}.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.DefaultDataDir, "The folder to fill.");
+        FlagValue<string> dataDir = flags.String("data-dir", "", "The folder to fill. Default: that of kapell up.");
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
             "Name of this machine's node. The name of the former server keeps its pods and local volumes.");
         FlagValue<string> address = flags.String("node-ip", "",
@@ -53,7 +53,7 @@ internal static class RestoreCommand
             return 0;
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = new(flags.WasSet("data-dir") ? dataDir.Value : DataDirFlag.Own);
         DateTimeOffset? at = moment.Value.Length > 0 ? PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
         string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
             : throw new FlagException("name the one backup, or a moment with --at");
@@ -97,9 +97,8 @@ internal static class RestoreCommand
                 facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
                 {
                     BackupReplay.Run(snapshot, changes, new VolumeRelocation(layout.Volumes, isCopy.Value));
-                    ClusterOptions options = UpOptions.Parse([$"--data-dir={layout.DataDir}"], output)!.Cluster; // null only for --help
-                    string host = new MachineNode(options, false, layout, time, output).Address(
-                        Cidr.FirstNodeRange(PodCidrFiles.Kept(layout)));
+                    ClusterOptions options = UpOptions.AsLastStarted(layout);
+                    string host = MachineNode.AddressOf(options, PodCidrFiles.Kept(layout));
                     await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
                 });
             }

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
 
@@ -15,6 +16,8 @@ internal static class ServiceRange
 {
     /// <summary>The preferred service CIDR, which is also that of all clusters from releases without a choice.</summary>
     private const string First = "10.96.0.0/12";
+
+    private const string Resolver = "/etc/resolv.conf", RouteTable = "/proc/net/route";
 
     // No candidate overlaps the automatic cluster CIDRs (10.244.0.0 to 10.254.255.255).
     private static readonly string[] Candidates =
@@ -43,20 +46,35 @@ internal static class ServiceRange
             DurableFile.WriteText(file, range + "\n", DurableFile.Public);
         }
 
-        (IPNetwork other, string? device) = Overlapping(range, networks);
+        // A machine may use its own cluster's DNS server.
+        (IPNetwork other, string? device) = Overlapping(range, [.. networks.Where(static n => n.Device != Resolver)]);
         return (range, device is null ? ""
             : $"the services' range {range} overlaps {other} on {device}, so this machine and its pods may not reach machines there\n" +
             "  next: kapell up with another --data-dir makes a new cluster that takes a free range; or choose one with --service-cidr "
                 + "before the first start");
     }
 
-    /// <summary>The networks that this machine is in or has a route to, without those of clusters and without the default route.</summary>
+    /// <summary>The interface of the default route with the lowest metric, if it has an IPv4 address; otherwise null.</summary>
+    public static string? DefaultInterface() => File.Exists(RouteTable) && DefaultInterface(File.ReadAllText(RouteTable)) is { } name
+        && HostFacts.AddressOf(name) is not null ? name : null;
+
+    /// <param name="table">The content of <c>/proc/net/route</c>.</param>
+    internal static string? DefaultInterface(string table) => table.Split('\n').Skip(1).Select(static l => l.Split('\t'))
+        .Where(static c => c.Length > 7 && Hex(c[7]) == 0).MinBy(static c => long.Parse(c[6], CultureInfo.InvariantCulture))?[0];
+
+    /// <summary>
+    /// The networks that this machine is in or has a route to, without those of clusters and without the default route. Its DNS servers
+    /// count too: in a pod, that is a service of the outer cluster.
+    /// </summary>
     public static IReadOnlyList<(IPNetwork Range, string Device)> Networks() =>
     [
         .. NetworkInterface.GetAllNetworkInterfaces().SelectMany(static n => n.GetIPProperties().UnicastAddresses
             .Where(static a => a.Address.AddressFamily == AddressFamily.InterNetwork)
             .Select(a => (Range(Number(a.Address), a.PrefixLength), n.Name))).Where(IsForeign),
-        .. File.Exists("/proc/net/route") ? Routes(File.ReadAllText("/proc/net/route")) : [],
+        .. File.Exists(RouteTable) ? Routes(File.ReadAllText(RouteTable)) : [],
+        .. (File.Exists(Resolver) ? File.ReadAllLines(Resolver) : []).Select(static l => l.Split(' ', '\t'))
+            .Select(static w => w is ["nameserver", .., var last] && IPAddress.TryParse(last, out IPAddress? server) ? server : null)
+            .Where(static a => a?.AddressFamily == AddressFamily.InterNetwork).Select(static a => (new IPNetwork(a!, 32), Resolver)),
     ];
 
     /// <param name="table">The content of <c>/proc/net/route</c>, with addresses in host byte order.</param>

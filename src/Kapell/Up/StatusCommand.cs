@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Images;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
@@ -28,7 +29,7 @@ internal static class StatusCommand
         FlagSet flags = new("kapell status",
             "Shows whether the cluster of a data folder is up and its components are healthy. Exit code 0: healthy, 1: unhealthy, 3: not "
                 + "running.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The cluster's folder.");
+        DataDirFlag dataDir = new(flags, "The cluster's folder.");
         flags.Examples.Add("kapell status --data-dir /tmp/one");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -133,7 +134,9 @@ internal static class StatusCommand
 
         bool answers = Show(output, "API", $"https://127.0.0.1:{securePort}", await ready);
         well &= answers;
-        well &= !Platform.IsLinux || await ShowContainersAsync(output, layout, facts);
+        bool isSimulated = !Platform.IsLinux || NodeChoice.HasSimulatedNode(layout);
+        Write(output, "runtime", isSimulated ? ["simulated: pods only seem to run"] : []);
+        well &= isSimulated || await ShowContainersAsync(output, layout, facts);
         if (!answers)
         {
             output.WriteLine($"  next: see {layout.Logs}; kapell down and kapell up start the cluster anew, with all that it holds");

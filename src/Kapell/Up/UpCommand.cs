@@ -1,7 +1,9 @@
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -16,11 +18,7 @@ internal static class UpCommand
             return 0;
         }
 
-        if (Platform.IsLinux && !Environment.IsPrivilegedProcess)
-        {
-            throw new UpException("kapell up runs containers and needs root for that", CalledAs.Again("sudo", "up", args));
-        }
-
+        await CheckComponentsAsync(options.Cluster, options.Settings, time);
         if (options.Detach)
         {
             if (!Platform.IsLinux)
@@ -31,35 +29,70 @@ internal static class UpCommand
             return await Detached.RunAsync("up", options.Cluster, args, time, output);
         }
 
-        if (!Platform.IsLinux)
-        {
-            output.WriteLine("kapell up on Windows and macOS runs simulated nodes only: pods are scheduled and seem to run, but containers "
-                + "need Linux");
-        }
-
-        string[] notable = [.. options.TakenOver.Where(f => f != "--node-name=" + NodeFlags.MachineName)];
-        if (notable.Length > 0)
-        {
-            output.WriteLine($"as at the last start: {string.Join(' ', notable)}");
-        }
-
         ClusterLayout layout = new(options.Cluster.DataDir);
+
+        // Root's cluster is another one, in root's own folder, unless this folder has a real node already.
+        string withSudo = CalledAs.Again("sudo", "up", options.Node == NodeChoice.Real || NodeChoice.HasRealNode(layout) ? args
+            : options.Settings.File.Length > 0 ? ["--config", options.Settings.File] : []);
+        (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Node, layout, options.Install, withSudo, output);
+        if (simulated is (string why, string next))
+        {
+            output.WriteLine($"the node is simulated, because {why}: pods are scheduled and seem to run, but no container starts\n"
+                + $"  for real containers: {next.Replace("run: ", "", StringComparison.Ordinal)}");
+        }
+
+        string[] usual = ["--node-name=" + NodeFlags.MachineName, "--node-interface=" + ServiceRange.DefaultInterface(), "--node=real"];
+        output.Write(options.Settings.File.Length > 0 ? $"settings from {options.Settings.File}\n"
+            : ConfigFile.Exists(ConfigFile.Usual) ? $"{ConfigFile.Usual} is not read for this start; --config would name it\n" : "");
+        if (options.TakenOver.Except(usual).ToArray() is [_, ..] notable)
+        {
+            output.WriteLine($"as at the last start: {VisibleText.Line(string.Join(' ', notable))}");
+        }
+
         (string services, string fault) = ServiceRange.Choose(layout, options.Cluster.ServiceCidr, ServiceRange.Networks());
         output.Write(fault.Length > 0 ? fault + "\n" : "");
-        ClusterOptions cluster = options.Cluster with { ServiceCidr = services };
-        IClusterNodes nodes = Platform.IsLinux ? new MachineNode(cluster, options.Install, layout, time, output)
-            : new SimulatedMachine(cluster);
-        return await RunAsync("up", new ClusterHost(cluster, nodes, time, output), layout, output);
+        ClusterOptions cluster = options.Cluster with
+        {
+            ServiceCidr = services, ShareKubeconfig = SudoKubeconfig.OfCaller(options.Cluster, output) is { } copy ? copy.ShareAsync : null,
+        };
+        IClusterNodes nodes = simulated is null && Platform.IsLinux
+            ? new MachineNode(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true }
+            : new SimulatedMachine(cluster, time);
+        return await RunAsync("up", new ClusterHost((nodes as SimulatedMachine)?.Options ?? cluster, nodes, time, output), layout, output);
+    }
+
+    /// <exception cref="FlagException">A flag for a component is refused.</exception>
+    public static async Task CheckComponentsAsync(ClusterOptions options, StartSettings settings, TimeProvider time)
+    {
+        try
+        {
+            await ComponentCheck.RunAsync(options, time);
+        }
+        catch (FlagException e)
+        {
+            throw settings.Located(e);
+        }
     }
 
     /// <summary>Runs a machine until a signal stops it, or an upgrade replaces this process.</summary>
     public static async Task<int> RunAsync(string command, ClusterHost host, ClusterLayout layout, TextWriter output)
     {
+        ServiceManager manager = ServiceManager.Take();
         await using (host)
         {
             await Foreground.RunAsync(async stopping =>
             {
-                await host.StartAsync(stopping);
+                // A server that waits for its peers must not hold up the machine's boot.
+                Task starting = host.StartAsync(stopping);
+                while (!starting.IsCompleted && !Detached.IsWaiting(layout, Environment.ProcessId))
+                {
+                    await starting.WaitAsync(TimeSpan.FromSeconds(1), CancellationToken.None)
+                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                }
+
+                _ = starting.IsCompleted ? null : manager.Ready("waits for a majority of the servers"); // the next call reports a failure
+                await starting;
+                output.Write(manager.Ready("ready") is { } fault ? fault + "\n" : "");
                 await host.WaitAsync(stopping);
             });
         }
@@ -69,7 +102,7 @@ internal static class UpCommand
             return ProgramExchange.Run(layout, next, output);
         }
 
-        output.WriteLine(Platform.IsLinux
+        output.WriteLine(Platform.IsLinux && NodeChoice.HasRealNode(layout)
             ? $"stopping; containers go on and are taken over by the next kapell {command} (kapell down stops them too)" : "stopping");
         return 0;
     }

@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
@@ -20,7 +21,7 @@ internal static class UpgradeCommand
             "A rolling upgrade of all machines to a new kapell: first the servers, one at a time, then the nodes. Containers keep " +
                 "running.\n" +
                 "A machine on which it does not become ready rolls back, and the upgrade stops there. Run it on a server.");
-        FlagValue<string> dataDir = flags.String("data-dir", ClusterLayout.ClusterDataDir, "The server's folder.");
+        DataDirFlag dataDir = new(flags, "The server's folder.");
         flags.Examples.Add("kapell upgrade /tmp/kapell-new");
         flags.Parse(args);
         if (flags.HelpWanted)

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
@@ -13,12 +14,14 @@ internal static class ClusterQuestion
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(10);
 
     public static FlagValue<string> KubeconfigFlag(FlagSet flags) =>
-        flags.String("kubeconfig", "", "Kubeconfig of the cluster; empty takes $KUBECONFIG, then that of kapell up.");
+        flags.String("kubeconfig", "", "Kubeconfig of the cluster; empty takes $KUBECONFIG, ~/.kube/config, then that of kapell up.");
 
-    /// <summary>Chooses the kubeconfig: the flag's, else the list in <c>KUBECONFIG</c>, else that of <c>kapell up</c>.</summary>
+    /// <summary>Chooses the kubeconfig as kubectl does. Where that would find none, it is that of <c>kapell up</c>.</summary>
     public static string FileOf(string named) => named.Length > 0 ? named
         : Environment.GetEnvironmentVariable("KUBECONFIG") is { Length: > 0 } wanted ? wanted
-        : new ClusterLayout(ClusterLayout.DefaultDataDir).Kubeconfig;
+        : Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".kube", "config") is var usual
+            && File.Exists(usual) ? usual
+        : new ClusterLayout(DataDirFlag.Usual).Kubeconfig;
 
     /// <summary>The files that a result of <see cref="FileOf"/> names.</summary>
     public static string[] Files(string file) => File.Exists(file) ? [file] : file.Split(Path.PathSeparator);

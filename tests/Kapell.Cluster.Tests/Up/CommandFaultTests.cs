@@ -24,6 +24,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
     [
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
         "routes", "dns", "cluster-autoscaler", "lab", "logs", "apiserver-balancer", "story", "restore", "console", "virtual-ip", "tour",
+        "config",
     ];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-fault-");

@@ -30,6 +30,17 @@ public sealed class PodNetworkTests : IDisposable
     }
 
     [Fact]
+    public async Task The_twelfth_folder_shares_the_range_of_a_stopped_cluster()
+    {
+        string first = await ChooseAsync("a");
+        using InstanceLock running = InstanceLock.Take(Layout("a"));
+        for (int i = 0; i < 30; i++)
+        {
+            Assert.NotEqual(first, await ChooseAsync("c" + i));
+        }
+    }
+
+    [Fact]
     public async Task A_range_of_a_running_cluster_cannot_be_asked_for()
     {
         string first = await ChooseAsync("a");

@@ -25,7 +25,7 @@ public sealed class UpOptionsTests
         {
             UpOptions options = UpOptions.Parse(["--data-dir", folder, .. flags], TextWriter.Null)!; // null only for --help
             Directory.CreateDirectory(Path.Combine(folder, "conf"));
-            new KeptFlags(new ClusterLayout(folder)).Write(options.Cluster.KeptFlags); // as `kapell up` does at its start
+            new KeptFlags(new ClusterLayout(folder)).Write(options.Cluster.KeptFlags); // as `kapell up` does once it is ready
             return options;
         }
 

@@ -27,6 +27,36 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
+    public async Task A_mark_is_added_once_and_removed_when_it_leaves_the_settings()
+    {
+        ObjectKey key = new("", "marked");
+        async Task<string> MarkAsync(string[] labels, params string[] taints)
+        {
+            await new Objects.NodeMarks(key.Name, labels, taints).EnsureAsync(cluster.Client, None);
+            KubeObject node = await cluster.Client.GetAsync(Resources.Nodes, key, None);
+            return string.Join(' ', node.Labels.Keys.Concat(node.Spec.Items("taints").Select(static t => t.Text("key")))
+                .Where(static k => !k.Contains('/', StringComparison.Ordinal)).Order(StringComparer.Ordinal));
+        }
+
+        async Task<string> RetryAsync(string[] labels, params string[] taints) => (await cluster.UntilAsync("no conflict", async () =>
+        {
+            try
+            {
+                return await MarkAsync(labels, taints);
+            }
+            catch (StatusException e) when (e.IsConflict)
+            {
+                return null; // a controller has changed the Node too
+            }
+        }, static marks => marks is not null))!;
+        Assert.Equal("a b t", await RetryAsync(["a=1", "b=2"], "t:NoSchedule"));
+        await cluster.Client.PatchAsync(Resources.Nodes, key, PatchKind.Merge,
+            JsonNode.Parse("""{"metadata":{"labels":{"a":null,"own":"x"}}}""")!, None);
+        Assert.Equal("c own", await RetryAsync(["a=1", "c=3"]));
+        await cluster.Client.DeleteAsync(Resources.Nodes, key, new DeleteOptions(), None);
+    }
+
+    [Fact]
     public async Task A_node_joins_once_runs_pods_and_restarts_without_an_invitation()
     {
         JoinRequest invited = await InviteAsync();

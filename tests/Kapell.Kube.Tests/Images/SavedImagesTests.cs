@@ -43,6 +43,22 @@ public sealed class SavedImagesTests : IDisposable
     }
 
     [Fact]
+    public async Task An_archive_with_both_lists_keeps_the_digest_of_its_index()
+    {
+        string file = Path.Combine(_folder, "both.tar"), digest;
+        using (LayoutWriter layout = new(file) { IsForDocker = true })
+        {
+            System.Text.Json.Nodes.JsonObject image = layout.Image("docker.io/my/app:1", layout.Blob("{}"u8.ToArray(), "other/config"), []);
+            digest = (string)image["digest"]!;
+            layout.Complete([image]);
+        }
+
+        await ImportAsync(file, "");
+        new ImageStore(Served, Assert.Fail).FindManifest("docker.io", "my/app", "1", out string served);
+        Assert.Equal(digest, served);
+    }
+
+    [Fact]
     public async Task An_image_without_name_needs_one()
     {
         string file = Saved(false, """[{"Config":"c.json","RepoTags":null,"Layers":["a/layer.tar"]}]""");

@@ -96,6 +96,28 @@ public sealed class DevicePluginTests : IAsyncDisposable
         reason, (await Assert.ThrowsAsync<RpcException>(() => RegisterAsync(version, resource))).Status.Detail, StringComparison.Ordinal);
 
     [Fact]
+    public async Task A_plugin_whose_authority_is_the_path_of_the_socket_registers()
+    {
+        await RegisterAsync();
+        byte[] message = new RegisterRequest { Version = "v1beta1", Endpoint = "gpu.sock", ResourceName = "nvidia.com/gpu" }.ToByteArray();
+        using HttpClient client = new(Kapell.Component.Ports.LocalSocket.Open(_folder["device-plugins/kubelet.sock"]));
+        using HttpRequestMessage request = new(HttpMethod.Post, "http://localhost/v1beta1.Registration/Register")
+        {
+            Version = new Version(2, 0), VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            Content = new ByteArrayContent([0, 0, 0, 0, (byte)message.Length, .. message]),
+        };
+        request.Headers.TryAddWithoutValidation("Host", "%2Fvar%2Flib%2Fkubelet%2Fdevice-plugins%2Fkubelet.sock");
+        using HttpResponseMessage answer = await client.SendAsync(request, TestContext.Current.CancellationToken);
+        Assert.Equal(["0"], answer.TrailingHeaders.GetValues("grpc-status"));
+        Assert.Contains("nvidia.com/gpu", _plugins.Counts().Select(static c => c.Resource));
+    }
+
+    [Fact]
+    public async Task A_long_refusal_reaches_the_plugin_whole() => Assert.Contains(new string('x', 400) + "\" is not the name",
+        (await Assert.ThrowsAsync<RpcException>(() => RegisterAsync(resource: new string('x', 400)))).Status.Detail,
+        StringComparison.Ordinal);
+
+    [Fact]
     public async Task A_DRA_driver_that_speaks_only_v1beta1_is_called_under_that_name()
     {
         PluginInfo info = new() { Name = "old", SupportedVersions = { "v1beta1.DRAPlugin" } };
@@ -139,7 +161,7 @@ public sealed class DevicePluginTests : IAsyncDisposable
 
     private async Task RegisterAsync(string version = "v1beta1", string resource = Gpu)
     {
-        await _socket.StartAsync(default);
+        _socket.Start();
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(
             k => k.ListenUnixSocket(_folder["device-plugins/gpu.sock"], static l => l.Protocols = HttpProtocols.Http2));

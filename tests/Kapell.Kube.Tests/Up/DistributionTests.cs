@@ -58,8 +58,8 @@ public sealed class DistributionTests : IDisposable
     [Fact]
     public void The_machines_own_containerd_keeps_its_NRI_socket() =>
     Assert.Contains("[plugins.\"io.containerd.nri.v1.nri\"]\n  disable = true\n",
-        new ContainerdRunner(new ClusterLayout(_folder), TimeProvider.System).Config(
-            new NodePrograms("containerd", "runc", "/usr/lib/cni")), StringComparison.Ordinal);
+        new ContainerdConfig(new ClusterLayout(_folder), new NodePrograms("containerd", "runc", "/usr/lib/cni"), new RuntimeSettings())
+            .Toml(), StringComparison.Ordinal);
 
     private string Write(string name, string text)
     {

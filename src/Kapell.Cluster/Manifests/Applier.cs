@@ -3,17 +3,17 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Machinery;
 
-namespace Kapell.Testing;
+namespace Kapell.Cluster.Manifests;
 
 /// <summary>
 /// Applies objects of any kind, as <c>kubectl apply --server-side</c> does. CustomResourceDefinitions and namespaces go first.
 /// </summary>
-internal sealed class Applier(KubeClient client, TimeProvider time)
+/// <param name="manager">The field manager.</param>
+internal sealed class Applier(KubeClient client, string manager, TimeProvider time)
 {
-    private const string Manager = "kapell-testing";
     private static readonly TimeSpan ServedIn = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(10);
-    private static readonly RequestOptions Apply = new() { FieldManager = Manager, Force = true, FieldValidation = "Strict" };
+    private readonly RequestOptions _apply = new() { FieldManager = manager, Force = true, FieldValidation = "Strict" };
     private readonly Dictionary<(string GroupVersion, string Kind), (GroupVersionResource Resource, bool Namespaced)> _known = [];
 
     /// <param name="ns">The namespace of objects that name none.</param>
@@ -28,7 +28,7 @@ internal sealed class Applier(KubeClient client, TimeProvider time)
             string name = (string?)json["metadata"]?["name"]
                 ?? throw new StatusException(Status.BadRequest($"a {json["kind"]} has no metadata.name"));
             ObjectKey key = new(!namespaced ? "" : (string?)json["metadata"]!["namespace"] ?? ns, name);
-            await client.PatchAsync(resource, key, PatchKind.Apply, json, Apply, cancellation).ConfigureAwait(false);
+            await client.PatchAsync(resource, key, PatchKind.Apply, json, _apply, cancellation).ConfigureAwait(false);
             if (resource.Resource == "customresourcedefinitions")
             {
                 await FindAsync(GroupVersionOf(json), (string)json["spec"]!["names"]!["kind"]!, ServedIn, cancellation)

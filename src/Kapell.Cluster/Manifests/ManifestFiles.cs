@@ -2,20 +2,21 @@ using System.Text.Json.Nodes;
 using Kapell.Machinery;
 using Kapell.Machinery.Yaml;
 
-namespace Kapell.Testing;
+namespace Kapell.Cluster.Manifests;
 
 /// <summary>Reads the objects of YAML and JSON files.</summary>
 internal static class ManifestFiles
 {
     private static readonly string[] Endings = [".yaml", ".yml", ".json"];
 
+    public static bool IsManifest(string file) => Endings.Contains(Path.GetExtension(file));
+
     /// <param name="place">A file, or a folder that is read recursively.</param>
     /// <exception cref="FileNotFoundException">The file is missing, or the folder has no manifests.</exception>
     public static IReadOnlyList<JsonObject> Read(string place)
     {
         string[] files = !Directory.Exists(place) ? [place]
-            : [.. Directory.EnumerateFiles(place, "*", SearchOption.AllDirectories).Where(f => Endings.Contains(Path.GetExtension(f)))
-                .Order(StringComparer.Ordinal)];
+            : [.. Directory.EnumerateFiles(place, "*", SearchOption.AllDirectories).Where(IsManifest).Order(StringComparer.Ordinal)];
         return files.Length == 0
             ? throw new FileNotFoundException($"{Path.GetFullPath(place)} holds no file that ends with {string.Join(", ", Endings)}")
             : [.. files.SelectMany(f => Parse(File.ReadAllBytes(f), f))];

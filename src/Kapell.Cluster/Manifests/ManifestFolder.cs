@@ -1,0 +1,72 @@
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Machinery.Settings;
+
+namespace Kapell.Cluster.Manifests;
+
+/// <summary>
+/// Applies the manifests of a folder, and again each file that changes. It never deletes an object, so a folder that is missing for a
+/// moment does no harm.
+/// </summary>
+internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, TimeProvider time)
+{
+    public static readonly TimeSpan Every = TimeSpan.FromSeconds(2);
+    private const int ShownMax = 3;
+    private static readonly EnumerationOptions Visible = new() { RecurseSubdirectories = true, MaxRecursionDepth = 8 };
+    private readonly Dictionary<string, (long Length, DateTime Written)> _applied = new(StringComparer.Ordinal);
+
+    /// <returns>What is applied, for the start's output.</returns>
+    /// <exception cref="UpException">Some files cannot be applied. The others are.</exception>
+    public async Task<string> ApplyAsync(CancellationToken stopping)
+    {
+        if (!Directory.Exists(folder))
+        {
+            throw new UpException($"there is no folder {folder}", "create it, or remove the setting apply");
+        }
+
+        string[] files = [.. Directory.EnumerateFiles(folder, "*", Visible).Where(ManifestFiles.IsManifest).Order(StringComparer.Ordinal)];
+        foreach (string gone in _applied.Keys.Except(files).ToArray())
+        {
+            _applied.Remove(gone);
+        }
+
+        // A file may need the namespace or the definition of a later one, so failed files get another try while others succeed.
+        List<string> faults = await ApplyChangedAsync(files, stopping);
+        for (int before = files.Length; faults.Count > 0 && faults.Count < before;)
+        {
+            before = faults.Count;
+            faults = await ApplyChangedAsync(files, stopping);
+        }
+
+        return faults.Count == 0 ? $"{CountedNoun.Of(files.Length, "file")} of {folder}" : throw new UpException(
+            string.Join('\n', faults.Take(ShownMax)) + (faults.Count > ShownMax ? $"\nand {faults.Count - ShownMax} more files" : ""),
+            "correct the file; it is applied again by itself");
+    }
+
+    private async Task<List<string>> ApplyChangedAsync(string[] files, CancellationToken stopping)
+    {
+        List<string> faults = [];
+        foreach (string file in files)
+        {
+            try
+            {
+                FileInfo real = new(File.ResolveLinkTarget(file, returnFinalTarget: true)?.FullName ?? file);
+                (long, DateTime) stamp = (real.Length, real.LastWriteTimeUtc);
+                if (_applied.GetValueOrDefault(file) != stamp)
+                {
+                    using KubeClient client = connect();
+                    await new Applier(client, "kapell-apply", time)
+                        .ApplyAsync(ManifestFiles.Parse(SettingsDocument.ReadBytes(file, File.OpenRead), file), "default", stopping);
+                    _applied[file] = stamp;
+                }
+            }
+            catch (Exception e) when (!stopping.IsCancellationRequested && e is not HttpRequestException)
+            {
+                faults.Add(e.Message.StartsWith(file, StringComparison.Ordinal) ? e.Message : $"{file}: {e.Message}");
+            }
+        }
+
+        return faults;
+    }
+}

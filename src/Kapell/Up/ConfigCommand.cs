@@ -1,0 +1,83 @@
+using Kapell.Base;
+using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
+using Kapell.Cluster;
+using Kapell.Cluster.DataFolder;
+
+namespace Kapell.Cli.Up;
+
+/// <summary><c>kapell config</c>: shows the settings of this machine, each with where it came from, and checks the file.</summary>
+internal static class ConfigCommand
+{
+    /// <summary>Flags that say nothing about a machine once it runs.</summary>
+    private static readonly string[] OfOneStart = ["detach", "install", "ready-timeout", "token", "ca-hash", "control-plane"];
+
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
+    {
+        FlagSet flags = new("kapell config",
+            "Shows the settings that are in force, and where each came from: the command line, else the configuration file, else the flags "
+                + "that an earlier start saved, else the default. It checks the file, and shows what the next start would change.");
+        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        FlagValue<string> file = flags.String("config", "", "Check this file, instead of the one that the next start would read.");
+        flags.Examples.Add("kapell config --config new.yaml");
+        flags.Parse(args);
+        if (flags.HelpWanted)
+        {
+            output.Write(flags.Help());
+            return 0;
+        }
+
+        if (flags.Arguments.Count > 0)
+        {
+            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
+        }
+
+        ClusterLayout layout = new((flags.WasSet("data-dir") ? null : ConfigFile.PathIn(file.Value, "data-dir")) ?? dataDir.Value);
+        bool isWorker = File.Exists(layout.JoinedFile), runs = InstanceLock.Holder(layout) is not null && File.Exists(layout.ReadyFile);
+        FlagSet known = (isWorker ? JoinOptions.Declare().All : new UpFlags().All).Set;
+        SettingValue[] now = runs ? All(known, layout, new KeptFlags(layout).ReadInForce()) : [];
+        Show(output, $"in force in {layout.DataDir}", [.. now.Where(static s => s.Text.Length > 0)]);
+        string[] start = ["--data-dir=" + layout.DataDir, .. flags.WasSet("config") ? (string[])["--config=" + file.Value] : []];
+        SettingValue[] next = All(known, layout, await NextAsync(start, isWorker, time));
+        Show(output, runs ? "the next start changes" : $"no kapell runs on {layout.DataDir}; the next start has",
+            [.. next.Where(n => runs ? now.All(s => (s.Name, s.Text) != (n.Name, n.Text)) : n.Text.Length > 0)]);
+        return 0;
+    }
+
+    private static async Task<IReadOnlyList<SettingValue>> NextAsync(string[] args, bool isWorker, TimeProvider time)
+    {
+        // Neither parser returns null without --help.
+        JoinOptions? join = isWorker ? JoinOptions.Parse(args, TextWriter.Null) : null;
+        UpOptions? up = isWorker ? null : UpOptions.Parse(args, TextWriter.Null);
+        (ClusterOptions cluster, StartSettings settings) = join is null ? (up!.Cluster, up.Settings) : (join.Cluster, join.Settings);
+        if (join is not null && Platform.IsLinux)
+        {
+            JoinCommand.RefuseServerSettings(join);
+        }
+
+        await UpCommand.CheckComponentsAsync(cluster, settings, time);
+        return settings.Values;
+    }
+
+    /// <summary>Completes settings with the ranges that the first start chose, and with the defaults.</summary>
+    private static SettingValue[] All(FlagSet known, ClusterLayout layout, IReadOnlyList<SettingValue> set)
+    {
+        string? FileOf(string name) => ((string[])[layout.ConfFile(name), name == "cluster-cidr" ? SimulatedMachine.RangeFile(layout) : ""])
+            .FirstOrDefault(f => name.EndsWith("-cidr", StringComparison.Ordinal) && File.Exists(f));
+        return [.. known.Names.Except(OfOneStart).Except(["data-dir", "config"]).Select(name => set.FirstOrDefault(s => s.Name == name)
+            ?? (FileOf(name) is { } file ? new SettingValue(name, File.ReadAllText(file).Trim(), file)
+                : new SettingValue(name, known.DefaultOf(name), "default")))];
+    }
+
+    private static void Show(TextWriter output, string title, SettingValue[] settings)
+    {
+        output.Write(settings.Length > 0 ? title + ":\n" : "");
+        foreach (SettingValue setting in settings.OrderBy(static s => s.From == "default"))
+        {
+            foreach (string value in setting.Text.Split('\n'))
+            {
+                output.WriteLine(VisibleText.Line($"  {setting.Name,-24} {(value.Length > 0 ? value : "(none)"),-40} {setting.From}"));
+            }
+        }
+    }
+}

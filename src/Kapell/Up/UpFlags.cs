@@ -1,0 +1,142 @@
+using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
+using Kapell.Base;
+using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
+using Kapell.Cluster;
+using Kapell.Cluster.Settings;
+using Kapell.Machinery;
+
+namespace Kapell.Cli.Up;
+
+/// <summary>Declares and checks the flags of <c>kapell up</c>.</summary>
+internal sealed class UpFlags
+{
+    private const int SimulatedNodesMax = 20_000;
+    private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply;
+    private readonly FlagValue<int> _voters, _etcd, _peer, _secure;
+    private readonly FlagValue<bool> _backupVolumes, _seccomp;
+    private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names;
+
+    public UpFlags()
+    {
+        FlagSet flags = new("kapell up",
+            "Brings up a whole cluster on this machine: store, API server, scheduler, controllers and one node. The node runs real "
+                + "containers where it can, which needs root on Linux, and simulates them elsewhere.\n"
+                + "Run again after a stop or a crash, everything is still there. The flags of a start that succeeds are saved for later "
+                + "ones. kapell config shows what is in force.");
+        All = new SettingFlags(flags);
+        Kind = flags.Choice("node", NodeChoice.Auto, [NodeChoice.Auto, NodeChoice.Real, NodeChoice.Simulated],
+            "real, simulated, or auto: simulated where containers cannot run, unless the data folder has had a real node.");
+        Node = new NodeFlags(All, "The cluster's data folder; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
+        flags.Group("Cluster");
+        _cluster = flags.String("cluster-cidr", "",
+            "The CIDR for pods; empty takes 10.244.0.0/16, or the next that no other cluster of this machine has, and keeps it.");
+        _service = flags.String("service-cidr", "",
+            "The CIDR for services; empty takes 10.96.0.0/12, or the next range that this machine does not use, and keeps it.");
+        _names = flags.List("tls-san", [], "More DNS names and addresses for the API server's certificate.");
+        _apply = flags.String("apply", "", "A folder of manifests, applied at the start and whenever a file changes. Nothing is deleted.");
+        _disable = flags.String("disable", "",
+            "Components to disable, such as to run your own, separated by commas: " + string.Join(", ", ClusterOptions.Parts)
+                + ". cni also disables routes and network-policies.");
+        _voters = flags.Int("voters", 3,
+            "The number of voting members of the store, 3 or 5. Further servers are learners, and one is promoted when a voter is lost.");
+        _virtualIp = flags.String("virtual-ip", "",
+            "With several servers: an unused IPv4 or IPv6 address in their network. One healthy server holds it, for "
+                + "kubectl on other machines. Each server needs the flag.");
+        _backupVolumes = flags.Bool("backup-volumes", false,
+            "Include this machine's local-path volumes in the backups made every six hours. Each of the week's 28 is a full copy.");
+        _simulated = flags.String("simulated-nodes", "0",
+            "The number of simulated nodes to add. The pods of namespace \"simulated\" are scheduled to them, and run no containers. " +
+                "MIN:MAX starts an autoscaler that scales the nodes with the pods.");
+        flags.Group("Guards");
+        _plugins = flags.List("enable-admission-plugins", [],
+            "Admission plugins to enable in addition to the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, " +
+                "PodNodeSelector, PodTolerationRestriction. Their settings are in DIR/conf/admission.yaml.");
+        _runtime = flags.List("runtime-config", [],
+            "APIs to switch on or off, such as storagemigration.k8s.io/v1beta1=true, autoscaling/v1=false, api/beta=true. Beta APIs are "
+                + "off by default.");
+        _seccomp = flags.Bool("seccomp-default", false, "Containers without a seccomp profile get containerd's default profile.");
+        Node.AddComponents(ComponentFlag.Parts);
+        flags.Group("Ports");
+        _etcd = flags.Int("etcd-port", 2379, "The store's client port.");
+        _peer = flags.Int("etcd-peer-port", 2380, "The store's peer port.");
+        _secure = flags.Int("secure-port", 6443, "The API server's port.");
+        Node.AddPorts(flags);
+        Node.AddLogs(flags);
+        flags.Examples.Add("kapell up                         # then: export KUBECONFIG=/var/lib/kapell/kubeconfig; kubectl get nodes");
+        flags.Examples.Add("kapell up --offline --detach --data-dir /tmp/one");
+        flags.Examples.Add("kapell up --tls-san k8s.example.org --kubelet-arg maxPods=250");
+    }
+
+    public SettingFlags All { get; }
+
+    public NodeFlags Node { get; }
+
+    /// <summary>The value of <c>--node</c>.</summary>
+    public FlagValue<string> Kind { get; }
+
+    /// <exception cref="FlagException">A flag's value is invalid.</exception>
+    public ClusterOptions Read()
+    {
+        string[] disabled = _disable.Value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        if (disabled.FirstOrDefault(d => !ClusterOptions.Parts.Contains(d)) is { } unknown)
+        {
+            throw new FlagException($"--disable: there is no part \"{unknown}\"; it is one of {string.Join(", ", ClusterOptions.Parts)}");
+        }
+
+        if (_voters.Value is not (3 or 5))
+        {
+            throw new FlagException($"--voters={_voters.Value}: must be 3 or 5; with fewer than three servers one votes");
+        }
+
+        IPAddress? ip = null;
+        if (_virtualIp.Value.Length > 0 && !IPAddress.TryParse(_virtualIp.Value, out ip))
+        {
+            throw new FlagException($"--virtual-ip=\"{_virtualIp.Value}\": must be an IP address");
+        }
+
+        string[] names = [.. _names.Value.Select(static n => IPAddress.TryParse(n, out IPAddress? a) ? $"{a}" : n.ToLowerInvariant())];
+        NodeFlags.CheckEach("tls-san", names, static n => IPAddress.TryParse(n, out _) || Names.IsDns1123Subdomain(n).Count == 0
+            || Names.IsWildcardDns1123Subdomain(n).Count == 0 ? null : "must be a DNS name or an IP address, without a port");
+        NodeFlags.CheckEach("cluster-cidr", [_cluster.Value], FaultOfRange);
+        NodeFlags.CheckEach("service-cidr", [_service.Value], FaultOfRange);
+        (int nodes, int nodesMax) = Range(_simulated.Value);
+        return Node.Read() with
+        {
+            VirtualIp = ip?.ToString() ?? "",
+            BackupVolumes = _backupVolumes.Value,
+            OpenBucket = BackupSource.OpenBucket,
+            Voters = _voters.Value,
+            EtcdPort = _etcd.Value,
+            EtcdPeerPort = _peer.Value,
+            SecurePort = _secure.Value,
+            ClusterCidr = _cluster.Value,
+            ServiceCidr = _service.Value,
+            TlsNames = names,
+            ApplyFolder = _apply.Value,
+            Disabled = disabled.Contains("cni") ? [.. disabled.Union(["routes", "network-policies"])] : disabled,
+            AdmissionPlugins = _plugins.Value,
+            RuntimeConfig = _runtime.Value,
+            SeccompDefault = _seccomp.Value,
+            SimulatedNodes = nodes,
+            SimulatedNodesMax = nodesMax,
+        };
+    }
+
+    private static string? FaultOfRange(string range) => range.Length == 0
+        || (IPNetwork.TryParse(range, out IPNetwork network) && network.BaseAddress.AddressFamily == AddressFamily.InterNetwork)
+            ? null : "this is not an IPv4 CIDR; write it like 10.244.0.0/16";
+
+    /// <returns>The numbers of <c>MIN:MAX</c>; the maximum is 0 if only one number is given.</returns>
+    private static (int Min, int Max) Range(string text)
+    {
+        int[] numbers = [.. text.Split(':')
+            .Select(static n => int.TryParse(n, NumberStyles.None, CultureInfo.InvariantCulture, out int number) ? number : -1)];
+        return numbers.Length <= 2 && Array.TrueForAll(numbers, static n => n is >= 0 and <= SimulatedNodesMax)
+            && (numbers.Length == 1 || (numbers[1] > 0 && numbers[0] <= numbers[1]))
+            ? (numbers[0], numbers.ElementAtOrDefault(1))
+            : throw new FlagException($"--simulated-nodes={text}: must be a number from 0 to {SimulatedNodesMax}, or two such as 1:50");
+    }
+}

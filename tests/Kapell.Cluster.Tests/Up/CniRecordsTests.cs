@@ -1,0 +1,29 @@
+using Kapell.Cli.Node;
+using Kapell.Cluster.DataFolder;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class CniRecordsTests : IDisposable
+{
+    private readonly string _folder = Directory.CreateTempSubdirectory("kapell-cni-").FullName;
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+
+    [Fact]
+    public void Only_the_empty_records_of_this_cluster_are_deleted()
+    {
+        ClusterLayout layout = new(Path.Combine(_folder, "data"));
+        string network = CniRecords.NetworkOf(layout);
+        string results = Directory.CreateDirectory(Path.Combine(_folder, "results")).FullName;
+        string ipam = Directory.CreateDirectory(Path.Combine(layout.Cni, "ipam", network)).FullName;
+        (string File, string Content, bool Stays)[] files =
+        [
+            ($"{results}/{network}-a-eth0", "", false), ($"{results}/{network}-b-eth0", "{}", true), ($"{results}/other-c-eth0", "", true),
+            ($"{ipam}/10.244.0.2", "", false), ($"{ipam}/10.244.0.3", "b", true), ($"{ipam}/lock", "", true),
+        ];
+        Array.ForEach(files, static f => File.WriteAllText(f.File, f.Content));
+        CniRecords.DeleteEmpty(layout, results);
+        Assert.All(files, static f => Assert.Equal(f.Stays, File.Exists(f.File)));
+    }
+}
