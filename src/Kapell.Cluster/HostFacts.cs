@@ -35,6 +35,12 @@ internal static class HostFacts
             .Where(static a => a.AddressFamily == AddressFamily.InterNetwork && !IPAddress.IsLoopback(a)).Select(static a => a.ToString())
             .FirstOrDefault(a => !a.StartsWith("169.254.", StringComparison.Ordinal) && a != except);
 
+    /// <summary>
+    /// The MTU for pods: the smallest of this machine's interfaces with an IPv4 address, which any path out then carries.
+    /// </summary>
+    public static int PodMtu() => CardsToOthers().Where(static c => FirstAddress([c], "") is not null)
+        .Select(static c => c.GetIPProperties().GetIPv4Properties().Mtu).Where(static mtu => mtu > 0).DefaultIfEmpty(1500).Min();
+
     /// <summary>The broadcast address of each IPv4 network that this machine shares with others.</summary>
     public static IReadOnlyList<IPAddress> BroadcastAddresses() =>
     [

@@ -24,10 +24,10 @@ internal static partial class Log
     [LoggerMessage(6, LogLevel.Error, "the DNS query for {Name} failed")]
     public static partial void QuestionFailed(ILogger log, Exception e, string name);
 
-    [LoggerMessage(7, LogLevel.Information, "ingresses are served on {Ports}")]
-    public static partial void IngressServes(ILogger log, string ports);
+    [LoggerMessage(7, LogLevel.Information, "ingresses are served on {Address}")]
+    public static partial void IngressServes(ILogger log, System.Net.IPEndPoint address);
 
-    [LoggerMessage(8, LogLevel.Warning, "ingresses are not served: {Why}. Retrying in 30 s")]
+    [LoggerMessage(8, LogLevel.Warning, "{Why}")]
     public static partial void IngressWaits(ILogger log, string why);
 
     [LoggerMessage(9, LogLevel.Warning, "service {Service}: health checks on port {Port} are not answered: {Why}")]

@@ -1,6 +1,5 @@
 using System.Net;
-using System.Net.Security;
-using System.Security.Cryptography.X509Certificates;
+using Kapell.Base;
 
 namespace Kapell.Network.ApiServers;
 
@@ -63,11 +62,8 @@ internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeP
 
     private HttpClient Connect(IPEndPoint server)
     {
-        X509ChainPolicy policy = new() { TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-            DisableCertificateDownloads = true };
-        policy.CustomTrustStore.ImportFromPemFile(authorityFile);
-        SocketsHttpHandler handler = new() { UseProxy = false,
-            SslOptions = new SslClientAuthenticationOptions { CertificateChainPolicy = policy } };
+        SocketsHttpHandler handler = new() { UseProxy = false };
+        TrustAnchors.FromPemFile(authorityFile).Configure(handler.SslOptions);
         return new HttpClient(handler) { BaseAddress = new Uri($"https://{server}"), Timeout = Timeout.InfiniteTimeSpan };
     }
 }

@@ -1,13 +1,15 @@
 namespace Kapell.Network.Dns;
 
 /// <summary>Caches the responses of upstream DNS servers for their TTL, at most for an hour.</summary>
-internal sealed class CachedForwarder(IForwarder next, TimeProvider time) : IForwarder
+/// <param name="source">Identifies the upstream servers. When it returns another object, the cache is emptied.</param>
+internal sealed class CachedForwarder(IForwarder next, Func<object> source, TimeProvider time) : IForwarder
 {
     private const int EntriesMax = 10_000;
     private const int SecondsMax = 3600;
     private const int FailureSeconds = 5;
     private readonly Lock _gate = new(); // guards the cache and its counters
     private readonly Dictionary<(string, DnsType), (DnsAnswer Answer, DateTimeOffset Since, DateTimeOffset Until)> _known = [];
+    private object? _source;
 
     public long Hits { get; private set; }
 
@@ -15,8 +17,15 @@ internal sealed class CachedForwarder(IForwarder next, TimeProvider time) : IFor
 
     public async Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation)
     {
+        object asked = source();
         lock (_gate)
         {
+            if (asked != _source)
+            {
+                _source = asked;
+                _known.Clear();
+            }
+
             DateTimeOffset now = time.GetUtcNow();
             if (_known.TryGetValue((name, type), out var known) && known.Until > now)
             {
@@ -46,7 +55,7 @@ internal sealed class CachedForwarder(IForwarder next, TimeProvider time) : IFor
                 }
             }
 
-            _known[(name, type)] = (answer, now, now.AddSeconds(Lifetime(answer)));
+            _known[(name, type)] = (answer, now, now.AddSeconds(asked == _source ? Lifetime(answer) : 0));
         }
 
         return answer;

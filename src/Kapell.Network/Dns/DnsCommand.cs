@@ -67,8 +67,11 @@ public static class DnsCommand
         IZoneObjects Zone() => live is { HasSynced: true } || known is null ? live! : known; // checked above: not both null
         IForwarder To(IReadOnlyList<IPEndPoint> servers) =>
             servers.Count == 0 ? new NoForwarder() : new Forwarder(servers, time, random.Split());
-        CachedForwarder outside = new(new StubDomains(options.StubDomains.ToDictionary(d => d.Key, d => To(d.Value)), To(options.Upstream)),
-            time);
+        Dictionary<string, IForwarder> stubs = options.StubDomains.ToDictionary(d => d.Key, d => To(d.Value));
+        Prng later = random.Split();
+        FollowedUpstream upstream = new(
+            () => [.. options.Upstream, .. options.ReadMoreUpstream()], servers => new Forwarder(servers, time, later.Split()), time);
+        CachedForwarder outside = new(new StubDomains(stubs, upstream), upstream.Current, time);
         DnsMetrics metrics = new();
         using DnsServer server = new(options.Address, options.SharesPort, new Resolver(new ClusterZone(options.Domain, Zone), outside),
             metrics, time, log);

@@ -75,17 +75,24 @@ internal sealed class DnsFlags
 
         IPAddress address = IPAddress.TryParse(_address.Value, out IPAddress? given) ? given
             : throw new FlagException($"--bind-address: \"{_address.Value}\" is not an address");
-        List<IPEndPoint> upstream = [.. Servers("upstream", _upstream.Value)];
-        if (_resolvConf.Value.Length > 0 && File.Exists(_resolvConf.Value))
+        bool IsOther(IPEndPoint server) => !server.Address.Equals(address) || server.Port != _port.Value; // or a query would loop
+        IReadOnlyList<IPEndPoint> ReadResolvConf()
         {
-            upstream.AddRange(ServersIn(_resolvConf.Value));
+            try
+            {
+                return _resolvConf.Value.Length == 0 ? [] : [.. ServersIn(_resolvConf.Value).Where(IsOther)];
+            }
+            catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+            {
+                return []; // a machine without a network
+            }
         }
 
-        // Forwarding to this server's own address would loop.
-        upstream.RemoveAll(u => u.Address.Equals(address) && u.Port == _port.Value);
+        _ = ReadResolvConf(); // an unreadable file stops the start
         return new DnsOptions
         {
-            Address = new IPEndPoint(address, _port.Value), Domain = _domain.Value, Upstream = upstream, StubDomains = Stubs(_stubs.Value),
+            Address = new IPEndPoint(address, _port.Value), Domain = _domain.Value, StubDomains = Stubs(_stubs.Value),
+            Upstream = [.. Servers("upstream", _upstream.Value).Where(IsOther)], ReadMoreUpstream = ReadResolvConf,
             StateFile = _state.Value, SharesPort = _shares.Value,
             Status = _status.Value.Length == 0 ? [] : Servers("status-address", _status.Value) is [IPEndPoint one] ? [one]
                 : throw new FlagException("--status-address: one address is expected"),

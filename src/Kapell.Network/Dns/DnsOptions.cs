@@ -15,6 +15,9 @@ internal sealed record DnsOptions
     /// <summary>Upstream DNS servers for names outside the cluster. Empty: such names are refused.</summary>
     public IReadOnlyList<IPEndPoint> Upstream { get; init; } = [];
 
+    /// <summary>Reads further upstream servers from a file that may change.</summary>
+    public Func<IReadOnlyList<IPEndPoint>> ReadMoreUpstream { get; init; } = static () => [];
+
     /// <summary>Stub domains, each with the DNS servers to which its queries are forwarded.</summary>
     public IReadOnlyDictionary<string, IReadOnlyList<IPEndPoint>> StubDomains { get; init; } =
         new Dictionary<string, IReadOnlyList<IPEndPoint>>();

@@ -27,8 +27,23 @@ internal sealed class DnsWriter
 
         // Additional records are optional; without them the response may fit.
         byte[] smaller = Write(question, answer with { Additional = [] }, truncated: false);
-        return smaller.Length <= bytesMax ? smaller
-            : Write(question, new DnsAnswer(answer.Code, []) { Authoritative = answer.Authoritative }, truncated: true);
+        if (smaller.Length <= bytesMax)
+        {
+            return smaller;
+        }
+
+        // Some resolvers, such as musl's before 1.2.4, never retry over TCP. They get as many records as fit.
+        byte[] First(int count) => Write(
+            question, new DnsAnswer(answer.Code, [.. answer.Answers.Take(count)]) { Authoritative = answer.Authoritative },
+            truncated: true);
+        int fitting = 0;
+        for (int tooMany = answer.Answers.Count + 1; tooMany - fitting > 1;)
+        {
+            int middle = (fitting + tooMany) / 2;
+            (fitting, tooMany) = First(middle).Length <= bytesMax ? (middle, tooMany) : (fitting, middle);
+        }
+
+        return First(fitting);
     }
 
     public static byte[] Question(ushort id, string name, DnsType type)

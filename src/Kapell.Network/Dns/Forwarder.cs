@@ -5,13 +5,18 @@ using Kapell.Base;
 
 namespace Kapell.Network.Dns;
 
-/// <summary>Forwards a query to the upstream servers in order, over UDP, and over TCP if the response is truncated.</summary>
+/// <summary>
+/// Forwards a query to the upstream servers in order, over UDP, and over TCP if the response is truncated. As in CoreDNS, a server that
+/// has failed twice in a row goes last, until it answers a probe.
+/// </summary>
 internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider time, Prng random) : IForwarder
 {
     private const int AnswerBytesMax = 65535;
     private const int UnderWayMax = 1000;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private const int FailuresMax = 2;
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
     private readonly Lock _gate = new(); // guards random
+    private readonly Upstream[] _servers = [.. servers.Select(static s => new Upstream(s))];
     private int _underWay;
 
     public async Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation)
@@ -25,22 +30,21 @@ internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider 
         try
         {
             DnsAnswer last = DnsAnswer.Failed(DnsCode.ServerFailure);
-            foreach (IPEndPoint server in servers)
+            foreach (Upstream down in _servers.Where(static s => s.Failures >= FailuresMax))
             {
-                using CancellationTokenSource patience = new(Patience, time);
-                using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, patience.Token);
-                try
+                if (down.Probe.IsCompleted)
                 {
-                    last = await AskAsync(server, name, type, either.Token);
-                    if (last.Code is DnsCode.NoError or DnsCode.NoSuchName)
-                    {
-                        return last;
-                    }
+                    down.Probe = TryAskAsync(down, "", DnsType.Ns, cancellation); // the root's servers: any answer will do
                 }
-                catch (Exception e) when (e is SocketException or DnsFormatException or IOException
-                    || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
+            }
+
+            foreach (Upstream server in _servers.OrderBy(static s => s.Failures >= FailuresMax))
+            {
+                last = await TryAskAsync(server, name, type, cancellation) ?? last;
+                cancellation.ThrowIfCancellationRequested();
+                if (last.Code is DnsCode.NoError or DnsCode.NoSuchName)
                 {
-                    // Try the next upstream server.
+                    break;
                 }
             }
 
@@ -49,6 +53,24 @@ internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider 
         finally
         {
             Interlocked.Decrement(ref _underWay);
+        }
+    }
+
+    /// <returns>Null if the server gives no valid answer in time.</returns>
+    private async Task<DnsAnswer?> TryAskAsync(Upstream server, string name, DnsType type, CancellationToken cancellation)
+    {
+        using CancellationTokenSource late = new(Timeout, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+        try
+        {
+            DnsAnswer answer = await AskAsync(server.Address, name, type, either.Token);
+            server.Failures = 0;
+            return answer;
+        }
+        catch (Exception e) when (e is SocketException or DnsFormatException or IOException or OperationCanceledException)
+        {
+            server.Failures = Math.Min(FailuresMax, server.Failures + 1);
+            return null;
         }
     }
 
@@ -82,5 +104,15 @@ internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider 
         byte[] message = new byte[BinaryPrimitives.ReadUInt16BigEndian(length)];
         await stream.ReadExactlyAsync(message, cancellation);
         return DnsReader.Answer(message, id).Answer;
+    }
+
+    /// <summary>A server's health. Concurrent queries may lose a count or send a probe twice, which does no harm.</summary>
+    private sealed class Upstream(IPEndPoint address)
+    {
+        public IPEndPoint Address => address;
+
+        public int Failures { get; set; }
+
+        public Task Probe { get; set; } = Task.CompletedTask;
     }
 }

@@ -13,13 +13,19 @@ internal static partial class ForeignAnnotations
 
     /// <summary>True for an annotation that only tunes the proxy, or whose value switches a restriction off.</summary>
     /// <param name="name">The key without its prefix.</param>
-    public static bool IsHarmless(string name, string value) => Tuning().IsMatch(name) || (name, value) switch
+    public static bool IsHarmless(string name, string value) => (name, value) switch
     {
+        ("proxy-ssl-verify", not "off") or ("backend-protocol", "FCGI" or "AJP") => false,
+        _ when Tuning().IsMatch(name) => true,
         ("enable-modsecurity" or "enable-owasp-core-rules" or "ssl-passthrough" or "router.tls" or "app-protect-enable", "false") => true,
         ("auth-tls-verify-client", "off") or ("auth-type", "none") or ("scheme", "internet-facing") or ("protocols", "http,https") => true,
         (_, "") => name.Contains("snippet", StringComparison.Ordinal) || name is "router.middlewares" or "plugins",
         _ => false,
     };
+
+    /// <summary>True for another controller's annotation that only tunes the proxy, and that no guard reads.</summary>
+    public static bool IsTuning(string key) => IsOfController(key) && key[(key.IndexOf('/', StringComparison.Ordinal) + 1)..] is var name
+        && name is not ("auth-realm" or "auth-secret-type" or "proxy-ssl-verify") && Tuning().IsMatch(name);
 
     /// <summary>True for a restriction that other controllers apply to all paths of the host, also to those of other Ingresses.</summary>
     public static bool IsHostWide(string name) => name.StartsWith("auth-tls-", StringComparison.Ordinal)
@@ -51,6 +57,7 @@ internal static partial class ForeignAnnotations
          | default-backend | custom-http-errors | use-port-in-redirects | ssl-(ciphers|prefer-server-ciphers|redirect-code|redirect-port)
          | https-redirect-status-code | hsts[a-z-]* | server-tokens | forwarded-for | enable-(access-log|rewrite-log|global-auth)
          | enable-open(tracing|telemetry) | open(tracing|telemetry)-[a-z-]+ | satisfy | auth-realm | auth-secret-type | basic-auth-realm
+         | auth-(cache|keepalive)[a-z-]* | auth-always-set-cookie
          | router\.(priority|pathmatcher|rulesyntax|observability\.[a-z]+|tls\.(certresolver|domains\.[a-z0-9.]+))
          | service\.(serversscheme|serverstransport|passhostheader|nativelb|nodeportlb|sticky\.[a-z.]+)
          | check(-http|-interval)? | health-?checks?(-[a-z-]+)? | (un)?healthy-threshold-count | success-codes | target-type | tags

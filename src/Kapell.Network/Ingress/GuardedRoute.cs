@@ -35,16 +35,17 @@ internal sealed class GuardedRoute
     public int Precedence { get; }
 
     /// <summary>Returns a path without empty and dot segments, parameters (<c>;a=b</c>), escaped slashes and the final slash.</summary>
-    public static string Normal(string path)
+    /// <param name="resolvesDots">False to read <c>..</c> as a name, as some backends do.</param>
+    public static string Normal(string path, bool resolvesDots = true)
     {
         List<string> segments = [];
         foreach (string segment in Uri.UnescapeDataString(path).Split('/', '\\').Select(static s => s.Split(';')[0]))
         {
-            if (segment == ".." && segments.Count > 0)
+            if (segment == ".." && segments.Count > 0 && resolvesDots)
             {
                 segments.RemoveAt(segments.Count - 1);
             }
-            else if (segment is not ("" or "." or ".."))
+            else if (segment is not ("" or ".") && (segment != ".." || !resolvesDots))
             {
                 segments.Add(segment);
             }
@@ -52,6 +53,8 @@ internal sealed class GuardedRoute
 
         return string.Concat(segments.Select(static s => "/" + s));
     }
+
+    public static bool HasDotSegments(string path) => Uri.UnescapeDataString(path).Split('/').Any(static s => s is "." or "..");
 
     /// <param name="path">A result of <see cref="Normal"/>.</param>
     public bool Covers(string path) => path.StartsWith(_path, StringComparison.OrdinalIgnoreCase)

@@ -1,24 +1,16 @@
 using System.Net;
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Client.Certificates;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Yarp.ReverseProxy.Forwarder;
 
 namespace Kapell.Network.Ingress;
 
 /// <summary><c>kapell ingress</c>: an HTTP and HTTPS reverse proxy for Ingresses of class <c>kapell</c>.</summary>
 public static class IngressCommand
 {
-    private static readonly TimeSpan PortPause = TimeSpan.FromSeconds(30);
-
     /// <summary>Runs the proxy until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
@@ -47,69 +39,13 @@ public static class IngressCommand
             using IngressCertificates certificates = new(time);
             EventRecorder events = new(client, "kapell-ingress", Environment.MachineName, time, log);
             IngressController controller = new(client, informers, events, certificates, node.Value, shared.Value, time, log);
-            IPEndPoint[] ports = [.. new[] { http.Value, https.Value }.Where(static p => p > 0).Select(p => new IPEndPoint(address, p))];
-            await ComponentCommand.RunPartsAsync(
-                stopping, informers.RunAsync, events.RunAsync, controller.RunAsync,
-                ending => ServeAsync(controller, certificates, ports, https.Value, time, log, ending));
+            using BackendClients clients = new(informers.For(Resources.Services).Get);
+            using IngressGate gate = new(https.Value, clients, time);
+            using IngressForwarder forwarder = new(clients, gate, () => controller.Table);
+            controller.Ports.AddRange(new (int Number, IngressCertificates? Tls)[] { (http.Value, null), (https.Value, certificates) }
+                .Where(static p => p.Number > 0)
+                .Select(p => new IngressPort(new IPEndPoint(address, p.Number), p.Tls, forwarder.HandleAsync, time)));
+            await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, controller.RunAsync);
         });
-    }
-
-    /// <summary>
-    /// Listens once the routing table is loaded (before that every request would get 404), and retries while a port is in use.
-    /// </summary>
-    private static async Task ServeAsync(
-        IngressController controller, IngressCertificates certificates, IPEndPoint[] ports, int securePort, TimeProvider time, ILogger log,
-        CancellationToken stopping)
-    {
-        await controller.Ready.WaitAsync(stopping);
-        using IngressGate gate = new(securePort);
-        while (true)
-        {
-            await using WebApplication application = Build(certificates, ports, securePort);
-            using IngressForwarder forwarder = new(application.Services.GetRequiredService<IHttpForwarder>(), gate, () => controller.Table);
-            application.Run(forwarder.HandleAsync);
-            try
-            {
-                await application.StartAsync(stopping);
-                Log.IngressServes(log, string.Join(", ", ports.Select(static p => p.ToString())));
-                await Task.Delay(Timeout.InfiniteTimeSpan, time, stopping);
-            }
-            catch (IOException e)
-            {
-                Log.IngressWaits(log, e.Message);
-                await time.DelayAsync(PortPause, stopping);
-            }
-        }
-    }
-
-    private static WebApplication Build(IngressCertificates certificates, IPEndPoint[] ports, int securePort)
-    {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.Logging.ClearProviders();
-        builder.Services.AddHttpForwarder();
-        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
-        {
-            k.AddServerHeader = false;
-            k.Limits.MaxRequestBodySize = null; // the backend enforces its own body size limit
-            k.Limits.MinRequestBodyDataRate = null;
-            k.Limits.MinResponseDataRate = null;
-            foreach (IPEndPoint port in ports)
-            {
-                k.Listen(port, l =>
-                {
-                    l.Protocols = port.Port == securePort ? HttpProtocols.Http1AndHttp2 : HttpProtocols.Http1;
-                    if (port.Port == securePort)
-                    {
-                        l.UseHttps(h =>
-                        {
-                            h.HandshakeTimeout = ServerTlsRules.HandshakeMax;
-                            h.ServerCertificateSelector = (_, host) => certificates.For(host);
-                            h.OnAuthenticate = static (_, handshake) => ServerTlsRules.Usual.ApplyTo(handshake);
-                        });
-                    }
-                });
-            }
-        });
-        return builder.Build();
     }
 }

@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>Keeps the routing table and the certificates in sync with the Ingresses, and writes the address into their status.</summary>
+/// <summary>Keeps the routing table, certificates and ports in sync with the Ingresses, and writes the address into their status.</summary>
 internal sealed class IngressController : IReconciler<string>
 {
     public const string Class = "kapell";
@@ -19,6 +19,7 @@ internal sealed class IngressController : IReconciler<string>
     private const string ServiceIndex = "service";
     private static readonly GroupVersionResource Ingresses = new("networking.k8s.io", "v1", "ingresses");
     private static readonly GroupVersionResource Classes = new("networking.k8s.io", "v1", "ingressclasses");
+    private static readonly TimeSpan PortPause = TimeSpan.FromSeconds(5), Reminder = TimeSpan.FromMinutes(5);
     private readonly KubeClient _client;
     private readonly SharedAddresses _addresses;
     private readonly IngressCertificates _certificates;
@@ -26,8 +27,8 @@ internal sealed class IngressController : IReconciler<string>
     private readonly WorkQueue<string> _queue;
     private readonly EventRecorder _events;
     private readonly ILogger _log;
-    private HashSet<(string Ingress, string Message)> _told = []; // used only by the single worker
-    private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TimeProvider _time;
+    private Dictionary<(string Ingress, string Message), long> _told = []; // with its timestamp; used only by the single worker
     private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []), static _ => null, static _ => null);
 
     /// <param name="address">The address to publish in the Ingresses' status.</param>
@@ -36,7 +37,7 @@ internal sealed class IngressController : IReconciler<string>
         KubeClient client, InformerFactory informers, EventRecorder events, IngressCertificates certificates, string address, bool isShared,
         TimeProvider time, ILogger log)
     {
-        (_client, _events, _certificates, _log) = (client, events, certificates, log);
+        (_client, _events, _certificates, _time, _log) = (client, events, certificates, time, log);
         _queue = new WorkQueue<string>(time);
         _ingresses = informers.For(Ingresses);
         _classes = informers.For(Classes);
@@ -56,14 +57,20 @@ internal sealed class IngressController : IReconciler<string>
 
     public IngressTable Table => _table;
 
-    /// <summary>Completes when the table holds all ingresses that were there at the start.</summary>
-    public Task Ready => _ready.Task;
+    public List<IngressPort> Ports { get; } = [];
 
     public async Task RunAsync(CancellationToken stopping)
     {
         await Task.WhenAll(new[] { _ingresses, _classes, _services, _slices, _secrets }.Select(i => i.WaitForSyncAsync(stopping)));
         _queue.Add("");
-        await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
+        try
+        {
+            await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
+        }
+        finally
+        {
+            await Task.WhenAll(Ports.Select(static p => p.DisposeAsync().AsTask()));
+        }
     }
 
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
@@ -76,14 +83,16 @@ internal sealed class IngressController : IReconciler<string>
                     : i.Annotations.GetValueOrDefault(OldClass, ""))));
         IReadOnlyList<(KubeObject, string)> refused = _certificates.Take(ours, _secrets.Get);
         _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get);
-        _ready.TrySetResult();
-        Tell([.. _table.Unserved.Select(static u => (u.Ingress, "BackendNotServed", u.Message)),
+        List<string> taken = await ListenAsync(ours.Length > 0, cancellation);
+        Tell([.. ours.SelectMany(i => taken.Select(message => (i, "PortNotServed", message))),
+            .. _table.Ignored.Select(static i => (i.Ingress, "AnnotationIgnored", i.Message)),
+            .. _table.Unserved.Select(static u => (u.Ingress, "BackendNotServed", u.Message)),
             .. _table.Closed.Select(static c => (c.Ingress, "RouteNotServed", "requests get 503: " + c.Message)),
             .. refused.Select(static r => (r.Item1, "CertificateNotServed", r.Item2))]);
         foreach (KubeObject ingress in ours)
         {
             string[] shown = SharedAddresses.ShownBy(ingress);
-            IReadOnlyList<string> wanted = _addresses.Wanted(isServed: true, shown);
+            IReadOnlyList<string> wanted = _addresses.Wanted(isServed: taken.Count < Ports.Count, shown);
             if (shown.SequenceEqual(wanted))
             {
                 continue;
@@ -94,7 +103,36 @@ internal sealed class IngressController : IReconciler<string>
             await _client.UpdateStatusAsync(Ingresses, ingress.Key, json, cancellation);
         }
 
-        return ReconcileResult.Done;
+        return taken.Count > 0 ? ReconcileResult.After(PortPause) : _told.Count > 0 ? ReconcileResult.After(Reminder)
+            : ReconcileResult.Done;
+    }
+
+    /// <summary>Opens the ports, or leaves them to other programs while there is no Ingress.</summary>
+    /// <returns>A message for each port that cannot be opened.</returns>
+    private async Task<List<string>> ListenAsync(bool isWanted, CancellationToken cancellation)
+    {
+        List<string> faults = [];
+        foreach (IngressPort port in Ports.Where(p => p.IsOpen != isWanted))
+        {
+            if (!isWanted)
+            {
+                await port.DisposeAsync();
+            }
+            else if (await port.OpenAsync(cancellation) is { } fault)
+            {
+                faults.Add($"the ingress cannot listen on {port.Address}: {fault}; stop the program that has this port");
+                if (!_told.Keys.Any(t => t.Message == faults[^1]))
+                {
+                    Log.IngressWaits(_log, faults[^1]);
+                }
+            }
+            else
+            {
+                Log.IngressServes(_log, port.Address);
+            }
+        }
+
+        return faults;
     }
 
     /// <summary>Sorts Ingresses by age, so that a newer one cannot take over a host.</summary>
@@ -102,20 +140,29 @@ internal sealed class IngressController : IReconciler<string>
         [.. ingresses.OrderBy(static i => i.Metadata.Text("creationTimestamp"), StringComparer.Ordinal).ThenBy(static i => i.Key.ToString(),
             StringComparer.Ordinal)];
 
-    /// <summary>Records a warning event only for new faults, because every endpoint change triggers a reconciliation.</summary>
+    /// <summary>
+    /// Records a warning event for each new fault. Events expire, so a lasting fault is repeated, but not at every endpoint change.
+    /// </summary>
     private void Tell(IReadOnlyList<(KubeObject Ingress, string Reason, string Message)> faults)
     {
-        foreach ((KubeObject ingress, string reason, string message) in faults.Where(f => !_told.Contains((f.Ingress.Uid, f.Message))))
+        Dictionary<(string, string), long> told = [];
+        foreach ((KubeObject ingress, string reason, string message) in faults.DistinctBy(static f => (f.Ingress.Uid, f.Message)))
         {
-            _events.Warning(ingress, reason, message);
+            if (!_told.TryGetValue((ingress.Uid, message), out long at) || _time.GetElapsedTime(at) >= Reminder)
+            {
+                at = _time.GetTimestamp();
+                _events.Warning(ingress, reason, message);
+            }
+
+            told[(ingress.Uid, message)] = at;
         }
 
-        _told = [.. faults.Select(static f => (f.Ingress.Uid, f.Message))];
+        _told = told;
     }
 
     private IngressBackend BackendOf(string space, JsonElement reference)
     {
         ObjectKey service = new(space, reference.Text("name"));
-        return IngressTable.BackendOf(space, reference, _services.Get(service), _slices.Store.ByIndex(ServiceIndex, service.ToString()));
+        return IngressBackend.Of(space, reference, _services.Get(service), _slices.Store.ByIndex(ServiceIndex, service.ToString()));
     }
 }

@@ -1,5 +1,8 @@
 using System.Net;
+using System.Text.RegularExpressions;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Extensions.DependencyInjection;
 using Yarp.ReverseProxy.Forwarder;
 
 namespace Kapell.Network.Ingress;
@@ -7,87 +10,147 @@ namespace Kapell.Network.Ingress;
 /// <summary>
 /// Forwards requests to their backend's endpoints round-robin. A request without a body is retried if an endpoint is unreachable.
 /// </summary>
-internal sealed class IngressForwarder(IHttpForwarder forwarder, IngressGate gate, Func<IngressTable> table) : IDisposable
+internal sealed class IngressForwarder : IDisposable
 {
     private const int TriesMax = 3;
-    private static readonly ForwarderRequestConfig Config = new() { ActivityTimeout = TimeSpan.FromMinutes(5) };
-
-    private readonly HttpMessageInvoker _client = new(new SocketsHttpHandler
-    {
-        UseProxy = false, AllowAutoRedirect = false, AutomaticDecompression = DecompressionMethods.None, UseCookies = false,
-        EnableMultipleHttp2Connections = true,
-        ConnectTimeout = TimeSpan.FromSeconds(5), PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
-    });
-
+    private static readonly TimeSpan RequestIdleTimeout = TimeSpan.FromMinutes(5), StreamIdleTimeout = TimeSpan.FromDays(1);
+    private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
+    private readonly ServiceProvider _yarp = new ServiceCollection().AddLogging().AddHttpForwarder().BuildServiceProvider();
+    private readonly IHttpForwarder _forwarder;
+    private readonly BackendClients _clients;
+    private readonly IngressGate _gate;
+    private readonly Func<IngressTable> _table;
     private uint _turn;
+
+    public IngressForwarder(BackendClients clients, IngressGate gate, Func<IngressTable> table)
+    {
+        (_clients, _gate, _table) = (clients, gate, table);
+        _forwarder = _yarp.GetRequiredService<IHttpForwarder>();
+    }
 
     public async Task HandleAsync(HttpContext context)
     {
-        if (table().Find(context.Request.Host.Host, context.Request.Path.Value ?? "/") is not { } backend)
+        SentTarget sent = SentTarget.Of(context);
+        IngressBackend? backend = _table().Find(context.Request.Host.Host, context.Request.Path.Value ?? "/", sent.Path);
+        if (await AnswerAsync(context, backend) is not (int code, string text))
         {
-            await SayAsync(context, StatusCodes.Status404NotFound, "no ingress has a rule for this host and path");
+            await ForwardAsync(context, backend!, backend!.Tuning.Rewrite(sent, Captures(backend.Pattern, context, sent)));
             return;
         }
 
-        if (backend.Guards.Count > 0 && await gate.RefusalAsync(context, backend.Guards) is (int code, string text))
+        context.Response.StatusCode = code;
+        if (text.Length > 0)
         {
-            await SayAsync(context, code, text);
-            return;
+            context.Response.ContentType = "text/plain; charset=utf-8";
+            await context.Response.WriteAsync(text + "\n", context.RequestAborted);
+        }
+    }
+
+    public void Dispose() => _yarp.Dispose();
+
+    // The groups keep the client's escapes, unless only the normalized path matches.
+    private static Match? Captures(Regex? pattern, HttpContext context, SentTarget sent) => pattern is null ? null
+        : !GuardedRoute.HasDotSegments(sent.Path) && pattern.Match(sent.Path) is { Success: true } match ? match
+        : pattern.Match(context.Request.Path.ToUriComponent());
+
+    /// <returns>The status and text with which the ingress itself answers; null if the request goes to the backend.</returns>
+    private async ValueTask<(int Code, string Text)?> AnswerAsync(HttpContext context, IngressBackend? backend)
+    {
+        if (backend is null)
+        {
+            return (StatusCodes.Status404NotFound, "no ingress has a rule for this host and path");
         }
 
-        if (backend.Endpoints.Count == 0)
+        IngressTuning tuning = backend.Tuning;
+        if (tuning.Cors is { } cors)
         {
-            await SayAsync(context, StatusCodes.Status503ServiceUnavailable, backend.WhyNone);
-            return;
+            context.Response.OnStarting(() =>
+            {
+                cors.Apply(context);
+                return Task.CompletedTask;
+            });
+            if (CorsRules.IsPreflight(context.Request))
+            {
+                return (StatusCodes.Status204NoContent, ""); // before the guards, because a browser sends no login with it
+            }
         }
 
-        uint turn = Interlocked.Increment(ref _turn);
-        bool mayRepeat = context.Request.ContentLength is null or 0 && context.Request.Headers.TransferEncoding.Count == 0;
-        for (uint i = 0; ; i++)
+        if (backend.Guards.Count > 0 && await _gate.RefusalAsync(context, backend.Guards) is { } refusal)
         {
-            IPEndPoint endpoint = backend.Endpoints[(int)((turn + i) % (uint)backend.Endpoints.Count)];
-            ForwarderError error = await forwarder.SendAsync(context, $"http://{endpoint}", _client, Config, ForwardedHeaders.Instance,
-                context.RequestAborted);
-            if (error != ForwarderError.Request || context.Response.HasStarted || !mayRepeat
-                || i + 1 >= Math.Min(TriesMax, backend.Endpoints.Count))
+            return refusal;
+        }
+
+        if (tuning.AppRoot is { } root && context.Request.Path == "/")
+        {
+            context.Response.Headers.Location = root;
+            return (StatusCodes.Status302Found, "");
+        }
+
+        if (tuning.BodyBytesMax is { } max && context.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } limit)
+        {
+            limit.MaxRequestBodySize = max;
+        }
+
+        return context.Request.ContentLength > tuning.BodyBytesMax
+            ? (StatusCodes.Status413PayloadTooLarge, $"this route takes at most {tuning.BodyBytesMax} bytes")
+            : backend.Endpoints.Count == 0 ? (StatusCodes.Status503ServiceUnavailable, backend.WhyNone) : null;
+    }
+
+    private async Task ForwardAsync(HttpContext context, IngressBackend backend, SentTarget target)
+    {
+        (bool isTls, bool isHttp2) = backend.Transport;
+        bool isUpgrade = context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
+            || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
+        ForwarderRequestConfig config = new()
+        {
+            ActivityTimeout = backend.Tuning.IdleTimeout ?? (isUpgrade || isHttp2 ? StreamIdleTimeout : RequestIdleTimeout),
+            Version = isHttp2 && !isUpgrade ? HttpVersion.Version20 : HttpVersion.Version11,
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+        int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
+        int first = stuck >= 0 ? stuck : (int)(Interlocked.Increment(ref _turn) % (uint)count);
+        int tries = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false ? Math.Min(TriesMax, count) : 1;
+        for (int i = 0; i < tries; i++)
+        {
+            EndPoint endpoint = backend.Endpoints[(first + i) % count];
+            string server = $"{(isTls ? "https" : "http")}://{(endpoint is DnsEndPoint named ? $"{named.Host}:{named.Port}" : endpoint)}";
+            string? cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
+            context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
+            ForwarderError error = await _forwarder.SendAsync(context, server,
+                endpoint is DnsEndPoint ? _clients.ExternalNames : _clients.Pods,
+                config, new Transformer(target, backend.Tuning, cookie), context.RequestAborted);
+            if (error != ForwarderError.Request || context.Response.HasStarted)
             {
                 return;
             }
-
-            context.Response.Clear();
         }
     }
 
-    public void Dispose() => _client.Dispose();
-
-    private static Task SayAsync(HttpContext context, int code, string text)
+    private sealed class Transformer(SentTarget target, IngressTuning tuning, string? cookie) : HttpTransformer
     {
-        context.Response.StatusCode = code;
-        context.Response.ContentType = "text/plain; charset=utf-8";
-        return context.Response.WriteAsync(text + "\n", context.RequestAborted);
-    }
-
-    /// <summary>Keeps the Host header and sets X-Forwarded-* and X-Real-IP, overwriting any values that the client sent.</summary>
-    private sealed class ForwardedHeaders : HttpTransformer
-    {
-        public static readonly ForwardedHeaders Instance = new();
-
         public override async ValueTask TransformRequestAsync(HttpContext context, HttpRequestMessage request, string destinationPrefix,
             CancellationToken cancellation)
         {
             await base.TransformRequestAsync(context, request, destinationPrefix, cancellation);
-            request.Headers.Host = context.Request.Host.Value;
-            Set(request, "X-Forwarded-For", context.Connection.RemoteIpAddress?.ToString());
-            Set(request, "X-Real-IP", context.Connection.RemoteIpAddress?.ToString());
-            Set(request, "X-Forwarded-Host", context.Request.Host.Value);
-            Set(request, "X-Forwarded-Proto", context.Request.Scheme);
-            Set(request, "X-Forwarded-Port", context.Connection.LocalPort.ToString(System.Globalization.CultureInfo.InvariantCulture));
+            request.RequestUri = new Uri(destinationPrefix + target.Path + target.Query, Verbatim);
+            ForwardedHeaders.Set(request, "Host", tuning.Host ?? (tuning.PassesHost ? context.Request.Host.Value : null));
+            ForwardedHeaders.Set(context, request);
+            if (tuning.ForwardedPrefix is { } prefix)
+            {
+                ForwardedHeaders.Set(request, "X-Forwarded-Prefix", prefix);
+            }
         }
 
-        private static void Set(HttpRequestMessage request, string name, string? value)
+        public override async ValueTask<bool> TransformResponseAsync(HttpContext context, HttpResponseMessage? response,
+            CancellationToken cancellation)
         {
-            request.Headers.Remove(name);
-            request.Headers.TryAddWithoutValidation(name, value);
+            bool hasBody = await base.TransformResponseAsync(context, response, cancellation);
+            if (cookie is not null && response is not null)
+            {
+                context.Response.Headers.Append("Set-Cookie", cookie);
+            }
+
+            return hasBody;
         }
     }
 }

@@ -2,13 +2,12 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Extensions;
 
 namespace Kapell.Network.Ingress;
 
 /// <summary>Decides whether a request passes the guards of its route.</summary>
 /// <param name="securePort">The port for HTTPS; 0 if there is none.</param>
-internal sealed class IngressGate(int securePort) : IDisposable
+internal sealed class IngressGate(int securePort, BackendClients clients, TimeProvider time) : IDisposable
 {
     private const int LoginBytesMax = 512;
     private const int VerifiedMax = 4096;
@@ -43,8 +42,14 @@ internal sealed class IngressGate(int securePort) : IDisposable
             }
 
             HostString host = securePort == HttpsPort ? new(request.Host.Host) : new(request.Host.Host, securePort);
-            context.Response.Headers.Location = UriHelper.BuildAbsolute("https", host, default, request.Path, request.QueryString);
+            context.Response.Headers.Location = $"https://{host}{SentTarget.Of(context)}";
             return (StatusCodes.Status308PermanentRedirect, "this route needs HTTPS");
+        }
+
+        if (guards.Select(static g => g.Redirect).FirstOrDefault(static r => r is not null) is (int code, string url))
+        {
+            context.Response.Headers.Location = ForwardAuthentication.Expand(url, context, request.Host.ToUriComponent());
+            return (code, "");
         }
 
         string authorization = request.Headers.Authorization.ToString();
@@ -57,6 +62,14 @@ internal sealed class IngressGate(int securePort) : IDisposable
             }
 
             request.Headers.Remove("Authorization"); // The backend does not get the password, as with ingress-nginx.
+        }
+
+        foreach (ForwardAuthentication forward in guards.Select(static g => g.Forward).OfType<ForwardAuthentication>())
+        {
+            if (await forward.RefusalAsync(context, clients.Authentication, time) is { } refusal)
+            {
+                return refusal;
+            }
         }
 
         return null;

@@ -5,8 +5,8 @@ using Kapell.Network.Addresses;
 namespace Kapell.Network.Ingress;
 
 /// <summary>
-/// The restrictions that the annotations of an Ingress, or of its backend Service, ask of other ingress controllers. Address lists, basic
-/// authentication and HTTPS-only are enforced. Any other annotation that might restrict access closes the routes.
+/// The restrictions that the annotations of an Ingress, or of its backend Service, ask of other ingress controllers. Address lists,
+/// authentication, redirects and HTTPS-only are enforced. Any other annotation that might restrict access closes the routes.
 /// </summary>
 internal sealed class IngressGuard
 {
@@ -24,6 +24,11 @@ internal sealed class IngressGuard
 
     /// <summary>The users of basic authentication; null if the route needs no password.</summary>
     public PasswordFile? Passwords { get; private set; }
+
+    public ForwardAuthentication? Forward { get; private set; }
+
+    /// <summary>The answer to every request in place of the backend's; the URL may have nginx's variables.</summary>
+    public (int Code, string Url)? Redirect { get; private set; }
 
     /// <param name="owner">An Ingress or Service.</param>
     /// <param name="secret">Finds a Secret.</param>
@@ -48,7 +53,8 @@ internal sealed class IngressGuard
             }
         }
 
-        return guard is { _faults: [], _allowLists: [], _denied: [], NeedsHttps: false, Passwords: null } ? null : guard;
+        return guard is { _faults: [], _allowLists: [], _denied: [], NeedsHttps: false, Passwords: null, Forward: null, Redirect: null }
+            ? null : guard;
     }
 
     /// <summary>True if the address is in every allow list and in no deny list.</summary>
@@ -73,6 +79,16 @@ internal sealed class IngressGuard
             case ("auth-type", "basic") when Passwords is null:
                 Passwords = PasswordFile.Of(owner, prefix, secret, out string? fault);
                 return fault;
+            case ("auth-url", _) when Forward is null:
+                Forward = ForwardAuthentication.Of(owner, prefix, out string? unsupported);
+                return unsupported;
+            case ("permanent-redirect" or "temporal-redirect", _):
+                string code = owner.Annotations.GetValueOrDefault(key + "-code", name == "temporal-redirect" ? "302" : "301");
+                Redirect = code is ['3', '0', >= '0' and <= '8'] && ForwardAuthentication.IsUrl(value) ? (300 + code[2] - '0', value)
+                    : null;
+                return Redirect is null ? "must be an HTTP URL, with a code from 300 to 308" : null;
+            case ("auth-signin" or "auth-response-headers", _) when owner.Annotations.ContainsKey(prefix + "auth-url"):
+            case ("permanent-redirect-code" or "temporal-redirect-code", _) or ("auth-method", "GET"):
             case ("auth-secret", _) when owner.Annotations.ContainsKey(prefix + "auth-type"):
             case ("ssl-redirect" or "force-ssl-redirect" or "redirect-to-https", "false" or "False") or ("ingress.allow-http", "true"):
             case ("router.entrypoints", _) when items.Contains("web") || items.Contains("http"):

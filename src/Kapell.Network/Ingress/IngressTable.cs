@@ -1,17 +1,8 @@
-using System.Net;
 using System.Text.Json;
-using Kapell.Core.Services;
+using System.Text.RegularExpressions;
 using Kapell.Machinery;
 
 namespace Kapell.Network.Ingress;
-
-/// <summary>The target of an Ingress rule: the ready endpoints of a service port.</summary>
-/// <param name="WhyNone">The body of the 503 response that is sent if the endpoint list is empty.</param>
-internal sealed record IngressBackend(string WhyNone, IReadOnlyList<IPEndPoint> Endpoints)
-{
-    /// <summary>The guards that the request must pass.</summary>
-    public IReadOnlyList<IngressGuard> Guards { get; init; } = [];
-}
 
 /// <summary>
 /// The routing table of all Ingresses of one class: it matches the host first, then the longest path. Immutable, and rebuilt after each
@@ -19,9 +10,11 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<IPEndPoint> 
 /// </summary>
 internal sealed class IngressTable
 {
+    private static readonly TimeSpan MatchTimeout = TimeSpan.FromMilliseconds(250);
     private readonly Dictionary<string, List<Rule>> _hosts = new(StringComparer.OrdinalIgnoreCase);
     private readonly List<(KubeObject Ingress, string Message)> _unserved = [];
     private readonly HashSet<(KubeObject Ingress, string Message)> _closed = [];
+    private readonly HashSet<(KubeObject Ingress, string Message)> _ignored = [];
     private readonly Dictionary<ObjectKey, List<GuardedRoute>> _guarded = []; // by backend service
     private readonly Rule? _default;
 
@@ -59,7 +52,12 @@ internal sealed class IngressTable
                     (_guarded.GetValueOrDefault(target) ?? (_guarded[target] = [])).Add(route);
                 }
 
-                return new Rule(path, pathType == "Exact", Backend(ingress, reference, backend), target, route);
+                IngressTuning tuning = new(ingress, service(target));
+                _ignored.UnionWith(tuning.Ignored.Select(message => (ingress, message)));
+                return new Rule(path, pathType == "Exact", Backend(ingress, reference, backend) with
+                {
+                    Tuning = tuning, Pattern = tuning.HasPatterns && pathType != "Exact" ? Compile(ingress, path) : null,
+                }, target, route);
             }
 
             if (ingress.Spec.Get("defaultBackend") is { ValueKind: JsonValueKind.Object } rest)
@@ -92,14 +90,19 @@ internal sealed class IngressTable
         }
     }
 
-    /// <summary>The Ingresses with a resource backend, each with an error message. Only service backends are supported.</summary>
+    /// <summary>The Ingresses with annotations that have no effect, each with a message.</summary>
+    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Ignored => _ignored;
+
+    /// <summary>The Ingresses with a resource backend or an invalid pattern, each with an error message.</summary>
     public IReadOnlyList<(KubeObject Ingress, string Message)> Unserved => _unserved;
 
     /// <summary>The Ingresses with routes that are closed because a restriction cannot be enforced, each with the reason.</summary>
     public IReadOnlyCollection<(KubeObject Ingress, string Message)> Closed => _closed;
 
     /// <summary>Returns the backend of the matching rule, else the default backend, else null.</summary>
-    public IngressBackend? Find(string host, string path)
+    /// <param name="path">The decoded path without dot segments.</param>
+    /// <param name="sent">The path as the backend gets it, if that differs.</param>
+    public IngressBackend? Find(string host, string path, string? sent = null)
     {
         host = host.TrimEnd('.');
         int dot = host.IndexOf('.', StringComparison.Ordinal);
@@ -111,45 +114,32 @@ internal sealed class IngressTable
         }
 
         // A guard of the same service also applies if its rule covers the request, unless the rule that matched is more specific.
-        string normal = GuardedRoute.Normal(path);
+        sent ??= path;
+        string[] readings = [GuardedRoute.Normal(path), GuardedRoute.Normal(sent), GuardedRoute.Normal(sent, resolvesDots: false)];
         int Rank(GuardedRoute route) => Array.FindIndex(names, n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));
-        bool Overrides(GuardedRoute other) => rule.Route.Covers(normal)
+        bool Overrides(GuardedRoute other, string normal) => rule.Route.Covers(normal)
             && (Rank(rule.Route) < Rank(other) || (Rank(rule.Route) == Rank(other) && rule.Route.Precedence > other.Precedence));
-        IEnumerable<GuardedRoute> others = routes.Where(r => Rank(r) >= 0 && r.Covers(normal) && !Overrides(r));
+        IEnumerable<GuardedRoute> others = routes.Where(r => Rank(r) >= 0 && readings.Any(n => r.Covers(n) && !Overrides(r, n)));
         return rule.Backend with { Guards = [.. others.Prepend(rule.Route).SelectMany(static r => r.Guards).Distinct()] };
-    }
-
-    /// <summary>The ready endpoints of one port of a service.</summary>
-    /// <param name="reference">A backend's <c>service</c>: name, and port by number or name.</param>
-    public static IngressBackend BackendOf(string space, JsonElement reference, KubeObject? service, IEnumerable<KubeObject> slices)
-    {
-        JsonElement wanted = reference.Get("port");
-        JsonElement port = service is null ? default : service.Spec.Items("ports").FirstOrDefault(p =>
-            wanted.Text("name").Length > 0 ? p.Text("name") == wanted.Text("name") : p.Long("port") == wanted.Long("number"));
-        string whyNone = $"the service {space}/{reference.Text("name")}:"
-            + $"{(wanted.Text("name").Length > 0 ? wanted.Text("name") : wanted.Long("number"))} has no pod that is ready";
-        if (port.ValueKind != JsonValueKind.Object)
-        {
-            return new IngressBackend(whyNone, []);
-        }
-
-        List<IPEndPoint> found = [];
-        foreach (KubeObject slice in slices)
-        {
-            foreach (JsonElement served in slice.Root.Items("ports").Where(p => p.Text("name") == port.Text("name")))
-            {
-                found.AddRange(ServiceEndpoint.Of(slice).Where(static e => e.Ready).SelectMany(static e => e.Addresses)
-                    .Select(IPAddress.Parse)
-                    .Select(a => new IPEndPoint(a, (int)served.Long("port"))));
-            }
-        }
-
-        return new IngressBackend(whyNone, found);
     }
 
     private Rule? Match(string[] hosts, string path) =>
         hosts.Select(host => _hosts.GetValueOrDefault(host)?.Find(r => r.Matches(path))).FirstOrDefault(static r => r is not null)
         ?? _default;
+
+    // As in ingress-nginx, a pattern matches the start of the path, in any case. A timeout fails the request.
+    private Regex? Compile(KubeObject ingress, string path)
+    {
+        try
+        {
+            return new Regex($"^(?:{path})", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant, MatchTimeout);
+        }
+        catch (ArgumentException e)
+        {
+            _unserved.Add((ingress, $"the path {path} matches only itself, because it is no regular expression: {e.Message}"));
+            return null;
+        }
+    }
 
     private IngressBackend Backend(KubeObject ingress, JsonElement reference, Func<string, JsonElement, IngressBackend> ofService)
     {
@@ -170,6 +160,11 @@ internal sealed class IngressTable
         /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
         public bool Matches(string path)
         {
+            if (Backend.Pattern is { } pattern)
+            {
+                return pattern.IsMatch(path);
+            }
+
             if (IsExact || path.Length < Path.Length)
             {
                 return path == Path || (!IsExact && path + "/" == Path);

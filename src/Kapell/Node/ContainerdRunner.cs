@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net.Sockets;
 using Kapell.Client;
+using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
 
@@ -235,6 +236,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
                   "isGateway": true,
                   "isDefaultGateway": true,
                   "hairpinMode": true,
+                  "mtu": {{HostFacts.PodMtu()}},
                   "ipMasq": {{(masquerade ? "true" : "false")}},
                   "ipam": {
                     "type": "host-local",

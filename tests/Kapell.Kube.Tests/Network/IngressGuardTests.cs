@@ -12,7 +12,7 @@ public sealed class IngressGuardTests
 {
     private const string Nginx = "nginx.ingress.kubernetes.io/", Traefik = "traefik.ingress.kubernetes.io/";
     private const string Basic = $"{Nginx}auth-type: basic, {Nginx}auth-secret: ";
-    private const string Closed = Nginx + "auth-url: 'http://login'";
+    private const string Closed = Nginx + "limit-rps: '5'";
 
     // Made with openssl passwd -apr1, openssl sha1, and crypt(3).
     private const string Users = "anna:$apr1$abcdefgh$M9..Y1WjeuWNdyt5dSHRJ0\r\n# old\nben:{SHA}GpHWL3ymc5liWkNopqtdSjuqYHM=\n"
@@ -20,6 +20,10 @@ public sealed class IngressGuardTests
 
     [Theory]
     [InlineData(Closed)]
+    [InlineData(Nginx + "auth-url: 'http://login/$remote_user'")]
+    [InlineData(Nginx + "auth-url: 'http://login$request_uri'")]
+    [InlineData(Nginx + "permanent-redirect: elsewhere")]
+    [InlineData(Nginx + "proxy-ssl-verify: 'on'")]
     [InlineData(Nginx + "auth-tls-secret: ca")]
     [InlineData(Nginx + "configuration-snippet: deny all;")]
     [InlineData(Nginx + "enable-modsecurity: 'true'")]
@@ -84,6 +88,7 @@ public sealed class IngressGuardTests
     [InlineData("/admin", "//admin", 503)]
     [InlineData("/admin", "/Admin;a/x", 503)]
     [InlineData("/admin", "/x/..%2Fadmin", 503)]
+    [InlineData("/admin", "/admin/../x", 503)]
     [InlineData("/admin", "/admin/public/..%2Fusers", 503)]
     [InlineData("/admin(/|$)(.*)", "/admin/users", 503)]
     [InlineData("/admin/[a-z]+/users", "/admin/public/users", 503)]
@@ -135,7 +140,8 @@ public sealed class IngressGuardTests
         DefaultHttpContext context = new() { Connection = { RemoteIpAddress = IPAddress.Parse("::ffff:192.0.2.7") } };
         context.Request.Host = new HostString(host);
         context.Request.Headers.Authorization = "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes(login));
-        using IngressGate gate = new(443);
+        using BackendClients clients = new(static _ => null);
+        using IngressGate gate = new(443, clients, TimeProvider.System);
         return (await gate.RefusalAsync(context, table.Find(host, path)!.Guards))?.Code ?? 200;
     }
 }

@@ -1,0 +1,77 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Kapell.Machinery;
+
+namespace Kapell.Network.Ingress;
+
+/// <summary>The HTTP clients of the ingress. They pass headers byte for byte, and add none.</summary>
+internal sealed class BackendClients : IDisposable
+{
+    private const int HeaderKibibytesMax = 128;
+    private readonly Func<ObjectKey, KubeObject?> _services;
+
+    public BackendClients(Func<ObjectKey, KubeObject?> services)
+    {
+        _services = services;
+        (Pods, ExternalNames, Authentication) =
+            (Create(null, verifies: false), Create(ConnectAsync, verifies: false), Create(ConnectAsync, verifies: true));
+    }
+
+    /// <summary>For a Service's endpoints. As in ingress-nginx, a backend's certificate is not verified.</summary>
+    public HttpMessageInvoker Pods { get; }
+
+    public HttpMessageInvoker ExternalNames { get; }
+
+    /// <summary>For the servers that <c>auth-url</c> names. Their certificates are verified.</summary>
+    public HttpMessageInvoker Authentication { get; }
+
+    /// <summary>Returns the Service that a name such as <c>web.shop.svc.cluster.local</c> stands for; null for other names.</summary>
+    public static ObjectKey? ServiceOf(string host) => host.Split('.') is [var name, var space, "svc", ..] ? new(space, name) : null;
+
+    public void Dispose() => Array.ForEach([Pods, ExternalNames, Authentication], static c => c.Dispose());
+
+    private static HttpMessageInvoker Create(
+        Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>>? connect, bool verifies) => new(new SocketsHttpHandler
+        {
+            UseProxy = false, AllowAutoRedirect = false, UseCookies = false, ActivityHeadersPropagator = null, ConnectCallback = connect,
+            EnableMultipleHttp2Connections = true, MaxResponseHeadersLength = HeaderKibibytesMax,
+            RequestHeaderEncodingSelector = static (_, _) => Encoding.Latin1,
+            ResponseHeaderEncodingSelector = static (_, _) => Encoding.Latin1,
+            ConnectTimeout = TimeSpan.FromSeconds(5), PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
+            SslOptions = { RemoteCertificateValidationCallback = verifies ? null : static (_, shown, _, _) => shown is not null },
+        });
+
+    // The ingress runs in the machine's network, so a tenant's name must not lead to its loopback ports or to a cloud's metadata.
+    private static bool IsLocal(IPAddress address)
+    {
+        address = address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
+        return IPAddress.IsLoopback(address) || address.IsIPv6LinkLocal || address.Equals(IPAddress.IPv6Any)
+            || address.GetAddressBytes() is [0, _, _, _] or [169, 254, _, _];
+    }
+
+    private async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+    {
+        string host = context.DnsEndPoint.Host.Trim('[', ']');
+        IPAddress[] addresses = ServiceOf(host) is { } key
+            ? IPAddress.TryParse(_services(key)?.Spec.Text("clusterIP"), out IPAddress? ofService) ? [ofService] : []
+            : [.. (IPAddress.TryParse(host, out IPAddress? given) ? [given]
+                : await System.Net.Dns.GetHostAddressesAsync(host, cancellation)).Where(static a => !IsLocal(a))];
+        if (addresses.Length == 0)
+        {
+            throw new HttpRequestException($"{host} has no address that the ingress may use");
+        }
+
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            await socket.ConnectAsync(addresses, context.DnsEndPoint.Port, cancellation);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+}
