@@ -29,7 +29,7 @@ internal static class HelpText
           recover             continue with one server after quorum loss
           backup              save the cluster; list and verify the backups; show the recovery phrase
           restore FILE        restore a server from a backup
-          why KIND/NAME       explain the state of a pod, deployment, service, claim or node, and who wrote what
+          why [KIND/NAME]     list what does not work, or explain why an object does not
           changes             what has changed since a moment, and who changed it
           at TIME get ...     kubectl get, from the past: at "10 minutes ago" get pods
           images              build, import or list the images that the local registry serves

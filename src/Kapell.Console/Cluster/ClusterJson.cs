@@ -25,14 +25,14 @@ internal sealed record VerdictView(string Reason, int Count, IReadOnlyList<strin
 /// <param name="More">How many later steps are left out.</param>
 internal sealed record PathView(IReadOnlyList<WriteView> Requests, IReadOnlyList<WriteView> Steps, int More, IReadOnlyList<Gap> Gaps);
 
-/// <summary>An unhealthy node, deployment or pod in the overview.</summary>
-internal sealed record IllView(string Kind, string Namespace, string Name, string Reason, DateTimeOffset? Since);
+/// <summary>The list of the Why view, as <c>kapell why</c> prints it.</summary>
+/// <param name="Faults">The first of the objects that do not work.</param>
+/// <param name="Unchecked">A remark about what the user may not read; may be empty.</param>
+internal sealed record FaultsView(int Count, IReadOnlyList<Fault> Faults, string Unchecked);
 
-/// <summary>The data of the cluster overview: node and pod counts, and the unhealthy objects.</summary>
+/// <summary>The data of the cluster overview.</summary>
 /// <param name="Pods">The number of pods in each phase.</param>
-/// <param name="Ill">The first 50 unhealthy objects: nodes, deployments, then the newest pods.</param>
-internal sealed record OverviewView(int Nodes, int NodesReady, IReadOnlyDictionary<string, int> Pods, int IllCount,
-    IReadOnlyList<IllView> Ill);
+internal sealed record OverviewView(int Nodes, int NodesReady, IReadOnlyDictionary<string, int> Pods);
 
 /// <summary>A leader election Lease and its holder.</summary>
 /// <param name="Renewed">The time at which the holder last renewed the lease.</param>
@@ -41,6 +41,7 @@ internal sealed record LeaderView(string Name, string Holder, DateTimeOffset? Si
 /// <summary>The source-generated JSON serializer for the cluster views.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, UseStringEnumConverter = true)]
 [JsonSerializable(typeof(WhyView))]
+[JsonSerializable(typeof(FaultsView))]
 [JsonSerializable(typeof(ChangesView))]
 [JsonSerializable(typeof(PathView))]
 [JsonSerializable(typeof(IReadOnlyList<VerdictView>))]

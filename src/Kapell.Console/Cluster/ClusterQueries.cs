@@ -5,8 +5,8 @@ using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.Asking;
+using Kapell.Story.Diagnosis;
 using Kapell.Story.History;
-using Kapell.Story.Texts;
 using Kapell.WebConsole.Live;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
@@ -19,15 +19,17 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
     private const int ObjectsMax = 200;
     private const int StepsMax = 150;
     private const int NamesMax = 4;
+    private const int FaultsMax = 50;
     private static readonly TimeSpan RequestsAge = TimeSpan.FromHours(1);
     private static readonly TimeSpan Week = TimeSpan.FromDays(7);
 
     /// <summary>The refresh interval of each live query, in seconds. Verdicts refresh rarely: they read all nodes and pods.</summary>
     private static readonly Dictionary<string, int> Lifetimes = new(StringComparer.Ordinal)
     {
-        ["/why"] = 1, ["/path"] = 1, ["/changes"] = 3, ["/verdicts"] = 30,
+        ["/why"] = 1, ["/path"] = 1, ["/changes"] = 3, ["/verdicts"] = 30, ["/faults"] = 5,
     };
 
+    private readonly ConcurrentDictionary<string, bool> _openPorts = new(StringComparer.Ordinal);
     private readonly HistoryClient _history = new(client);
     private readonly ConcurrentDictionary<string, KnownKind> _kinds = new(StringComparer.OrdinalIgnoreCase);
 
@@ -56,6 +58,7 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
             return path switch
             {
                 "/why" => await WhyAsync(Text("kind"), Text("namespace"), Text("name"), Text("language"), cancellation),
+                "/faults" => await FaultsAsync(Text("language"), cancellation),
                 "/changes" => await ChangesAsync(new HistoryQuery
                 {
                     Since = Moment("since") ?? time.GetUtcNow() - last, Until = Moment("until"), Namespace = Text("namespace"),
@@ -80,12 +83,20 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
     private async Task<byte[]> WhyAsync(string kindName, string ns, string name, string language, CancellationToken cancellation)
     {
         KnownKind kind = await KindAsync(kindName, cancellation);
-        WhyAnswer answer = await new WhyAnswerer(client, language == "ko" ? new KoreanDiagnosis() : new EnglishDiagnosis())
-            .AskAsync(kind, ns, name, cancellation);
+        WhyAnswer answer = await Answerer(language).AskAsync(kind, ns, name, withWrites: true, cancellation);
         return JsonSerializer.SerializeToUtf8Bytes(new WhyView(answer.Kind, answer.Namespace, answer.Name, answer.Finding,
             [.. answer.Writes.Select(static w => WriteView.Of(w))], answer.Begin, answer.IsOlder, answer.Gaps),
             ClusterJson.Default.WhyView);
     }
+
+    private async Task<byte[]> FaultsAsync(string language, CancellationToken cancellation)
+    {
+        (IReadOnlyList<Fault> faults, string unread) = await Answerer(language).SurveyAsync("", cancellation);
+        return JsonSerializer.SerializeToUtf8Bytes(new FaultsView(faults.Count, [.. faults.Take(FaultsMax)], unread),
+            ClusterJson.Default.FaultsView);
+    }
+
+    private WhyAnswerer Answerer(string language) => new(client, new Wording(language == "ko"), time) { OpenPorts = _openPorts };
 
     /// <summary>Resolves a kind and caches it, because discovery may take one request per API group.</summary>
     private async Task<KnownKind> KindAsync(string word, CancellationToken cancellation) =>

@@ -1,18 +1,16 @@
 using System.Text.Json;
 using Kapell.Client;
 using Kapell.Machinery;
+using Kapell.Story.Diagnosis;
 using Kapell.WebConsole.Live;
 
 namespace Kapell.WebConsole.Cluster;
 
-/// <summary>Watches nodes, pods and deployments, polls leases, and provides the page's live views of them.</summary>
+/// <summary>Watches nodes and pods, polls leases, and provides the page's live views of them.</summary>
 internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
 {
-    private const int IllMax = 50;
-    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(15);
     private readonly Follower<NodeSummary> _nodes = new(client, Resources.Nodes, NodeSummary.Of, time);
     private readonly Follower<PodSummary> _pods = new(client, Resources.Pods, PodSummary.Of, time);
-    private readonly Follower<IllView?> _deployments = new(client, Resources.Deployments, WithoutPods, time);
 
     public IReadOnlyList<ILiveView> Views =>
     [
@@ -23,15 +21,7 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
         new LiveAnswer("leaders", TimeSpan.FromSeconds(2), time, LeadersAsync),
     ];
 
-    public Task RunAsync(CancellationToken stopping) =>
-        Task.WhenAll(_nodes.RunAsync(stopping), _pods.RunAsync(stopping), _deployments.RunAsync(stopping));
-
-    /// <summary>Reports a deployment whose pods are refused by a quota or by admission, since no pod exists to show the failure.</summary>
-    private static IllView? WithoutPods(KubeObject deployment) => deployment.Status.Items("conditions")
-        .Where(static c => c.Text("type") == "ReplicaFailure" && c.Text("status") == "True")
-        .Select(c => new IllView("deployment", deployment.Namespace, deployment.Name, c.Text("reason"),
-            PodSummary.TimeOf(c.Text("lastTransitionTime"))))
-        .FirstOrDefault();
+    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(_nodes.RunAsync(stopping), _pods.RunAsync(stopping));
 
     /// <summary>
     /// Encodes one character per node: 0 to 9 for pod capacity used (ninths, rounded up), c cordoned, p pressure, x not ready.
@@ -54,16 +44,8 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
     {
         IReadOnlyList<PodSummary> pods = _pods.All;
         IReadOnlyList<NodeSummary> nodes = _nodes.All;
-        IllView[] ill =
-        [
-            .. nodes.Where(static n => n.State == 'x').Select(static n => new IllView("node", "", n.Name, "NotReady", null)),
-            .. _deployments.All.OfType<IllView>(),
-            .. pods.Where(p => p.Reason.Length > 0 && !(p.IsStarting && time.GetUtcNow() - p.Created < StartPatience))
-                .OrderByDescending(static p => p.Created)
-                .Select(static p => new IllView("pod", p.Namespace, p.Name, p.Reason, p.Created)),
-        ];
         OverviewView view = new(nodes.Count, nodes.Count(static n => n.State != 'x'),
-            pods.GroupBy(static p => p.Phase).ToDictionary(static g => g.Key, static g => g.Count()), ill.Length, [.. ill.Take(IllMax)]);
+            pods.GroupBy(static p => p.Phase).ToDictionary(static g => g.Key, static g => g.Count()));
         return JsonSerializer.SerializeToUtf8Bytes(view, ClusterJson.Default.OverviewView);
     }
 
@@ -75,7 +57,7 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
             LeaderView[] leaders =
             [
                 .. leases.Items.Select(static l => new LeaderView(l.Name, l.Spec.Text("holderIdentity"),
-                    PodSummary.TimeOf(l.Spec.Text("acquireTime")), PodSummary.TimeOf(l.Spec.Text("renewTime")),
+                    l.Spec.Time("acquireTime"), l.Spec.Time("renewTime"),
                     l.Spec.Long("leaseDurationSeconds"), l.Spec.Long("leaseTransitions"))),
             ];
             return JsonSerializer.SerializeToUtf8Bytes(leaders, ClusterJson.Default.IReadOnlyListLeaderView);
@@ -88,7 +70,7 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
 
     private Func<CancellationToken, ValueTask<byte[]>> WhenListed(Func<byte[]> view) => async cancellation =>
     {
-        await Task.WhenAll(_nodes.Tried, _pods.Tried, _deployments.Tried).WaitAsync(cancellation);
+        await Task.WhenAll(_nodes.Tried, _pods.Tried).WaitAsync(cancellation);
         return (_nodes.Trouble ?? _pods.Trouble) is { } trouble ? throw new RefusedException(trouble, "kapell status") : view();
     };
 }

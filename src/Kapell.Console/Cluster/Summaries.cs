@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json;
 using Kapell.Machinery;
 
@@ -21,31 +20,7 @@ internal sealed record NodeSummary(string Name, char State, long Capacity)
 }
 
 /// <summary>The fields of a pod that the overview needs.</summary>
-/// <param name="Reason">The reason why the pod is not ready; empty if it is ready, has succeeded or is being deleted.</param>
-internal sealed record PodSummary(string Namespace, string Name, string Node, string Phase, string Reason, DateTimeOffset? Created)
+internal sealed record PodSummary(string Node, string Phase)
 {
-    /// <summary>True if the reason is a normal part of a pod's startup.</summary>
-    public bool IsStarting => Reason is "Pending" or "ContainerCreating" or "PodInitializing" or "NotReady";
-
-    public static PodSummary Of(KubeObject pod)
-    {
-        string phase = pod.Status.Text("phase");
-        bool isWell = phase == "Succeeded" || pod.IsDeleting
-            || pod.Status.Items("conditions").Any(static c => c.Text("type") == "Ready" && c.Text("status") == "True");
-        return new PodSummary(pod.Namespace, pod.Name, pod.Spec.Text("nodeName"), phase, isWell ? "" : ReasonOf(pod, phase),
-            TimeOf(pod.Metadata.Text("creationTimestamp")));
-    }
-
-    public static DateTimeOffset? TimeOf(string text) =>
-        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time) ? time : null;
-
-    private static string ReasonOf(KubeObject pod, string phase)
-    {
-        string waiting = pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
-            .Select(static c => c.Get("state", "waiting").Text("reason")).FirstOrDefault(static r => r.Length > 0, "");
-        string placing = pod.Status.Items("conditions")
-            .FirstOrDefault(static c => c.Text("type") == "PodScheduled" && c.Text("status") == "False")
-            .Text("reason");
-        return waiting.Length > 0 ? waiting : placing.Length > 0 ? placing : phase == "Running" ? "NotReady" : phase;
-    }
+    public static PodSummary Of(KubeObject pod) => new(pod.Spec.Text("nodeName"), pod.Status.Text("phase"));
 }

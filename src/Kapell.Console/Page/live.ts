@@ -1,4 +1,4 @@
-import type { About, Changes, Leader, OrderAnswer, Overview, Path, Quorum, Refusal, Trouble, Verdict, Why } from "./model.js";
+import type { About, Changes, Faults, Leader, OrderAnswer, Overview, Path, Quorum, Refusal, Trouble, Verdict, Why } from "./model.js";
 
 /** The views that the server streams to every page. */
 interface Shared {
@@ -14,6 +14,7 @@ interface Shared {
 /** The results of the open view's queries. */
 interface Answers {
   why: Why;
+  faults: Faults;
   verdicts: readonly Verdict[];
   changes: Changes;
   path: Path;
@@ -24,7 +25,7 @@ type Events = Shared & Answers & { lost: boolean };
 type Questions = { readonly [K in keyof Answers]?: { readonly [name: string]: string } };
 
 const shared = ["about", "quorum", "overview", "names", "nodes", "leaders"] as const;
-const answers = ["why", "verdicts", "changes", "path"] as const;
+const answers = ["why", "faults", "verdicts", "changes", "path"] as const;
 const listeners = new Map<string, Set<() => void>>();
 const states = new Map<string, unknown>();
 const troubles = new Map<string, Refusal>();

@@ -98,7 +98,7 @@ export interface Why {
   readonly kind: string;
   readonly namespace: string;
   readonly name: string;
-  readonly finding: { readonly health: "Well" | "Waiting" | "Ill"; readonly text: string; readonly detail: string; readonly next: string };
+  readonly finding: Finding;
   readonly writes: readonly Write[];
   readonly begin: string | null;
   readonly isOlder: boolean;
@@ -127,20 +127,24 @@ export interface Path {
   readonly more: number;
 }
 
-export interface Ill {
-  readonly kind: string;
-  readonly namespace: string;
-  readonly name: string;
-  readonly reason: string;
-  readonly since: string | null;
+export interface Finding {
+  readonly health: "Well" | "Unknown" | "Waiting" | "Ill";
+  readonly text: string;
+  readonly detail: string;
+  readonly log: readonly string[];
+  readonly next: string;
+}
+
+export interface Faults {
+  readonly count: number;
+  readonly faults: readonly { readonly kind: string; readonly namespace: string; readonly name: string; readonly finding: Finding }[];
+  readonly unchecked: string;
 }
 
 export interface Overview {
   readonly nodes: number;
   readonly nodesReady: number;
   readonly pods: { readonly [phase: string]: number };
-  readonly illCount: number;
-  readonly ill: readonly Ill[];
 }
 
 export interface Leader {

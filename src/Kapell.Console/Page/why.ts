@@ -1,13 +1,13 @@
 import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
 import { follow, listen, stateOf, troubleOf } from "./live.js";
-import type { Overview, Verdict, Why } from "./model.js";
+import type { Faults, Overview, Verdict, Why } from "./model.js";
 import { ago, asking, gapNotes, refused, whyLink, writesTable } from "./parts.js";
 
 /** The Why view: lists all unhealthy objects, or shows one object's diagnosis and write history. */
 export class WhyView extends View {
   protected override start(): void {
-    this.until(listen(this.place.length >= 3 ? ["why", "verdicts"] : ["overview"], () => this.draw()));
+    this.until(listen(this.place.length >= 3 ? ["why", "verdicts"] : ["overview", "faults"], () => this.draw()));
     this.ask();
   }
 
@@ -18,11 +18,11 @@ export class WhyView extends View {
 
   protected override content(): Child {
     const [kind, namespace, name] = this.place;
-    const trouble = troubleOf(name === undefined ? "overview" : "why");
+    const trouble = troubleOf(name === undefined ? "faults" : "why");
     if (trouble !== null) return refused(trouble);
     if (name === undefined) {
-      const overview = stateOf("overview");
-      return overview === null ? asking() : ill(overview);
+      const faults = stateOf("faults");
+      return faults === null ? asking() : ill(faults, stateOf("overview"));
     }
     const why = stateOf("why");
     return [
@@ -39,24 +39,25 @@ export class WhyView extends View {
 
   private ask(): void {
     const [kind, namespace, name] = this.place;
-    if (kind === undefined || namespace === undefined || name === undefined) return;
+    if (kind === undefined || namespace === undefined || name === undefined) return follow({ faults: { language: t().tag } }, true);
     const why = { kind, namespace: namespace === "-" ? "" : namespace, name, language: t().tag };
     follow(kind === "pod" ? { why, verdicts: { namespace, name } } : { why }, true);
   }
 }
 
-function ill(overview: Overview): Child {
+function ill({ count, faults, unchecked }: Faults, overview: Overview | null): Child {
   const texts = t().why;
   return [
-    h("h1", {}, overview.illCount === 0 ? texts.allRun : texts.ill(overview.illCount)),
-    h("p", { class: "lead" }, texts.counts(Object.values(overview.pods).reduce((a, b) => a + b, 0), overview.nodes)),
+    h("h1", {}, count > 0 ? texts.ill(count) : unchecked || texts.allRun),
+    count > 0 && unchecked !== "" && h("p", { class: "soft" }, unchecked),
+    overview !== null && h("p", { class: "lead" }, texts.counts(Object.values(overview.pods).reduce((a, b) => a + b, 0), overview.nodes)),
     h("form", { class: "ask" },
       h("label", {}, texts.object, h("input", { name: "object", placeholder: "deployment/web", autocomplete: "off", spellcheck: "false" })),
       h("label", {}, texts.namespace, h("input", { name: "namespace", placeholder: "default", autocomplete: "off", spellcheck: "false" })),
       h("button", { class: "main" }, texts.ask)),
-    overview.ill.length > 0 && h("ul", { class: "ill" }, overview.ill.map(i => h("li", { id: `ill-${i.kind}-${i.namespace}-${i.name}` },
+    count > 0 && h("ul", { class: "ill" }, faults.map(i => h("li", { id: `ill-${i.kind}-${i.namespace}-${i.name}` },
       h("a", { href: whyLink(i.kind, i.namespace, i.name) }, h("span", { class: "kind" }, `${i.kind}/`), i.name), h("span", { class: "soft" }, i.namespace),
-      h("span", { class: "bad" }, i.reason), h("span", { class: "soft" }, ago(i.since))))),
+      h("span", { class: i.finding.health === "Ill" ? "names bad" : "names" }, i.finding.text)))),
   ];
 }
 
@@ -64,6 +65,7 @@ function story(why: Why, verdicts: readonly Verdict[]): Child {
   const { finding } = why;
   return [
     finding.detail !== "" && h("blockquote", { id: "detail" }, finding.detail),
+    finding.log.length > 0 && h("blockquote", { id: "log" }, finding.log.map(line => h("div", {}, line))),
     finding.next !== "" && h("p", { id: "next", class: "lead" }, t().next(""), h("code", {}, finding.next)),
     verdicts.length > 0 && h("section", { id: "nodes" }, h("h2", {}, t().why.nodes), h("ul", { class: "ill" }, verdicts.map(({ reason, count, names }) =>
       h("li", {}, h("span", { class: reason === "" ? "good" : "" }, reason || t().why.fits), h("span", { class: "soft" }, t().cluster.nodes(count)),

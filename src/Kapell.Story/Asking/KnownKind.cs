@@ -4,7 +4,7 @@ using Kapell.Story.Watching;
 
 namespace Kapell.Story.Asking;
 
-/// <summary>A kind that a query can name. The kinds in <see cref="All"/> can be diagnosed; other kinds have only a history.</summary>
+/// <summary>A kind that a query can name. The kinds in <see cref="All"/> need no discovery.</summary>
 /// <param name="Words">The accepted names and abbreviations. The first is used in output.</param>
 internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespaced, params string[] Words)
 {
@@ -26,7 +26,7 @@ internal sealed record KnownKind(GroupVersionResource Resource, bool IsNamespace
     /// <summary>The pseudo-kind for the store's membership, which exists only in the history.</summary>
     public static readonly KnownKind Store = new(StoreWatcher.Resource.Resource, false, "store", "stores");
 
-    /// <summary>Resolves a name to a built-in diagnosable kind, or else through API discovery. Returns null if it is unknown.</summary>
+    /// <summary>Resolves a name to a common kind, or else through API discovery. Returns null if it is unknown.</summary>
     /// <param name="word">Kind, plural or short name in any case, optionally with its group: <c>widgets.example.com</c>.</param>
     public static async Task<KnownKind?> FindAsync(KubeClient client, string word, CancellationToken cancellation) =>
         All.FirstOrDefault(k => k.IsCalled(word))

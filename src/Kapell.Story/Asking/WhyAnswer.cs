@@ -1,3 +1,4 @@
+using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.Diagnosis;
 using Kapell.Story.History;
@@ -11,6 +12,9 @@ namespace Kapell.Story.Asking;
 internal sealed record WhyAnswer(string Kind, string Namespace, string Name, Finding Finding, IReadOnlyList<ObjectWrite> Writes,
     DateTimeOffset? Begin)
 {
+    /// <summary>The object; null if only the history has it.</summary>
+    public KubeObject? Object { get; init; }
+
     /// <summary>The gaps of the history since the object's creation.</summary>
     public IReadOnlyList<Gap> Gaps { get; init; } = [];
 

@@ -5,13 +5,23 @@ internal enum Health
 {
     Well,
 
-    /// <summary>Not healthy yet, but may recover without intervention.</summary>
+    /// <summary>No fault was found, but something could not be checked.</summary>
+    Unknown,
+
+    /// <summary>Not working now, but that may be intended, or pass without intervention.</summary>
     Waiting,
     Ill,
 }
 
 /// <summary>The diagnosis of an object.</summary>
 /// <param name="Text">A predicate that is printed after the object's name: "cannot get its image x".</param>
-/// <param name="Detail">The error message of the component that refused or failed; may be empty.</param>
-/// <param name="Next">A suggested command or next step; may be empty.</param>
-internal sealed record Finding(Health Health, string Text, string Detail = "", string Next = "");
+/// <param name="Detail">The error message of the component that refused or failed, or a hint; may be empty.</param>
+/// <param name="Next">A command that works as it stands; may be empty.</param>
+internal sealed record Finding(Health Health, string Text, string Detail = "", string Next = "")
+{
+    /// <summary>The last lines of the failing container's log.</summary>
+    public IReadOnlyList<string> Log { get; init; } = [];
+
+    /// <summary>Returns the first of the worst findings; null if there is none.</summary>
+    public static Finding? Worst(IEnumerable<Finding?> findings) => findings.OfType<Finding>().MaxBy(static f => f.Health);
+}

@@ -1,27 +1,28 @@
 using System.Text.Json;
 using Kapell.Machinery;
-using Kapell.Story.Texts;
 
 namespace Kapell.Story.Diagnosis;
 
-/// <summary>Diagnoses whether a node is ready and schedulable. Pure.</summary>
-internal sealed class NodeDiagnosis(IDiagnosisTexts texts)
+/// <summary>Diagnoses whether a node is ready and takes pods.</summary>
+internal static class NodeDiagnosis
 {
-    public static bool IsSilent(KubeObject node) => ReadyOf(node).Text("status") != "True";
-
-    /// <param name="node">The node, or null if it was deleted.</param>
-    public static string Message(KubeObject? node) => node is null ? "" : ReadyOf(node).Text("message");
-
-    public Finding Of(KubeObject node)
+    public static Finding Of(KubeObject node, Wording say)
     {
-        string pressure = node.Status.Items("conditions").Where(static c => c.Text("type") != "Ready" && c.Text("status") == "True")
-            .Select(static c => c.Text("type")).FirstOrDefault("");
-        return IsSilent(node) ? new Finding(Health.Ill, texts.NodeSilent, Message(node), "kapell status")
-            : pressure.Length > 0 ? new Finding(Health.Ill, texts.NodePressed(pressure), "", $"kubectl describe node {node.Name}")
-            : node.Spec.Bool("unschedulable") ? new Finding(Health.Waiting, texts.NodeClosed, "", $"kubectl uncordon {node.Name}")
-            : new Finding(Health.Well, texts.NodeReady);
+        JsonElement ready = node.Condition("Ready");
+        JsonElement pressure = node.Status.Items("conditions").FirstOrDefault(static c => c.Text("status") == "True"
+            && c.Text("type") is "MemoryPressure" or "DiskPressure" or "PIDPressure" or "NetworkUnavailable");
+        string type = pressure.Text("type");
+        return ready.Text("status") == "False"
+            ? new(Health.Ill, say["is not ready", "준비되지 않았습니다"], ready.Text("message"), node.Describe())
+            : !node.Is("Ready")
+            ? new(Health.Ill, say["does not answer: its kubelet has stopped, or cannot reach the API server",
+                "응답하지 않습니다: kubelet이 멈췄거나 API 서버에 닿지 못합니다"], ready.Text("message"), "kapell status")
+            : type.Length > 0
+            ? new(Health.Ill, say[$"is ready, but takes no new pods: {type}", $"준비되었지만 새 파드를 받지 않습니다: {type}"],
+                pressure.Text("message"), node.Describe())
+            : node.Spec.Bool("unschedulable")
+            ? new(Health.Waiting, say["is ready, but takes no new pods: it is cordoned", "준비되었지만 새 파드를 받지 않습니다(cordon)"], "",
+                $"kubectl uncordon {node.Name}")
+            : new(Health.Well, say["is ready", "준비되었습니다"]);
     }
-
-    private static JsonElement ReadyOf(KubeObject node) =>
-        node.Status.Items("conditions").FirstOrDefault(static c => c.Text("type") == "Ready");
 }

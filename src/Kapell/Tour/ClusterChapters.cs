@@ -28,7 +28,7 @@ internal static partial class ClusterChapters
         await stage.RunAsync($"{Apply} rollout status deployment/web --timeout=120s");
         Ran changes = await stage.RunAsync("kapell lab exec server1 kapell changes --since 10m --all deployment/web");
         string pod = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath={{.items[0].metadata.name}}")).Output;
-        Ran ofPod = await stage.RunAsync("kapell lab exec server1 kapell why pod/" + pod);
+        Ran ofPod = await stage.RunAsync("kapell lab exec server1 kapell why --history pod/" + pod);
         string[] writers = [.. ((string[])["kubectl", "deployment", "replicaset", "scheduler", "kubelet"])
             .Where(w => (changes.Output + ofPod.Output).Contains(w, StringComparison.OrdinalIgnoreCase))];
         stage.Check(writers.Length == 5, stage.Texts.EveryWriter, string.Join(" → ", writers));

@@ -87,7 +87,7 @@ internal static class EnglishTour
             "You write one object. Nobody calls anybody: each component sees a change, and writes the next object.",
             "Who creates the pods?",
             ["kubectl", "the deployment controller", "the replica set controller"],
-            "kapell why KIND/NAME shows this for your own objects, with the reason when something does not run."),
+            "kapell why --history KIND/NAME shows this for your own objects, with the reason when something does not run."),
         Gates = new(
             "Three gates before the store",
             "A request passes three gates: who are you, may you, is it valid. Two requests now fail at the second and the third.",

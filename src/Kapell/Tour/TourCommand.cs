@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Lab;
 using Kapell.Lab.Keeper;
 
@@ -23,7 +24,7 @@ internal static class TourCommand
                 + "runs real commands, and checks the result.\n"
             + $"Chapters without root: {Names(Scene.Store)}\n"
             + $"Chapters on Linux as root: {Names(Scene.Cluster)}, {Names(Scene.Server)}");
-        FlagValue<string> language = flags.Choice("lang", DefaultLanguage(), ["en", "ko"], "Language of the texts; LANG by default.");
+        FlagValue<string> language = UserLanguage.Flag(flags);
         FlagValue<bool> noQuestions = flags.Bool("no-questions", false, "Run through without asking, as it does without a terminal.");
         flags.Examples.Add("kapell tour leader partition");
         flags.Parse(args);
@@ -119,10 +120,6 @@ internal static class TourCommand
 
     private static IEnumerable<string> Missing(Chapter chapter) => chapter.Needs.Where(static program =>
         !(Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).Any(d => File.Exists(Path.Combine(d, program))));
-
-    private static string DefaultLanguage() =>
-        (Environment.GetEnvironmentVariable("LC_ALL") is { Length: > 0 } all ? all : Environment.GetEnvironmentVariable("LANG") ?? "")
-            .StartsWith("ko", StringComparison.OrdinalIgnoreCase) ? "ko" : "en";
 
     private static string Names(Scene scene) => string.Join(", ", Chapters.Where(c => c.Scene == scene).Select(static c => c.Name));
 

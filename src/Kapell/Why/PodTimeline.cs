@@ -13,7 +13,6 @@ internal static class PodTimeline
 
     public static IEnumerable<string> Tell(KubeObject pod, IReadOnlyList<KubeObject> events, IReadOnlyList<NodeVerdict> nodes)
     {
-        yield return $"pod/{pod.Name} in {pod.Namespace}: {Headline(pod)}";
         yield return Step(pod.Metadata.Text("creationTimestamp"), "created" + (OwnerOf(pod) is { } owner ? " by " + owner : ""));
         foreach (string line in Placement(pod, nodes))
         {
@@ -46,26 +45,26 @@ internal static class PodTimeline
             yield return Step(LastSeen(warning),
                 $"{warning.Root.Text("reason")}{(count > 1 ? $" ({count} times)" : "")}: {warning.Root.Text("message")}");
         }
+    }
 
-        if (Next(pod, nodes) is { } next)
+    /// <summary>Lists the scheduler's verdict on each node.</summary>
+    public static IEnumerable<string> Nodes(IReadOnlyList<NodeVerdict> nodes, string indent)
+    {
+        foreach (NodeVerdict verdict in nodes.Take(NodesShown))
         {
-            yield return "next: " + next;
+            yield return verdict.IsFit
+                ? $"{indent}{verdict.Node}: fits, {verdict.Total} points "
+                    + $"({string.Join(", ", verdict.Scores.Select(static s => $"{s.Plugin} {s.Points}"))})"
+                : $"{indent}{verdict.Node}: refused by {verdict.Filter}: {string.Join(", ", verdict.Reasons)}";
+        }
+
+        if (nodes.Count > NodesShown)
+        {
+            IEnumerable<string> others = nodes.Skip(NodesShown).GroupBy(static n => n.IsFit ? "fit" : n.Reasons[0])
+                .Select(static g => $"{g.Count()} {g.Key}");
+            yield return $"{indent}and {nodes.Count - NodesShown} more: {string.Join(", ", others)}";
         }
     }
-
-    private static string Headline(KubeObject pod)
-    {
-        string phase = pod.Status.Text("phase");
-        string reason = pod.Status.Text("reason"), message = pod.Status.Text("message");
-        return pod.IsDeleting ? "is being deleted"
-            : phase + (reason.Length > 0 ? $" ({reason}{(message.Length > 0 ? ": " + message : "")})" : Waiting(pod) is { } waiting
-                ? $", {waiting}" : "");
-    }
-
-    private static string? Waiting(KubeObject pod) =>
-        pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
-        .Select(static c => c.Get("state", "waiting").Text("reason"))
-        .FirstOrDefault(static r => r.Length > 0 && r is not ("ContainerCreating" or "PodInitializing"));
 
     private static IEnumerable<string> Placement(KubeObject pod, IReadOnlyList<NodeVerdict> nodes)
     {
@@ -85,20 +84,10 @@ internal static class PodTimeline
 
         int fit = nodes.Count(static n => n.IsFit);
         yield return Step(scheduled.Text("lastTransitionTime"),
-            nodes.Count == 0 ? "has no node: there is none" : $"has no node: {fit} of {nodes.Count} would take it");
-        foreach (NodeVerdict verdict in nodes.Take(NodesShown))
+            nodes.Count == 0 ? "has no node" : $"has no node: {fit} of {nodes.Count} would take it");
+        foreach (string line in Nodes(nodes, "            "))
         {
-            yield return verdict.IsFit
-                ? $"            {verdict.Node}: fits, {verdict.Total} points "
-                    + $"({string.Join(", ", verdict.Scores.Select(static s => $"{s.Plugin} {s.Points}"))})"
-                : $"            {verdict.Node}: refused by {verdict.Filter}: {string.Join(", ", verdict.Reasons)}";
-        }
-
-        if (nodes.Count > NodesShown)
-        {
-            IEnumerable<string> others = nodes.Skip(NodesShown).GroupBy(static n => n.IsFit ? "fit" : n.Reasons[0])
-                .Select(static g => $"{g.Count()} {g.Key}");
-            yield return $"            and {nodes.Count - NodesShown} more: {string.Join(", ", others)}";
+            yield return line;
         }
     }
 
@@ -142,33 +131,6 @@ internal static class PodTimeline
             };
         string message = ended.Text("message").Trim();
         return $"{meaning}, exit code {code}{(message.Length > 0 ? ": " + message : "")}";
-    }
-
-    private static string? Next(KubeObject pod, IReadOnlyList<NodeVerdict> nodes)
-    {
-        string at = $"-n {pod.Namespace}";
-        if (pod.Spec.Text("nodeName").Length == 0 && !pod.IsDeleting)
-        {
-            string[] reasons = [.. nodes.SelectMany(static n => n.Reasons).Distinct()];
-            return reasons.Any(static r => r.StartsWith("Insufficient", StringComparison.Ordinal))
-                ? "lower the pod's requests, or make room: kubectl describe nodes"
-                : reasons.Any(static r => r.Contains("taint", StringComparison.Ordinal))
-                ? "add a toleration to the pod, or remove the taint: kubectl taint node NODE KEY-"
-                : reasons.Any(static r => r.Contains("persistentvolumeclaim", StringComparison.OrdinalIgnoreCase))
-                ? $"look at the claim: kubectl describe pvc {at}"
-                : nodes.Any(static n => n.IsFit) ? "wait a moment: the scheduler places it soon, if it runs" : null;
-        }
-
-        string? broken = pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
-            .FirstOrDefault(static c => c.Has("lastState") && c.Get("lastState").Has("terminated")).Text("name");
-        return Waiting(pod) switch
-        {
-            "ErrImagePull" or "ImagePullBackOff"
-                or "ErrImageNeverPull" => "check the image's name, or import it: kapell images import FILE",
-            "CreateContainerConfigError" => "create the ConfigMap or Secret that the message names",
-            "CrashLoopBackOff" => $"read the log of its last run: kubectl logs {pod.Name} -c {broken} {at} --previous",
-            _ => null,
-        };
     }
 
     private static string? OwnerOf(KubeObject pod) =>

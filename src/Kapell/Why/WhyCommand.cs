@@ -1,84 +1,161 @@
+using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
+using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
 using Kapell.Scheduler;
 using Kapell.Scheduler.Framework;
 using Kapell.Story.Asking;
 using Kapell.Story.Diagnosis;
-using Kapell.Story.Texts;
 
 namespace Kapell.Cli.Why;
 
-/// <summary><c>kapell why KIND/NAME</c>: explains an object's state. It only reads, with the permissions of the kubeconfig.</summary>
-internal static class WhyCommand
+/// <summary><c>kapell why</c>: explains an object's state, or lists what does not work. It has the permissions of the kubeconfig.</summary>
+internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider time, CancellationToken stopping)
 {
+    private const int FaultsShown = 20;
+
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
-        FlagSet flags = new("kapell why KIND/NAME",
-            "Explains the state of a pod, deployment, service, claim or node, and lists the writes that led to it. Of a pod it also says "
-                + "which nodes refuse it, how the others score, and every step until its containers run. Of other kinds, and of objects "
-                + "that were deleted, it lists only the writes.");
+        FlagSet flags = new("kapell why [KIND/NAME | KIND NAME]",
+            "Explains why an object does not work: the first cause, its evidence, and the next step. Without an object it lists what does "
+                + "not work in the cluster, or in one namespace. To check a Service, it sends one HTTP request to a pod's port.");
         FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
-        FlagValue<string> space = flags.String("namespace", "default", "The object's namespace.");
+        FlagValue<string> space = flags.String("namespace", "", "The namespace; for an object by default the kubeconfig's.");
+        FlagValue<bool> history = flags.Bool("history", false, "Also list the writes that led to this state, and the steps of a pod.");
+        FlagValue<bool> check = flags.Bool("check", false, "Exit with 1 unless everything was checked and works.");
+        FlagValue<string> format = flags.Choice("output", "text", ["text", "json"], "The form of the answer: text or json.");
+        FlagValue<string> language = UserLanguage.Flag(flags);
         flags.Alias("n", "namespace");
-        flags.Examples.Add("kapell why pod/web-0 -n shop");
-        flags.Examples.Add("kapell why deployment/web");
+        flags.Alias("o", "output");
+        flags.Examples.AddRange(["kapell why", "kapell why pod web-0 -n shop", "kapell why deployment/web --history"]);
         flags.Parse(args);
-        if (flags.HelpWanted || flags.Arguments.Count != 1)
+        if (flags.HelpWanted || flags.Arguments.Count > 2)
         {
             output.Write(flags.Help());
             return flags.HelpWanted ? 0 : 2;
         }
 
-        (string word, string name) = ClusterQuestion.Split(flags.Arguments[0], "pod");
-        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-why", $"kubectl get {word} -n {space.Value}", time,
-            async client =>
+        (string word, string name) = flags.Arguments.Count == 0 ? ("", "")
+            : ClusterQuestion.Split(string.Join('/', flags.Arguments), "pod");
+        string listing = $"kubectl get {ShellText.Quote(word)}{(space.Value.Length == 0 ? " -A" : " -n " + ShellText.Quote(space.Value))}";
+        Report report = null!;
+        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-why", listing, time, async client =>
         {
-            KnownKind kind = await ClusterQuestion.KindAsync(client, word, stopping);
-            bool isTold = kind == KnownKind.Pod && await TellPodAsync(client, new ObjectKey(space.Value, name), time, output, stopping);
-            WhyAnswer answer = await new WhyAnswerer(client, new EnglishDiagnosis()).AskAsync(kind, space.Value, name, stopping);
-            foreach (string line in Tell(answer, isTold, time.GetUtcNow()))
-            {
-                output.WriteLine(VisibleText.Line(line));
-            }
+            WhyCommand why = new(client, new Wording(language.Value == "ko"), time, stopping);
+            report = name.Length == 0 ? await why.SurveyAsync(space.Value)
+                : await why.ExplainAsync(word, space.Value.Length > 0 ? space.Value : client.Config.Namespace, name, history.Value);
         });
-        return 0;
-    }
-
-    /// <param name="isTold">True if a pod's timeline has been printed already.</param>
-    private static IEnumerable<string> Tell(WhyAnswer answer, bool isTold, DateTimeOffset now)
-    {
-        Finding finding = answer.Finding;
-        string place = answer.Namespace.Length > 0 ? " in " + answer.Namespace : "";
-        string[] head = isTold ? finding.Health == Health.Well ? [] : [$"why: it {finding.Text}"]
-            : [$"{answer.Kind}/{answer.Name}{place}: {finding.Text}",
-                .. finding.Detail.Length > 0 ? (string[])["  " + finding.Detail] : []];
-        return [.. head, .. WriteLines.Of(answer, now), .. !isTold && finding.Next.Length > 0 ? (string[])["next: " + finding.Next] : []];
-    }
-
-    /// <returns>False if the pod does not exist.</returns>
-    private static async Task<bool> TellPodAsync(KubeClient client, ObjectKey key, TimeProvider time, TextWriter output,
-        CancellationToken stopping)
-    {
-        KubeObject pod;
-        try
-        {
-            pod = await client.GetAsync(Resources.Pods, key, stopping);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return false;
-        }
-
-        KubeList events = await client.ListAsync(Resources.Events, key.Namespace,
-            new ListOptions { FieldSelector = "involvedObject.uid=" + pod.Uid }, stopping);
-        IReadOnlyList<NodeVerdict> nodes = pod.Spec.Text("nodeName").Length == 0 && !pod.IsDeleting
-            ? await PlacementReport.OfAsync(client, pod, time, stopping) : [];
-        foreach (string line in PodTimeline.Tell(pod, events.Items, nodes))
+        foreach (string line in format.Value == "json" ? [report.Json.ToJsonString()] : report.Lines)
         {
             output.WriteLine(VisibleText.Line(line));
         }
 
-        return true;
+        return check.Value && !report.IsWell ? 1 : 0;
     }
+
+    private async Task<Report> SurveyAsync(string ns)
+    {
+        if (ns.Length > 0)
+        {
+            await DemandNamespaceAsync(ns);
+        }
+
+        WhyAnswerer answerer = new(client, say, time);
+        if (ns.Length == 0 && !await MayListAllPodsAsync())
+        {
+            ns = client.Config.Namespace;
+        }
+
+        (IReadOnlyList<Fault> faults, string unread) = await answerer.SurveyAsync(ns, stopping);
+        string place = ns.Length == 0 ? say["the cluster", "클러스터"] : ns;
+        List<string> lines = [.. faults.Take(FaultsShown).Select(static f => Verdict(f.Kind, f.Namespace, f.Name, f.Finding))];
+        lines.AddRange(faults.Count <= FaultsShown ? []
+            : [say[$"and {faults.Count - FaultsShown} more; -o json lists all",
+                $"그 밖에 {faults.Count - FaultsShown}개. -o json은 모두 보여 줍니다"]]);
+        lines.AddRange(faults.Count > 0 || unread.Length > 0 ? []
+            : [say[$"no fault found in the workloads, claims, services and ingresses of {place}",
+                $"{place}의 워크로드, 클레임, 서비스, 인그레스에서 문제를 찾지 못했습니다"]]);
+        lines.AddRange(unread.Length > 0 ? [unread] : []);
+        lines.AddRange(faults is [var first, ..]
+            ? [Next($"kapell why {first.Kind}/{first.Name}{(first.Namespace.Length > 0 ? " -n " + first.Namespace : "")}")] : []);
+        JsonArray items = [.. faults.Select(static f => ToJson(f.Kind, f.Namespace, f.Name, f.Finding))];
+        return new Report(faults.Count == 0 && unread.Length == 0, lines, new JsonObject { ["items"] = items, ["unchecked"] = unread });
+    }
+
+    private async Task<Report> ExplainAsync(string word, string ns, string name, bool withHistory)
+    {
+        KnownKind kind = await ClusterQuestion.KindAsync(client, word, stopping);
+        WhyAnswer answer = await new WhyAnswerer(client, say, time).AskAsync(kind, ns, name, withHistory, stopping);
+        Finding finding = answer.Finding;
+        List<string> lines = [Verdict(answer.Kind, answer.Namespace, answer.Name, finding)];
+        lines.AddRange(finding.Detail.Length > 0 ? ["  " + finding.Detail.ReplaceLineEndings(" ")] : []);
+        lines.AddRange(finding.Log.Select(static line => "  | " + line));
+        if (kind == KnownKind.Pod && answer.Object is { } pod)
+        {
+            IReadOnlyList<NodeVerdict> nodes = await VerdictsAsync(pod);
+            lines.AddRange(!withHistory ? PodTimeline.Nodes(nodes, "  ")
+                : PodTimeline.Tell(pod, await new Surroundings(client, time, stopping).EventsAsync(pod), nodes));
+        }
+
+        lines.AddRange(withHistory || answer.Object is null ? WriteLines.Of(answer, time.GetUtcNow()) : []);
+        lines.AddRange(finding.Next.Length > 0 ? [Next(finding.Next)] : []);
+        JsonObject json = ToJson(answer.Kind, answer.Namespace, answer.Name, finding);
+        if (withHistory)
+        {
+            json["history"] = new JsonArray([.. WriteLines.Of(answer, time.GetUtcNow()).Select(static line => (JsonNode)line.Trim())]);
+        }
+
+        return new Report(finding.Health == Health.Well, lines, json);
+    }
+
+    /// <returns>What the scheduler says of each node, for a pod without one; empty if the user may not read all nodes and pods.</returns>
+    private async Task<IReadOnlyList<NodeVerdict>> VerdictsAsync(KubeObject pod)
+    {
+        try
+        {
+            return pod.Spec.Has("nodeName") || pod.IsDeleting ? [] : await PlacementReport.OfAsync(client, pod, time, stopping);
+        }
+        catch (StatusException e) when (e.Status.Code == 403)
+        {
+            return [];
+        }
+    }
+
+    private async Task<bool> MayListAllPodsAsync()
+    {
+        try
+        {
+            await client.ListPageAsync(Resources.Pods, "", new ListOptions { Limit = 1 }, stopping);
+            return true;
+        }
+        catch (StatusException e) when (e.Status.Code == 403)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Refuses a mistyped namespace, which would look free of faults.</summary>
+    private async Task DemandNamespaceAsync(string ns)
+    {
+        if ((await new Surroundings(client, time, stopping).GetAsync(Resources.Namespaces, "", ns)).IsMissing)
+        {
+            throw new UpException($"the cluster has no namespace {ns}", "kubectl get namespaces");
+        }
+    }
+
+    private string Next(string command) => say["next: ", "다음: "] + command;
+
+    private static string Verdict(string kind, string ns, string name, Finding finding) =>
+        $"{kind}/{name}{(ns.Length > 0 ? " in " + ns : "")}: {finding.Text}";
+
+    private static JsonObject ToJson(string kind, string ns, string name, Finding finding) => new()
+    {
+        ["kind"] = kind, ["namespace"] = ns, ["name"] = name, ["health"] = finding.Health.ToString(), ["text"] = finding.Text,
+        ["detail"] = finding.Detail, ["log"] = new JsonArray([.. finding.Log.Select(static line => (JsonNode)line)]),
+        ["next"] = finding.Next,
+    };
+
+    private sealed record Report(bool IsWell, IReadOnlyList<string> Lines, JsonObject Json);
 }

@@ -150,7 +150,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
         await WriteAsync(command, "odd", "changed");
         using StringWriter output = new();
         Assert.Equal(0, await Program.RunAsync(command, ["--kubeconfig", cluster.Layout.Kubeconfig, "-n", command,
-            .. command == "why" ? [] : (string[])["--all"], "configmap/odd"], output, output));
+            command == "why" ? "--history" : "--all", "configmap/odd"], output, output));
         Assert.Contains(@"data.k \u001b[2J\u009b\u202e next: forged", output.ToString(), StringComparison.Ordinal);
     }
 

@@ -1,0 +1,76 @@
+using Kapell.Client;
+using Kapell.Machinery;
+
+namespace Kapell.Story.Diagnosis;
+
+/// <summary>An object that does not work, in a list of them.</summary>
+/// <param name="Kind">The kind in lower case.</param>
+internal sealed record Fault(string Kind, string Namespace, string Name, Finding Finding);
+
+/// <summary>Chooses the diagnosis for an object's kind. It calls nothing healthy unless it could read all that this depends on.</summary>
+internal sealed class Diagnoser(Surroundings around, Wording say)
+{
+    private static readonly TimeSpan StartTime = TimeSpan.FromSeconds(15);
+    private static readonly GroupVersionResource[] Surveyed =
+    [
+        Resources.Deployments, Resources.StatefulSets, Resources.DaemonSets, Resources.CronJobs, Resources.Jobs, Resources.ReplicaSets,
+        Resources.Pods, Resources.PersistentVolumeClaims, Resources.Services, new("networking.k8s.io", "v1", "ingresses"),
+        new("autoscaling", "v2", "horizontalpodautoscalers"), Resources.PodDisruptionBudgets,
+    ];
+
+    public async Task<Finding> OfAsync(KubeObject o)
+    {
+        around.Unread.Clear();
+        ObjectDiagnosis any = new(around, say);
+        WorkloadDiagnosis workloads = new(around, say);
+        Finding found = (o.ApiVersion.Split('/') is [var group, _] ? group : "", o.Kind) switch
+        {
+            ("", "Pod") => await new PodDiagnosis(around, say).OfAsync(o),
+            _ when o.IsDeleting => await any.DeletionAsync(o),
+            ("", "Node") => NodeDiagnosis.Of(o, say),
+            ("", "Service") => await new ServiceDiagnosis(around, say).OfAsync(o),
+            ("", "PersistentVolumeClaim") => await new ClaimDiagnosis(around, say).OfAsync(o),
+            ("apps", not "ControllerRevision") or ("", "ReplicationController") => await workloads.OfAsync(o),
+            ("batch", "Job") => await workloads.OfJobAsync(o),
+            ("batch", "CronJob") => await workloads.OfCronJobAsync(o),
+            ("networking.k8s.io", "Ingress") => await new IngressDiagnosis(around, say).OfAsync(o),
+            ("", "ResourceQuota") => any.OfQuota(o),
+            ("policy", "PodDisruptionBudget") => any.OfBudget(o),
+            ("rbac.authorization.k8s.io", "RoleBinding" or "ClusterRoleBinding") => await any.OfBindingAsync(o),
+            _ => await any.OfAsync(o),
+        };
+        return around.Unread.Count == 0 || found.Health > Health.Unknown ? found
+            : found with { Health = Health.Unknown, Detail = Unread(around.Unread), Next = "kubectl auth can-i --list" + o.In() };
+    }
+
+    /// <summary>Diagnoses the common built-in kinds in the surveyed namespace. A workload stands for the objects that it owns.</summary>
+    /// <returns>The objects that do not work, the worst first; and a remark about what could not be checked, which may be empty.</returns>
+    public async Task<(IReadOnlyList<Fault> Faults, string Unchecked)> SurveyAsync()
+    {
+        string ns = around.Surveyed ?? throw new InvalidOperationException("a survey needs its namespace");
+        List<KubeObject> all = [];
+        foreach (GroupVersionResource kind in ns.Length > 0 ? Surveyed : [Resources.Nodes, Resources.Namespaces, .. Surveyed])
+        {
+            all.AddRange(await around.ListAsync(kind, ns) ?? []);
+        }
+
+        SortedSet<string> unread = [.. around.Unread];
+        HashSet<string> owners = [.. all.Where(static o => o.Kind != "Node").Select(static o => o.Uid)];
+        List<Fault> faults = [];
+        foreach (KubeObject o in all.Where(o => o.IsDeleting || !owners.Contains(o.Controller().Text("uid"))))
+        {
+            Finding found = await OfAsync(o);
+            unread.UnionWith(around.Unread);
+            bool isPassing = around.Now - (o.Metadata.Time("deletionTimestamp") ?? o.Metadata.Time("creationTimestamp")) < StartTime;
+            if (found.Health == Health.Ill || (found.Health == Health.Waiting && !isPassing))
+            {
+                faults.Add(new Fault(o.Kind.ToLowerInvariant(), o.Namespace, o.Name, found));
+            }
+        }
+
+        return ([.. faults.OrderByDescending(static f => f.Finding.Health)], unread.Count == 0 ? "" : Unread(unread));
+    }
+
+    private string Unread(IEnumerable<string> resources) =>
+        say["not checked, because you may not read them: ", "읽을 권한이 없어 확인하지 못했습니다: "] + string.Join(", ", resources);
+}

@@ -1,0 +1,49 @@
+using System.Text.Json;
+using Kapell.Base;
+using Kapell.Machinery;
+
+namespace Kapell.Story.Diagnosis;
+
+/// <summary>Reads the fields that several diagnoses need, and writes objects as kubectl names them.</summary>
+internal static class Facts
+{
+    public static JsonElement Condition(this KubeObject o, string type) =>
+        o.Status.Items("conditions").FirstOrDefault(c => c.Text("type") == type);
+
+    public static bool Is(this KubeObject o, string condition) => o.Condition(condition).Text("status") == "True";
+
+    public static JsonElement Controller(this KubeObject o) =>
+        o.Metadata.Items("ownerReferences").FirstOrDefault(static r => r.Bool("controller"));
+
+    public static DateTimeOffset? Time(this JsonElement o, string field) =>
+        KubeTime.TryParse(o.Text(field), out DateTimeOffset time) ? time : null;
+
+    public static string[] Texts(this JsonElement o, string field) => [.. o.Items(field).Select(static t => t.ToString())];
+
+    public static DateTimeOffset? LastSeen(KubeObject e) =>
+        e.Root.Get("series").Time("lastObservedTime") ?? e.Root.Time("lastTimestamp") ?? e.Root.Time("eventTime");
+
+    /// <summary>Returns the message of the first event with one of the reasons, or of any warning if none is given; else "".</summary>
+    public static string Message(this IEnumerable<KubeObject> events, params string[] reasons) => events
+        .Where(e => reasons.Length == 0 ? e.Root.Text("type") == "Warning" : reasons.Contains(e.Root.Text("reason")))
+        .Select(static e => e.Root.Text("message")).FirstOrDefault("");
+
+    /// <returns>Nothing for an invalid or absent selector.</returns>
+    public static LabelSelector Selector(JsonElement selector) => selector.ValueKind == JsonValueKind.Object
+        && LabelSelector.TryFromJson(selector, out LabelSelector parsed, out _) ? parsed : LabelSelector.Nothing;
+
+    /// <summary>The object as a command's arguments: <c>pod/web -n shop</c>.</summary>
+    public static string Named(this KubeObject o)
+    {
+        string group = o.ApiVersion.Split('/') is [var first, _] && first.Contains('.')
+            && !first.EndsWith(".k8s.io", StringComparison.Ordinal)
+            ? "." + first : "";
+        return ShellText.Quote($"{o.Kind.ToLowerInvariant()}{group}/{o.Name}") + o.In();
+    }
+
+    public static string In(this KubeObject o) => o.Namespace.Length == 0 ? "" : " -n " + o.Namespace;
+
+    public static string Edit(this KubeObject o) => "kubectl edit " + o.Named();
+
+    public static string Describe(this KubeObject o) => "kubectl describe " + o.Named();
+}

@@ -1,0 +1,77 @@
+using System.Text.Json;
+using Kapell.Client;
+using Kapell.Machinery;
+
+namespace Kapell.Story.Diagnosis;
+
+/// <summary>Follows an Ingress from its class, over its certificates, to each backend's Service.</summary>
+internal sealed class IngressDiagnosis(Surroundings around, Wording say)
+{
+    private static readonly GroupVersionResource Classes = new("networking.k8s.io", "v1", "ingressclasses");
+
+    public async Task<Finding> OfAsync(KubeObject ingress)
+    {
+        string address = ingress.Status.Get("loadBalancer").Items("ingress").Select(static i => i.Text("ip") + i.Text("hostname"))
+            .FirstOrDefault("");
+        List<Finding?> found = [await ClassAsync(ingress, hasAddress: address.Length > 0)];
+        foreach (string name in ingress.Spec.Items("tls").Select(static t => t.Text("secretName")).Where(static n => n.Length > 0)
+            .Distinct())
+        {
+            found.Add(!(await around.GetAsync(Resources.Secrets, ingress.Namespace, name)).IsMissing ? null
+                : new(Health.Ill, say[$"has no certificate: the Secret {name} is not there", $"인증서가 없습니다: Secret {name}이(가) 없습니다"], "",
+                    "kubectl get secrets" + ingress.In()));
+        }
+
+        foreach (JsonElement backend in ingress.Spec.Items("rules").SelectMany(static r => r.Get("http").Items("paths"))
+            .Select(static p => p.Get("backend", "service")).Append(ingress.Spec.Get("defaultBackend", "service"))
+            .Where(static b => b.Has("name")).DistinctBy(static b => b.ToString()))
+        {
+            found.Add(await BackendAsync(ingress, backend));
+        }
+
+        found.Add(await new ObjectDiagnosis(around, say).WarningAsync(ingress));
+        Finding own = address.Length > 0 ? new(Health.Well, say[$"is served at {address}", $"{address}에서 제공됩니다"])
+            : new(Health.Waiting, say["has no address: no controller serves it yet", "주소가 없습니다: 아직 어떤 컨트롤러도 제공하지 않습니다"], "",
+                ingress.Describe());
+        return Finding.Worst([own, .. found])!;
+    }
+
+    private async Task<Finding?> ClassAsync(KubeObject ingress, bool hasAddress)
+    {
+        // Other controllers serve the old annotation without an IngressClass. An address stays in the status after a change of class.
+        string name = ingress.Spec.Text("ingressClassName");
+        if ((name.Length == 0 && hasAddress) || await around.ListAsync(Classes, "") is not { } classes)
+        {
+            return null;
+        }
+
+        name = name.Length > 0 ? name : ingress.Annotations.GetValueOrDefault("kubernetes.io/ingress.class", "");
+        string all = string.Join(", ", classes.Select(static c => c.Name));
+        return classes.Any(c => c.Name == name) ? null
+            : new(Health.Ill, name.Length == 0 ? say["is not served: it names no class", "제공되지 않습니다: 클래스를 정하지 않았습니다"]
+                    : say[$"is not served: its class {name} is not there", $"제공되지 않습니다: 클래스가 없습니다: {name}"],
+                all.Length == 0 ? "" : say[$"this cluster has: {all}", $"이 클러스터에 있는 것: {all}"], ingress.Edit());
+    }
+
+    private async Task<Finding?> BackendAsync(KubeObject ingress, JsonElement backend)
+    {
+        (string name, JsonElement wanted) = (backend.Text("name"), backend.Get("port"));
+        IReadOnlyList<KubeObject>? services = await around.ListAsync(Resources.Services, ingress.Namespace);
+        if (services?.FirstOrDefault(s => s.Name == name) is not { } service)
+        {
+            return services is null ? null
+                : new(Health.Ill, say[$"leads to the service {name}, which is not there", $"이어지는 서비스가 없습니다: {name}"],
+                    say.Meant(name, services.Select(static s => s.Name)), ingress.Edit());
+        }
+
+        JsonElement port = service.Spec.Items("ports")
+            .FirstOrDefault(p => wanted.Has("name") ? p.Text("name") == wanted.Text("name") : p.Long("port") == wanted.Long("number"));
+        string asked = wanted.Has("name") ? wanted.Text("name") : $"{wanted.Long("number")}";
+        return port.ValueKind == JsonValueKind.Object || service.Spec.Text("type") == "ExternalName"
+            ? say.Through(say["its service", "서비스"], name, await new ServiceDiagnosis(around, say).OfAsync(service, port))
+            : new(Health.Ill, say[$"leads to port {asked}, which the service {name} lacks", $"서비스 {name}에 그 포트가 없습니다: {asked}"],
+                say["the service has: ", "서비스의 포트: "]
+                    + string.Join(", ", service.Spec.Items("ports").Select(static p => $"{p.Text("name")} {p.Long("port")}".Trim())),
+                ingress.Edit());
+    }
+}

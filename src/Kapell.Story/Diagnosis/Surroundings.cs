@@ -1,0 +1,155 @@
+using System.Collections.Concurrent;
+using System.Net;
+using Kapell.Client;
+using Kapell.Machinery;
+
+namespace Kapell.Story.Diagnosis;
+
+/// <summary>
+/// Reads what one diagnosis needs from the API server, each thing once. A read that the user may not do returns nothing and is noted in
+/// <see cref="Unread"/>. Not thread-safe.
+/// </summary>
+internal sealed class Surroundings(KubeClient client, TimeProvider time, CancellationToken cancellation)
+{
+    private const int LogLines = 5, LogBytesMax = 16 << 10, LineMax = 300;
+    private static readonly TimeSpan PodTimeout = TimeSpan.FromSeconds(3);
+    private readonly Dictionary<(GroupVersionResource, string, string), IReadOnlyList<KubeObject>?> _lists = [];
+    private ILookup<string, KubeObject>? _events;
+    private readonly Dictionary<GroupVersionResource, ILookup<string, KubeObject>> _byNamespace = [];
+
+    /// <summary>The namespace whose objects are all diagnosed, so that whole lists are read; empty for all. Null for one object.</summary>
+    public string? Surveyed { get; init; }
+
+    /// <summary>The pods' ports that have accepted a connection. A caller that asks repeatedly keeps it, to connect only once.</summary>
+    public ConcurrentDictionary<string, bool> OpenPorts { get; init; } = new(StringComparer.Ordinal);
+
+    /// <summary>The resources that the user may not read.</summary>
+    public SortedSet<string> Unread { get; } = new(StringComparer.Ordinal);
+
+    public DateTimeOffset Now => time.GetUtcNow();
+
+    /// <returns>Null if the user may not list the resource.</returns>
+    public async Task<IReadOnlyList<KubeObject>?> ListAsync(GroupVersionResource resource, string ns, ListOptions? options = null)
+    {
+        string from = Surveyed is "" ? "" : ns;
+        (GroupVersionResource, string, string) key = (resource, from, $"{options?.LabelSelector}\n{options?.FieldSelector}");
+        if (!_lists.TryGetValue(key, out IReadOnlyList<KubeObject>? items))
+        {
+            try
+            {
+                items = (await client.ListAsync(resource, from, options ?? new ListOptions(), cancellation)).Items;
+            }
+            catch (StatusException e) when (e.Status.Code is 403 or 404)
+            {
+                items = null;
+            }
+
+            _lists[key] = items;
+        }
+
+        if (items is null)
+        {
+            Unread.Add(resource.Resource);
+        }
+
+        return from == ns || items is null ? items
+            : [.. (_byNamespace.GetValueOrDefault(resource) ?? (_byNamespace[resource] = items.ToLookup(static o => o.Namespace)))[ns]];
+    }
+
+    /// <returns>IsMissing is true only if the object is known not to exist.</returns>
+    public async Task<(KubeObject? Found, bool IsMissing)> GetAsync(GroupVersionResource resource, string ns, string name)
+    {
+        if (Surveyed is not null && resource != Resources.Secrets && resource != Resources.ConfigMaps)
+        {
+            IReadOnlyList<KubeObject>? all = await ListAsync(resource, ns);
+            return all?.FirstOrDefault(o => o.Name == name) is { } listed ? (listed, false) : (null, all is not null);
+        }
+
+        try
+        {
+            return (await client.GetAsync(resource, new ObjectKey(ns, name), cancellation), false);
+        }
+        catch (StatusException e) when (e.Status.Code is 403 or 404)
+        {
+            Unread.UnionWith(e.IsNotFound ? [] : [resource.Resource]);
+            return (null, e.IsNotFound);
+        }
+    }
+
+    public async Task<IReadOnlyList<KubeObject>> PodsAsync(string ns, LabelSelector selector) => selector.IsNothing ? []
+        : [.. (await ListAsync(Resources.Pods, ns, Surveyed is null ? new ListOptions { LabelSelector = selector.ToString() } : null) ?? [])
+            .Where(p => selector.Matches(p.Labels))];
+
+    /// <returns>The object's events, the newest first.</returns>
+    public async Task<IReadOnlyList<KubeObject>> EventsAsync(KubeObject about)
+    {
+        IReadOnlyList<KubeObject> read = await ListAsync(Resources.Events, Surveyed ?? about.Namespace,
+            Surveyed is null ? new ListOptions { FieldSelector = "involvedObject.uid=" + about.Uid } : null) ?? [];
+        return [.. (Surveyed is null ? read : (_events ??= read.ToLookup(static e => e.Root.Get("involvedObject").Text("uid")))[about.Uid])
+            .OrderByDescending(Facts.LastSeen)];
+    }
+
+    /// <returns>The end of a container's log; empty if it cannot be had, and in a survey.</returns>
+    public async Task<IReadOnlyList<string>> LogAsync(KubeObject pod, string container, bool isPrevious)
+    {
+        string query = $"log?container={container}&tailLines={LogLines}&limitBytes={LogBytesMax}{(isPrevious ? "&previous=true" : "")}";
+        return Surveyed is null && await AskPodAsync(pod, pod.Name, query, wantsText: true) is (HttpStatusCode.OK, string text)
+            ? [.. text.Split('\n').Select(static l => l.TrimEnd()).Where(static l => l.Length > 0).TakeLast(LogLines)
+                .Select(static l => l.Length > LineMax ? l[..LineMax] + "..." : l)]
+            : [];
+    }
+
+    /// <summary>Sends one request to a pod's port through the API server.</summary>
+    /// <returns>False if the connection is refused; null if the check gives no answer.</returns>
+    public async Task<bool?> IsListeningAsync(KubeObject pod, long port)
+    {
+        string key = $"{pod.Uid}:{port}:{pod.Status.Items("containerStatuses").Sum(static c => c.Long("restartCount"))}";
+        if (OpenPorts.ContainsKey(key))
+        {
+            return true;
+        }
+
+        // Nothing answers at the address of a simulated pod.
+        if (pod.Status.Items("containerStatuses").Any(static c => c.Text("containerID").StartsWith("simulat", StringComparison.Ordinal))
+            || await AskPodAsync(pod, $"{pod.Name}:{port}", "proxy/", wantsText: false) is not (HttpStatusCode code, string text))
+        {
+            return null;
+        }
+
+        bool Says(string words) => text.Contains(words, StringComparison.OrdinalIgnoreCase);
+        bool isOfApiServer = Says("\"kind\":\"Status\"");
+        if (isOfApiServer && (code != HttpStatusCode.ServiceUnavailable || Says("unreachable") || Says("no route") || Says("time")))
+        {
+            return null;
+        }
+
+        // Any other failure comes after the connection, from a server that speaks no HTTP.
+        return !(isOfApiServer && Says("connection refused")) && (OpenPorts[key] = true);
+    }
+
+    /// <param name="wantsText">False to read only the body of an error.</param>
+    private async Task<(HttpStatusCode Code, string Text)?> AskPodAsync(KubeObject pod, string name, string subresource, bool wantsText)
+    {
+        using CancellationTokenSource late = new(PodTimeout, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, cancellation);
+        using HttpRequestMessage request = new(HttpMethod.Get, $"api/v1/namespaces/{pod.Namespace}/pods/{name}/{subresource}");
+        try
+        {
+            using HttpResponseMessage response = await client.SendAsync(request, either.Token);
+            if (!wantsText && response.StatusCode < HttpStatusCode.BadRequest)
+            {
+                return (response.StatusCode, "");
+            }
+
+            byte[] body = new byte[LogBytesMax];
+            int length = await (await response.Content.ReadAsStreamAsync(either.Token))
+                .ReadAtLeastAsync(body, body.Length, throwOnEndOfStream: false, either.Token);
+            return (response.StatusCode, System.Text.Encoding.UTF8.GetString(body, 0, length));
+        }
+        catch (Exception e) when (e is HttpRequestException or IOException
+            || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
+        {
+            return null; // the diagnosis stands without this evidence, or says that it is missing
+        }
+    }
+}

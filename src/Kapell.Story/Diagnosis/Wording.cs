@@ -1,0 +1,28 @@
+using Kapell.Base;
+
+namespace Kapell.Story.Diagnosis;
+
+/// <summary>
+/// Chooses the language of a diagnosis. Each text stands in both languages where it is decided, so none can lack its translation. Names
+/// and the messages of components are inserted untranslated.
+/// </summary>
+internal sealed class Wording(bool isKorean)
+{
+    public string this[string english, string korean] => isKorean ? korean : english;
+
+    /// <summary>Suggests the closest of the known names; empty if none is close.</summary>
+    public string Meant(string given, IEnumerable<string> known) =>
+        (known.FirstOrDefault(k => k.Equals(given, StringComparison.OrdinalIgnoreCase)) ?? Closest.To(given, known)) is { } near
+            ? Meant(near) : "";
+
+    public string Meant(string near) => this[$"did you mean {near}?", $"{near}을(를) 뜻했나요?"];
+
+    /// <summary>Retells the finding of a related object as that of the object that depends on it.</summary>
+    /// <param name="kind">The related object's kind, in the chosen language.</param>
+    public Finding Through(string kind, string name, Finding cause) =>
+        cause with { Text = this[$"{kind} {name} {cause.Text}", $"{kind} {name}: {cause.Text}"] };
+
+    public static Finding After(string text, Finding cause) => cause with { Text = $"{text}: {cause.Text}" };
+
+    public static string Join(params string[] parts) => string.Join("; ", parts.Where(static p => p.Length > 0));
+}
