@@ -55,7 +55,7 @@ internal static class ConfigCommand
             JoinCommand.RefuseServerSettings(join);
         }
 
-        await UpCommand.CheckComponentsAsync(cluster, settings, time);
+        await UpCommand.CheckStartAsync(cluster, settings, time);
         return settings.Values;
     }
 

@@ -26,7 +26,7 @@ internal static class JoinCommand
 
         ClusterLayout layout = new(options.Cluster.DataDir);
         await NodeChoice.ChooseAsync(NodeChoice.Real, layout, options.Install, "", output);
-        await UpCommand.CheckComponentsAsync(options.Cluster, options.Settings, time);
+        await UpCommand.CheckStartAsync(options.Cluster, options.Settings, time);
         if (options.Request is { Token: var token })
         {
             TokenArgument.Hide(token);

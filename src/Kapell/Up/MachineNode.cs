@@ -67,7 +67,6 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     private async Task<string> StartPartsAsync(string podRange, CancellationToken stopping)
     {
-        NodePath.RefuseIfMovedWhileRunning(_layout);
         MachinePaths.Link(_layout);
         Directory.CreateDirectory(options.Images);
         _programs = await NodePackages.EnsureAsync(mayInstall, WantsKubectl, output, stopping);

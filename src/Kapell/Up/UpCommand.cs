@@ -18,7 +18,7 @@ internal static class UpCommand
             return 0;
         }
 
-        await CheckComponentsAsync(options.Cluster, options.Settings, time);
+        await CheckStartAsync(options.Cluster, options.Settings, time);
         if (options.Detach)
         {
             if (!Platform.IsLinux)
@@ -61,9 +61,11 @@ internal static class UpCommand
         return await RunAsync("up", new ClusterHost((nodes as SimulatedMachine)?.Options ?? cluster, nodes, time, output), layout, output);
     }
 
+    /// <summary>The checks before a start changes anything.</summary>
     /// <exception cref="FlagException">A flag for a component is refused.</exception>
-    public static async Task CheckComponentsAsync(ClusterOptions options, StartSettings settings, TimeProvider time)
+    public static async Task CheckStartAsync(ClusterOptions options, StartSettings settings, TimeProvider time)
     {
+        NodePath.RefuseIfMovedWhileRunning(new ClusterLayout(options.DataDir));
         try
         {
             await ComponentCheck.RunAsync(options, time);

@@ -94,7 +94,7 @@ public sealed class SettingsTests : IDisposable
         Exception e = await Assert.ThrowsAnyAsync<Exception>(async () =>
         {
             UpOptions options = Start(content);
-            await UpCommand.CheckComponentsAsync(options.Cluster, options.Settings, TimeProvider.System);
+            await UpCommand.CheckStartAsync(options.Cluster, options.Settings, TimeProvider.System);
         });
         Assert.True(e is FlagException or UpException, $"{e}");
         Assert.StartsWith(FileName, e.Message, StringComparison.Ordinal);
@@ -112,7 +112,7 @@ public sealed class SettingsTests : IDisposable
             kubelet-arg: {podPidsLimit: 100}
             proxy-arg: {masquerade-all: true}
             """);
-        await UpCommand.CheckComponentsAsync(options.Cluster, options.Settings, TimeProvider.System);
+        await UpCommand.CheckStartAsync(options.Cluster, options.Settings, TimeProvider.System);
         Assert.Equal(
             ["--service-account-issuer=https://a.example", "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
                 "--audit-log-maxage=7"],
