@@ -6,6 +6,9 @@ namespace Kapell.Cel;
 /// <summary>A parsed and type-checked CEL expression. Immutable; it may be evaluated on several threads at once.</summary>
 public sealed class CelProgram
 {
+    /// <summary>Kubernetes' limit for the cost of one evaluation.</summary>
+    public const long CallCostMax = 1_000_000;
+
     private readonly Expression _expression;
     private readonly StructuralSchema? _schema;
 
@@ -34,6 +37,21 @@ public sealed class CelProgram
         Expression expression = Parser.Parse(text);
         string kind = Checker.KindOf(new Checker(text, types).Check(expression));
         return new CelProgram(text, expression, kind, types.Values.FirstOrDefault(static t => t.Schema is not null)?.Schema);
+    }
+
+    /// <summary>Checks an expression more strictly than <see cref="Compile"/>, which must keep accepting stored ones.</summary>
+    /// <returns>The first error with the line that it points at, as cel-go prints it; null if there is none.</returns>
+    public static string? FindTypeError(string text, IReadOnlyDictionary<string, CelDeclaration> types)
+    {
+        try
+        {
+            new Checker(text, types) { IsStrict = true }.Check(Parser.Parse(text));
+            return null;
+        }
+        catch (CelException e)
+        {
+            return e.Message + e.Excerpt;
+        }
     }
 
     /// <summary>Returns the worst-case cost of an evaluation, for the largest values that the scope's schema allows.</summary>

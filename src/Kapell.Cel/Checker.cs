@@ -20,6 +20,9 @@ internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclar
     private static readonly StructuralSchema Words = Plain("string");
     private readonly List<(string Name, StructuralSchema? Schema)> _bound = [];
 
+    /// <summary>True to check the operands of arithmetic too.</summary>
+    public bool IsStrict { get; init; }
+
     /// <returns>The schema of the expression's value; null if it is unknown.</returns>
     public StructuralSchema? Check(Expression expression)
     {
@@ -126,6 +129,12 @@ internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclar
             return Truth;
         }
 
+        if (IsStrict && call.Function is "_+_" or "_-_" or "_*_" or "_/_" or "_%_"
+            && (KindOf(arguments[0]), KindOf(arguments[1])) is ({ Length: > 0 } a, { Length: > 0 } b))
+        {
+            return a == b ? arguments[0] : throw NoOverload(call, a, b);
+        }
+
         return call.Function is "!_" or "@in" ? Truth : Unknown;
     }
 
@@ -134,9 +143,12 @@ internal sealed class Checker(string text, IReadOnlyDictionary<string, CelDeclar
         string a = KindOf(left), b = KindOf(right);
         if (a.Length > 0 && b.Length > 0 && a != b && (a is "string" or "bool" || b is "string" or "bool"))
         {
-            throw new Lexer(text).Fault(call.At, $"found no matching overload for '{call.Function}' applied to '({a}, {b})'");
+            throw NoOverload(call, a, b);
         }
     }
+
+    private CelException NoOverload(Call call, string a, string b) =>
+        new Lexer(text).Fault(call.At, $"found no matching overload for '{call.Function}' applied to '({a}, {b})'");
 
     /// <summary>
     /// Returns the CEL name of a scalar schema's type; empty if uncertain, as for a string whose format may make it a timestamp.

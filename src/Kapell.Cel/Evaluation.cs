@@ -15,7 +15,8 @@ internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> vari
 
     public object? Run(Expression expression)
     {
-        Spend(1);
+        // cel-go: interpreter/runtimecost.go
+        Spend(expression switch { Literal or Logic or Conditional or Select { Test: true } => 0, _ => 1 });
         switch (expression)
         {
             case Literal literal:
@@ -201,7 +202,7 @@ internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> vari
         if (call.Target is null)
         {
             object?[] arguments = [.. call.Arguments.Select(Run)];
-            Charge(arguments);
+            Charge(call, arguments);
             return call.Function switch
             {
                 "!_" => !Truth(arguments[0], "!_"),
@@ -214,7 +215,7 @@ internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> vari
         if (call.Target is Name { Text: { } space } && Library.Namespaces.Contains(space) && !IsKnown(space))
         {
             object?[] arguments = [.. call.Arguments.Select(Run)];
-            Charge(arguments);
+            Charge(call, arguments);
             return Library.Global($"{space}.{call.Function}", arguments);
         }
 
@@ -226,16 +227,21 @@ internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> vari
 
         object? target = Run(call.Target);
         object?[] rest = [.. call.Arguments.Select(Run)];
-        Charge([target, .. rest]);
+        Charge(call, [target, .. rest]);
         return Library.Member(call.Function, target, rest);
     }
 
-    private void Charge(object?[] values)
+    // The cost never exceeds upstream's by much, or rules that it accepts would fail here.
+    private void Charge(Call call, object?[] values)
     {
-        foreach (object? value in values)
+        static long Steps(object? value) =>
+            value switch { string s => s.Length, byte[] b => b.Length, IReadOnlyList<object?> l => l.Count, _ => 0 } / TextPerStep;
+        Spend(call.Function switch
         {
-            Spend(value switch { string s => s.Length / TextPerStep, byte[] b => b.Length / TextPerStep,
-                IReadOnlyList<object?> l => l.Count / TextPerStep, _ => 0 });
-        }
+            "size" or "orValue" or "dyn" or "type" => 0,
+            "_+_" when values[0] is IReadOnlyList<object?> => 0,
+            "_==_" or "_!=_" or "_<_" or "_<=_" or "_>_" or "_>=_" or "startsWith" or "endsWith" => Math.Max(0, values.Min(Steps) - 1),
+            _ => values.Sum(Steps),
+        });
     }
 }

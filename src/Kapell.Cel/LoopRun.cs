@@ -54,7 +54,11 @@ internal sealed class LoopRun(Evaluation run, Loop loop)
 
     private object? Body((object? First, object? Second) item) => Of(item, loop.Body);
 
-    private object? Of((object? First, object? Second) item, Expression expression) => run.With(
-        loop.First, item.First, () => loop.Second is null ? run.Run(expression)
+    private object? Of((object? First, object? Second) item, Expression expression)
+    {
+        // cel-go expands a macro into a condition and a step that read an accumulator, and counts them in each iteration.
+        run.Spend(loop.Kind switch { LoopKind.All => 3, LoopKind.Exists => 4, _ => 1 });
+        return run.With(loop.First, item.First, () => loop.Second is null ? run.Run(expression)
             : run.With(loop.Second, item.Second, () => run.Run(expression)));
+    }
 }

@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Kapell.Base;
 
 namespace Kapell.Client;
 
@@ -28,21 +29,15 @@ internal static class Transport
     private static SocketsHttpHandler Connect(RestConfig config)
     {
         SslClientAuthenticationOptions tls = new() { ApplicationProtocols = [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11] };
-        if (config.Authorities is { } authorities)
-        {
-            tls.CertificateChainPolicy = new X509ChainPolicy
-            {
-                TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-                VerificationFlags = X509VerificationFlags.NoFlag, DisableCertificateDownloads = true,
-            };
-            tls.CertificateChainPolicy.CustomTrustStore.AddRange(authorities);
-        }
-
         if (config.InsecureSkipTlsVerify)
         {
 #pragma warning disable CA5359 // The operator asked for exactly this with insecure-skip-tls-verify.
             tls.RemoteCertificateValidationCallback = (_, _, _, _) => true;
 #pragma warning restore CA5359
+        }
+        else if (config.Authorities is { } authorities)
+        {
+            new TrustAnchors(authorities).Configure(tls, config.TlsServerName);
         }
         else if (config.TlsServerName.Length > 0)
         {

@@ -141,13 +141,7 @@ internal sealed class EtcdConnections : IDisposable
             SslClientAuthenticationOptions ssl = new();
             if (options.CaFile.Length > 0)
             {
-                X509ChainPolicy policy = new()
-                {
-                    TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-                    DisableCertificateDownloads = true,
-                };
-                policy.CustomTrustStore.ImportFromPemFile(options.CaFile);
-                ssl.CertificateChainPolicy = policy;
+                TrustAnchors.FromPemFile(options.CaFile).Configure(ssl);
             }
 
             if (options.CertFile.Length > 0)

@@ -16,15 +16,14 @@ internal static class ApiVersions
     public static ResourceDefinition BetaOf(ResourceDefinition stable, string version, int? deprecatedIn, bool namesReplacement)
     {
         string beta = $"{stable.Group}/{version}", v1 = stable.GroupVersionKind.ApiVersion;
-        string[] deprecation = deprecatedIn is not { } minor ? []
-            : [$"{beta} {stable.Kind} is deprecated in v1.{minor}+, unavailable in v1.{minor + ReleasesUntilRemoval}+"
-                + (namesReplacement ? $"; use {v1} {stable.Kind}" : "")];
         return stable with
         {
             Version = version,
             SchemaName = stable.SchemaName.Replace(".v1.", $".{version}.", StringComparison.Ordinal),
             Subresources = [.. stable.Subresources.Select(s => s with { Kind = s.Kind with { Version = version } })],
-            Warnings = o => [.. deprecation, .. stable.Warnings?.Invoke(o) ?? []],
+            Deprecation = deprecatedIn is not { } minor ? null
+                : $"{beta} {stable.Kind} is deprecated in v1.{minor}+, unavailable in v1.{minor + ReleasesUntilRemoval}+"
+                    + (namesReplacement ? $"; use {v1} {stable.Kind}" : ""),
             FromStorage = o => o["apiVersion"] = beta,
             ToStorage = stable.ToStorage ?? (o => o["apiVersion"] = v1),
         };

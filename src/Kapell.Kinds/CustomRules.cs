@@ -13,8 +13,10 @@ namespace Kapell.Kinds;
 /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel</remarks>
 internal sealed class CustomRules
 {
-    private const long CostMax = 10_000_000;
+    private const long CostMax = 10_000_000; // for all rules of one object
+    private const string NoFurther = "no further validation rules will be run";
     private readonly Dictionary<StructuralSchema, Rule[]> _rules = [];
+    private readonly HashSet<StructuralSchema> _withTransitions = []; // schemas with a transition rule at or below them
 
     public CustomRules(StructuralSchema root) => Compile(root, root.AsObject());
 
@@ -31,7 +33,7 @@ internal sealed class CustomRules
         if (!IsEmpty)
         {
             long left = CostMax;
-            Walk(obj, old, root, FieldPath.Root, errors, ref left);
+            Walk(obj, old, isUnchanged: false, root, FieldPath.Root, errors, ref left);
         }
 
         return errors;
@@ -47,24 +49,34 @@ internal sealed class CustomRules
                 r.Text("rule").Contains("oldSelf", StringComparison.Ordinal)))];
         }
 
+        bool hasTransitions = _rules.GetValueOrDefault(schema, []).Any(static r => r.IsTransition);
         foreach (StructuralSchema child in schema.Properties.Values.Append(schema.Items).Append(schema.AdditionalProperties)
             .OfType<StructuralSchema>())
         {
             Compile(child, child);
+            hasTransitions |= _withTransitions.Contains(child);
+        }
+
+        if (hasTransitions)
+        {
+            _withTransitions.Add(schema);
         }
     }
 
-    private void Walk(JsonNode? value, JsonNode? old, StructuralSchema schema, FieldPath path, List<FieldError> errors, ref long left)
+    /// <param name="left">The remaining cost budget; negative once a limit was exceeded, which ends the walk.</param>
+    private void Walk(
+        JsonNode? value, JsonNode? old, bool isUnchanged, StructuralSchema schema, FieldPath path, List<FieldError> errors, ref long left)
     {
-        // Validation ratcheting: unchanged values are skipped, so that a stricter schema does not block other changes.
-        if (value is null || (old is not null && JsonNode.DeepEquals(value, old)))
+        // Validation ratcheting: only transition rules run on unchanged values, so that a stricter schema does not block other changes.
+        isUnchanged = isUnchanged || (old is not null && JsonNode.DeepEquals(value, old));
+        if (value is null || (isUnchanged && !_withTransitions.Contains(schema)))
         {
             return;
         }
 
         foreach (Rule rule in _rules.GetValueOrDefault(schema, []))
         {
-            if (!rule.IsTransition || old is not null || rule.Json.Bool("optionalOldSelf"))
+            if (left >= 0 && (rule.IsTransition ? old is not null || rule.Json.Bool("optionalOldSelf") : !isUnchanged))
             {
                 Run(rule, value, old, schema, path, errors, ref left);
             }
@@ -76,8 +88,8 @@ internal sealed class CustomRules
             {
                 if (schema.Property(name) is { } property)
                 {
-                    Walk(child, (old as JsonObject)?[name], property, path == FieldPath.Root ? FieldPath.New(name) : path.Child(name),
-                        errors, ref left);
+                    FieldPath at = schema.Properties.ContainsKey(name) ? path.Child(name) : path.Key(name);
+                    Walk(child, (old as JsonObject)?[name], isUnchanged, property, at, errors, ref left);
                 }
             }
         }
@@ -85,7 +97,7 @@ internal sealed class CustomRules
         {
             for (int i = 0; i < list.Count; i++)
             {
-                Walk(list[i], Twin(list[i], old as JsonArray, schema), items, path.Index(i), errors, ref left);
+                Walk(list[i], Twin(list[i], old as JsonArray, schema), isUnchanged, items, path.Index(i), errors, ref left);
             }
         }
     }
@@ -104,25 +116,28 @@ internal sealed class CustomRules
             ["oldSelf"] = () => rule.Json.Bool("optionalOldSelf") ? JsonValues.Maybe(old is not null, before) : before,
         };
         string text = rule.Json.Text("rule").Trim();
-        string? fault;
+        string named = rule.Json.Text("message").Trim() is { Length: > 0 } message ? message : text;
+        long limit = Math.Min(left, CelProgram.CallCostMax), cost = 0;
         try
         {
-            fault = rule.Program.Run(variables, left, out long cost) is true ? null : Message(rule, variables, text, left);
-            left -= cost;
+            if (rule.Program.Run(variables, limit, out cost) is not true)
+            {
+                string at = rule.Json.Text("fieldPath").TrimStart('.');
+                errors.Add(Error(rule.Json.Text("reason"), at.Length == 0 ? path : path.Child(at), value,
+                    Message(rule, variables, text, limit)));
+            }
         }
         catch (CelException e)
         {
-            fault = $"{text}: {e.Message}";
-            left = Math.Max(0, left - 1000);
+            errors.Add(FieldError.Invalid(path, schema.Type,
+                cost > left ? $"validation failed due to running out of cost budget, {NoFurther}"
+                : cost > limit ? $"'{e.Message}': {NoFurther} due to call cost exceeds limit for rule: {named}"
+                : e.Message.StartsWith("found no matching overload", StringComparison.Ordinal)
+                    ? $"'{e.Message}': call arguments did not match a supported operator, function or macro signature for rule: {named}"
+                : $"{e.Message} evaluating rule: {named}"));
         }
 
-        if (fault is not null)
-        {
-            string at = rule.Json.Text("fieldPath");
-            errors.Add(Error(rule.Json.Text("reason"),
-                at.Length == 0 ? path : path == FieldPath.Root ? FieldPath.New(at.TrimStart('.')) : path.Child(at.TrimStart('.')),
-                schema.Type, fault));
-        }
+        left = cost > limit ? -1 : left - cost;
     }
 
     private static string Message(Rule rule, Dictionary<string, Func<object?>> variables, string text, long left)
@@ -142,12 +157,13 @@ internal sealed class CustomRules
         return rule.Json.Text("message") is { Length: > 0 } message ? message : "failed rule: " + text;
     }
 
-    private static FieldError Error(string reason, FieldPath path, string type, string fault) => reason switch
+    // As upstream, an error shows the value only if it is a scalar.
+    private static FieldError Error(string reason, FieldPath path, JsonNode value, string fault) => reason switch
     {
         "FieldValueForbidden" => FieldError.Forbidden(path, fault),
         "FieldValueRequired" => FieldError.Required(path, fault),
-        "FieldValueDuplicate" => FieldError.Duplicate(path, type) with { Detail = fault },
-        _ => FieldError.Invalid(path, type, fault),
+        "FieldValueDuplicate" => new FieldError(FieldErrorType.Duplicate, path, value is JsonValue ? value.ToJsonString() : null, fault),
+        _ => value is JsonValue ? FieldError.Invalid(path, value, fault) : FieldError.InvalidWithoutValue(path, fault),
     };
 
     private sealed record Rule(JsonObject Json, CelProgram Program, CelProgram? Message, bool IsTransition);

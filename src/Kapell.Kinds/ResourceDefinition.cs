@@ -125,6 +125,9 @@ public sealed record ResourceDefinition
     /// <summary>Returns warnings about a valid object, which are sent as <c>Warning: 299</c> headers.</summary>
     public Func<JsonObject, List<string>>? Warnings { get; init; }
 
+    /// <summary>The warning for every request to a deprecated version; null for other versions.</summary>
+    internal string? Deprecation { get; init; }
+
     /// <summary>True if a PUT creates a missing object, as for services, leases, endpoints, events and RBAC.</summary>
     /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest AllowCreateOnUpdate</remarks>
     public bool CreateOnUpdate { get; init; }

@@ -111,7 +111,8 @@ public sealed partial class SourceTests
     [Theory]
     [InlineData("CreateTracerProviderBuilder", "SpanPipeline.cs")]
     [InlineData("MeterListener", "MeterText.cs")]
-    public void One_file_sets_up_each_kind_of_telemetry(string call, string file) => Assert.Equal(
+    [InlineData("CustomTrustStore", "TrustAnchors.cs")]
+    public void One_file_sets_up_each_kind_of_telemetry_and_trust(string call, string file) => Assert.Equal(
         [file],
         Repository.Files("*.cs", "src").Where(f => File.ReadAllText(f).Contains(call, StringComparison.Ordinal)).Select(Path.GetFileName));
 

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Aggregation;
 using Kapell.ApiServer.Http;
@@ -29,7 +31,8 @@ internal sealed class DiscoveryDocuments
         foreach (ResourceDefinition d in resources.All)
         {
             List<Entry> list = ListOf(d.Group, d.Version);
-            list.Add(new Entry(d.Plural, d.Singular, d.Namespaced, d.GroupVersionKind, d.Verbs, d.ShortNames, d.Categories));
+            list.Add(new Entry(d.Plural, d.Singular, d.Namespaced, d.GroupVersionKind, d.Verbs, d.ShortNames, d.Categories,
+                StorageHash(d)));
             foreach (SubresourceDefinition sub in d.Subresources)
             {
                 if (sub.PrepareForUpdate is not null || sub.View is not null || served.Contains((d.GroupResource, sub.Name)))
@@ -125,6 +128,11 @@ internal sealed class DiscoveryDocuments
         new GroupVersionKind(r.Text("group") is { Length: > 0 } g ? g : api.Group, r.Text("version") is { Length: > 0 } v ? v : api.Version,
             r.Text("kind")),
         [.. r.Texts("verbs")], [.. r.Texts("shortNames")], [.. r.Texts("categories")]);
+
+    /// <summary>Identifies a custom resource's storage version, so that migrators notice when it changes.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/discovery/storageversionhash.go</remarks>
+    private static string? StorageHash(ResourceDefinition d) => d.Custom is not { } custom ? null
+        : Convert.ToBase64String(SHA256.HashData(Encoding.UTF8.GetBytes($"{custom.StoredApiVersion}/{d.Kind}")), 0, 8);
 
     private static int Rank(string group)
     {
@@ -243,6 +251,11 @@ internal sealed class DiscoveryDocuments
             json["verbs"] = Texts(e.Verbs);
             AddTexts(json, "shortNames", e.ShortNames);
             AddTexts(json, "categories", e.Categories);
+            if (e.StorageHash is { } hash)
+            {
+                json["storageVersionHash"] = hash;
+            }
+
             resources.Add((JsonNode)json);
         }
 
@@ -328,5 +341,5 @@ internal sealed class DiscoveryDocuments
 
     private sealed record Entry(
         string Name, string Singular, bool Namespaced, GroupVersionKind Kind, IReadOnlyList<string> Verbs, IReadOnlyList<string> ShortNames,
-        IReadOnlyList<string> Categories);
+        IReadOnlyList<string> Categories, string? StorageHash = null);
 }

@@ -44,7 +44,7 @@ internal static class FlowBootstrap
         catch-all 10000 catch-all ByUser g:system:unauthenticated,g:system:authenticated all
         """;
 
-    public static async Task EnsureAsync(IObjectStore store, CancellationToken cancellation)
+    public static async Task EnsureAsync(IObjectStore store, DateTimeOffset now, CancellationToken cancellation)
     {
         foreach (string line in Levels.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
@@ -53,7 +53,7 @@ internal static class FlowBootstrap
 
         foreach (string line in Schemas.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
-            await CreateAsync(store, FlowResources.Schemas, SchemaOf(line.Split(' ')), cancellation);
+            await CreateAsync(store, FlowResources.Schemas, SchemaOf(line.Split(' '), now), cancellation);
         }
     }
 
@@ -94,7 +94,7 @@ internal static class FlowBootstrap
         return new JsonObject { ["metadata"] = Named(parts[0]), ["spec"] = spec };
     }
 
-    private static JsonObject SchemaOf(string[] parts)
+    private static JsonObject SchemaOf(string[] parts, DateTimeOffset now)
     {
         JsonObject spec = new()
         {
@@ -107,7 +107,8 @@ internal static class FlowBootstrap
             spec["distinguisherMethod"] = new JsonObject { ["type"] = parts[3] };
         }
 
-        return new JsonObject { ["metadata"] = Named(parts[0]), ["spec"] = spec };
+        JsonObject status = new() { ["conditions"] = new JsonArray(DanglingCondition.Of(parts[2], hasLevel: true, now)) };
+        return new JsonObject { ["metadata"] = Named(parts[0]), ["spec"] = spec, ["status"] = status };
     }
 
     private static JsonObject Rule(string subjects, string rules)

@@ -24,7 +24,7 @@ internal sealed class FlowRules(IEnumerable<KubeObject> schemas)
             {
                 string flow = schema.Spec.Get("distinguisherMethod").Text("type") switch { "ByUser" => user.Name,
                     "ByNamespace" => info.Namespace, _ => "" };
-                return new FlowMatch(schema, schema.Spec.Get("priorityLevelConfiguration").Text("name"), schema.Name + "/" + flow);
+                return new FlowMatch(schema, DanglingCondition.LevelOf(schema), schema.Name + "/" + flow);
             }
         }
 

@@ -8,11 +8,20 @@ namespace Kapell.ApiServer.FlowControl;
 
 /// <summary>API Priority and Fairness: admits requests by priority level. Until the levels are loaded, all requests are admitted.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/util/flowcontrol/apf_controller.go</remarks>
-internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
+internal sealed class PriorityGate
 {
+    private readonly ServerOptions _options;
+    private readonly TimeProvider _time;
+    private readonly FlowMetrics _metrics;
     private readonly Lock _gate = new();
     private volatile FlowRules _rules = new([]);
     private ImmutableDictionary<string, PriorityLevel> _levels = ImmutableDictionary<string, PriorityLevel>.Empty;
+
+    public PriorityGate(ServerOptions options, ServerMeter meter, TimeProvider time)
+    {
+        (_options, _time) = (options, time);
+        _metrics = new FlowMetrics(meter, () => _levels.Select(static l => (l.Key, l.Value.Seats)));
+    }
 
     /// <summary>Applies the current FlowSchemas and priority levels, dividing the server's seats by their shares.</summary>
     public void Configure(IEnumerable<KubeObject> schemas, IReadOnlyList<KubeObject> levels)
@@ -20,7 +29,7 @@ internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
         lock (_gate)
         {
             double shares = levels.Sum(SharesOf);
-            int total = options.MaxRequestsInflight + options.MaxMutatingRequestsInflight;
+            int total = _options.MaxRequestsInflight + _options.MaxMutatingRequestsInflight;
             ImmutableDictionary<string, PriorityLevel>.Builder now = ImmutableDictionary.CreateBuilder<string, PriorityLevel>();
             foreach (KubeObject level in levels)
             {
@@ -30,7 +39,7 @@ internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
             }
 
             _levels = now.ToImmutable();
-            _rules = new FlowRules(schemas);
+            _rules = new FlowRules(schemas.Where(s => now.ContainsKey(DanglingCondition.LevelOf(s))));
         }
     }
 
@@ -45,14 +54,22 @@ internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
 
         context.Response.Headers["X-Kubernetes-PF-FlowSchema-UID"] = match.Schema.Uid;
         context.Response.Headers["X-Kubernetes-PF-PriorityLevel-UID"] = level.Uid;
-        return await level.EnterAsync(match.Flow, Waits.ForTimer(options.RequestTimeout / 4), time, cancellation)
-            ? new Seat(level) : throw new StatusException(Status.TooManyRequests("too many requests, please try again later", 1));
+        long began = _time.GetTimestamp();
+        string? refusal = await level.EnterAsync(match, _metrics, Waits.ForTimer(_options.RequestTimeout / 4), _time, cancellation);
+        _metrics.Waited(match, _time.GetElapsedTime(began), refusal);
+        if (refusal is null)
+        {
+            return new Seat(level, match, _metrics);
+        }
+
+        cancellation.ThrowIfCancellationRequested();
+        throw new StatusException(Status.TooManyRequests("too many requests, please try again later", 1));
     }
 
     private static double SharesOf(KubeObject level) =>
         level.Spec.Get(level.Spec.Text("type") == "Exempt" ? "exempt" : "limited").Long("nominalConcurrencyShares");
 
-    private sealed class Seat(PriorityLevel level) : IDisposable
+    private sealed class Seat(PriorityLevel level, FlowMatch match, FlowMetrics metrics) : IDisposable
     {
         private int _left;
 
@@ -61,6 +78,7 @@ internal sealed class PriorityGate(ServerOptions options, TimeProvider time)
             if (Interlocked.Exchange(ref _left, 1) == 0)
             {
                 level.Leave();
+                metrics.Execute(match, -1);
             }
         }
     }

@@ -19,6 +19,8 @@ internal sealed class PriorityLevel
 
     public string Uid { get; private set; } = "";
 
+    public int Seats => Volatile.Read(ref _seats);
+
     /// <param name="seats">The level's concurrency limit.</param>
     public void Configure(KubeObject level, int seats)
     {
@@ -34,33 +36,35 @@ internal sealed class PriorityLevel
         }
     }
 
-    /// <summary>Waits for a seat. After a true result the caller must call <see cref="Leave"/>.</summary>
-    /// <returns>False if the queue is full or the wait timed out.</returns>
-    public async Task<bool> EnterAsync(string flow, TimeSpan patience, TimeProvider time, CancellationToken cancellation)
+    /// <summary>Waits for a seat, which the caller gives back with <see cref="Leave"/>.</summary>
+    /// <returns>Null with a seat; else upstream's reason for the refusal.</returns>
+    public async ValueTask<string?> EnterAsync(
+        FlowMatch match, FlowMetrics metrics, TimeSpan timeout, TimeProvider time, CancellationToken cancellation)
     {
-        TaskCompletionSource turn = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource turn;
         lock (_gate)
         {
             if (_isExempt || (_taken < _seats && _waiting == 0))
             {
                 _taken++;
-                return true;
+                return null;
             }
 
-            Queue<TaskCompletionSource> queue = QueueOf(flow);
+            Queue<TaskCompletionSource> queue = QueueOf(match.Flow);
             if (_waiting >= _waitingMax || queue.Count >= _waitingOfOneMax)
             {
-                return false;
+                return _waitingMax == 0 ? "concurrency-limit" : "queue-full";
             }
 
-            queue.Enqueue(turn);
+            queue.Enqueue(turn = new(TaskCreationOptions.RunContinuationsAsynchronously));
             _waiting++;
         }
 
+        metrics.Queue(match, 1);
         try
         {
-            await turn.Task.WaitAsync(patience, time, cancellation);
-            return true;
+            await turn.Task.WaitAsync(timeout, time, cancellation);
+            return null;
         }
         catch (Exception e) when (e is TimeoutException or OperationCanceledException)
         {
@@ -70,8 +74,11 @@ internal sealed class PriorityLevel
                 Leave();
             }
 
-            cancellation.ThrowIfCancellationRequested();
-            return false;
+            return e is TimeoutException ? "time-out" : "cancelled";
+        }
+        finally
+        {
+            metrics.Queue(match, -1);
         }
     }
 

@@ -22,7 +22,7 @@ internal sealed class PastHandler(HistoryServer history, HistoryAccess access, H
         Refuse(info);
         audit.Note(context, info, context.Caller());
         OutputFormat format = ItemWriter.Negotiate(context.Request, definition, isList: info.Verb == "list");
-        ItemWriter writer = new(definition, format, context.Request.Query.First("includeObject"), moment.Time);
+        ItemWriter writer = new(definition, format, context.Request.Query.First("includeObject"), () => moment.Time);
         IReadOnlyList<StoredObject> items = await ReadAsync(context, info, definition, moment, cancellation);
         if (info.Verb == "get")
         {

@@ -12,9 +12,11 @@ namespace Kapell.ApiServer.Http;
 /// <summary>A named health check. <c>Run</c> returns the failure, or null if healthy.</summary>
 internal sealed record HealthCheck(string Name, Func<CancellationToken, Task<string?>> Run);
 
-/// <summary>Serves /healthz, /livez and /readyz (with ?verbose and ?exclude), their individual checks, /version and /metrics.</summary>
+/// <summary>Serves /healthz, /livez and /readyz (with ?verbose and ?exclude), their single checks, /version and the metrics.</summary>
 internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnlyList<HealthCheck> ready, ServerMeter meter, BuildInfo build)
 {
+    private readonly HealthMetrics _results = new();
+
     /// <summary>True for paths that need no authorization: those of upstream's role system:public-info-viewer.</summary>
     public static bool IsPublic(string path) => path is "/healthz" or "/livez" or "/readyz" or "/version" or "/version/";
 
@@ -28,6 +30,10 @@ internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnly
                 return true;
             case "/metrics":
                 await Responses.WriteBytesAsync(context, 200, MetricsText.ContentType, Encoding.UTF8.GetBytes(meter.Write()), false,
+                    cancellation);
+                return true;
+            case "/metrics/slis":
+                await Responses.WriteBytesAsync(context, 200, MetricsText.ContentType, Encoding.UTF8.GetBytes(_results.Write()), false,
                     cancellation);
                 return true;
             default:
@@ -57,7 +63,7 @@ internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnly
     }
 
     // Kubernetes: apiserver/pkg/server/healthz handleRootHealth
-    private static async Task AllAsync(HttpContext context, string name, IReadOnlyList<HealthCheck> checks, CancellationToken cancellation)
+    private async Task AllAsync(HttpContext context, string name, IReadOnlyList<HealthCheck> checks, CancellationToken cancellation)
     {
         StringBuilder text = new();
         HashSet<string> excluded = [.. context.Request.Query["exclude"].OfType<string>()];
@@ -71,6 +77,7 @@ internal sealed class HealthEndpoints(IReadOnlyList<HealthCheck> live, IReadOnly
             }
 
             bool ok = await check.Run(cancellation) is null;
+            _results.Record(name, check.Name, ok);
             failed |= !ok;
             text.Append(ok ? "[+]" : "[-]").Append(check.Name).Append(ok ? " ok\n" : " failed: reason withheld\n");
         }

@@ -8,6 +8,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Subresources;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
 
@@ -111,16 +112,6 @@ internal sealed class RemoteServer
     private static SslClientAuthenticationOptions Tls(RestConfig config)
     {
         SslClientAuthenticationOptions tls = new();
-        if (config.Authorities is { } authorities)
-        {
-            tls.CertificateChainPolicy = new X509ChainPolicy
-            {
-                TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-                DisableCertificateDownloads = true,
-            };
-            tls.CertificateChainPolicy.CustomTrustStore.AddRange(authorities);
-        }
-
         if (config.ClientCertificate is { } own)
         {
             tls.ClientCertificateContext = SslStreamCertificateContext.Create(own, null, offline: true);
@@ -131,6 +122,10 @@ internal sealed class RemoteServer
 #pragma warning disable CA5359 // The operator asked for exactly this with insecure-skip-tls-verify.
             tls.RemoteCertificateValidationCallback = static (_, _, _, _) => true;
 #pragma warning restore CA5359
+        }
+        else if (config.Authorities is { } authorities)
+        {
+            new TrustAnchors(authorities).Configure(tls, config.TlsServerName);
         }
         else if (config.TlsServerName.Length > 0)
         {

@@ -5,10 +5,10 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Subresources;
+using Kapell.Base;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Http;
@@ -32,6 +32,7 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
     public async Task<JsonObject> PostAsync(JsonObject config, JsonObject question, TimeSpan patience, CancellationToken cancellation)
     {
         (Uri url, string host, int port) = await TargetAsync(config, cancellation);
+        url = Cleaned(url);
         string shown = $"Post \"{url}?timeout={patience.TotalSeconds:0}s\"";
         using CancellationTokenSource timeout = new(patience, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
@@ -126,25 +127,20 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
 
     private static SslClientAuthenticationOptions Trusting(string bundle)
     {
-        SslClientAuthenticationOptions options = new();
-        if (bundle.Length > 0)
+        try
         {
-            X509ChainPolicy policy = new() { TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-                DisableCertificateDownloads = true };
-            try
-            {
-                policy.CustomTrustStore.ImportFromPem(System.Text.Encoding.ASCII.GetString(Convert.FromBase64String(bundle)));
-            }
-            catch (Exception e) when (e is FormatException or CryptographicException or ArgumentException)
-            {
-                throw new WebhookFailedException("unable to load root certificates: " + e.Message);
-            }
-
-            options.CertificateChainPolicy = policy;
+            return bundle.Length == 0 ? new()
+                : TrustAnchors.FromPem(System.Text.Encoding.ASCII.GetString(Convert.FromBase64String(bundle))).Configure(new());
         }
-
-        return options;
+        catch (Exception e) when (e is FormatException or CryptographicException or ArgumentException)
+        {
+            throw new WebhookFailedException("unable to load root certificates: " + e.Message);
+        }
     }
+
+    // Upstream joins the path with Go's path.Join, which drops repeated and closing slashes.
+    private static Uri Cleaned(Uri url) => new(url.GetLeftPart(UriPartial.Authority) + "/"
+        + string.Join('/', url.AbsolutePath.Split('/', StringSplitOptions.RemoveEmptyEntries)));
 
     private static async Task<byte[]> ReadAsync(Stream stream, CancellationToken cancellation)
     {

@@ -144,8 +144,10 @@ internal static class ApiServerBuilder
             : [new("kms-providers", _ =>
                 Task.FromResult(plugins.Find(static p => p.Fault is not null) is { } ill ? $"{ill.Name}: {ill.Fault}" : null))];
         parts.Background.AddRange(plugins.Select(static p => ($"kms-provider-{p.Name}", (Func<CancellationToken, Task>)p.RunAsync)));
-        HealthEndpoints health = new([ping, .. Stores(options.EtcdCheckTimeouts.Live), .. keys],
-            [ping, .. Stores(options.EtcdCheckTimeouts.Ready), .. keys, sync, hooks, shutdown], meter, new BuildInfo(options.Version));
+        HealthCheck logged = ping with { Name = "log" }; // upstream checks that its log buffer is flushed; here there is no such buffer
+        HealthEndpoints health = new([ping, logged, .. Stores(options.EtcdCheckTimeouts.Live), .. keys],
+            [ping, logged, .. Stores(options.EtcdCheckTimeouts.Ready), .. keys, sync, hooks, shutdown], meter,
+            new BuildInfo(options.Version));
         ApiPipeline pipeline = new(
             parts, authorizer, catalogue, aggregation, proxy, handler, health, new InflightLimits(options),
             new RequestMetrics(meter), writers, past, options, time, Share, log);
@@ -300,12 +302,26 @@ internal static class ApiServerBuilder
         if (context.Options.PriorityAndFairness)
         {
             void Configure() => parts.Priorities?.Configure(schemas.All, [.. levels.All]);
-            parts.Priorities = new PriorityGate(context.Options, context.Time);
+            parts.Priorities = new PriorityGate(context.Options, context.Meter!, context.Time);
             mirrors.Feed(Group, ["flowschemas", "prioritylevelconfigurations"], (_, _) => Configure(), (_, _) => Configure());
         }
 
-        parts.PostStartHooks.Add(
-            ("priority-and-fairness-config-producer", cancellation => FlowBootstrap.EnsureAsync(context.Store, cancellation)));
+        // The default levels are written just before their schemas, and their mirror may be the slower one.
+        TaskCompletionSource written = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        StatusKeeper dangling = new(context.Store, schema => DanglingCondition.StatusOf(
+            schema, levels.Find(new ObjectKey("", DanglingCondition.LevelOf(schema))) is not null, context.Time.GetUtcNow()), schemas,
+            levels);
+        parts.Background.Add(("flow-schema-status", async cancellation =>
+        {
+            await written.Task.WaitAsync(cancellation);
+            await levels.CatchUpAsync(cancellation);
+            await dangling.RunAsync(cancellation);
+        }));
+        parts.PostStartHooks.Add(("priority-and-fairness-config-producer", async cancellation =>
+        {
+            await FlowBootstrap.EnsureAsync(context.Store, context.Time.GetUtcNow(), cancellation);
+            written.TrySetResult();
+        }));
     }
 
     private static WebhookTokens? WebhookOf(ServerContext context, ServiceAccountTokens tokens) =>
@@ -417,7 +433,6 @@ internal static class ApiServerBuilder
         if (context.Resources.Find("", "services") is { } services)
         {
             ServiceAllocator allocator = new(context.Store, services, context.Options, random.NextUInt64(), context.Time);
-            mirrors.Feed("", ["services"], (_, service) => allocator.Releases.Seen(service), (_, key) => allocator.Releases.Gone(key));
             parts.Admission.Add(new ServiceAdmission(allocator));
             parts.PostStartHooks.Add(("start-service-ip-repair-controllers", cancellation => allocator.RepairAsync([], cancellation)));
             ServiceRanges ranges = new(context.Store, allocator, context.Time);
@@ -428,12 +443,17 @@ internal static class ApiServerBuilder
             mirrors.Feed("", ["services"], (_, service) => ranges.ServiceSeen(service), (_, key) => ranges.ServiceGone(key));
             parts.PostStartHooks.Add(("start-kubernetes-service-cidr-controller", ranges.EnsureDefaultAsync));
             parts.Background.Add(("service-addresses", ranges.RunAsync));
-            parts.Background.Add(("service-allocation-release", allocator.Releases.RunAsync));
             parts.Background.Add(("service-allocation-repair", allocator.RepairForEverAsync));
         }
 
         IAdmission[] extensions = ExtensionAdmission.Build(parts, context, mirrors, settings, objects, access);
         parts.Admission.AddRange(extensions);
+        if (mirrors.Find(AdmissionResources.Group, "validatingadmissionpolicies") is { } policies)
+        {
+            parts.Background.Add(("policy-status",
+                new StatusKeeper(context.Store, policy => PolicyTypeCheck.StatusOf(policy, context.Served()), policies).RunAsync));
+        }
+
         parts.Admission.AddRange(context.Resources.Find("scheduling.k8s.io", "podgroups") is null ? [new DropSchedulingGroup()] : []);
         if (context.Resources.Find("", "resourcequotas") is { } quotas && !disabled.Contains("ResourceQuota"))
         {

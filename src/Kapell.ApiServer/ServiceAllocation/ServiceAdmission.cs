@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.ServiceAllocation;
@@ -9,7 +10,7 @@ namespace Kapell.ApiServer.ServiceAllocation;
 /// Allocates the cluster IPs, IP families and node ports of a service on create and update, and releases those that it no longer needs.
 /// </summary>
 /// <remarks>Kubernetes: pkg/registry/core/service/storage alloc.go, storage.go</remarks>
-internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
+internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission, ICommitObserver
 {
     private const string None = "None";
 
@@ -53,28 +54,26 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission
         await TakePortsAsync(request, spec, held, taken, cancellation);
     }
 
-    public ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
+    public ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
+
+    public async Task CommittedAsync(ResourceDefinition resource, JsonObject before, JsonObject? after, List<string> warnings)
     {
-        if (request.DryRun || request.OldObject is not { } old)
+        if (resource is not { Group: "", Plural: "services" })
         {
-            return ValueTask.CompletedTask;
+            return;
         }
 
-        JsonObject? metadata = old.Object("metadata");
-        ObjectKey key = new(request.Namespace, metadata.Text("name"));
-        HashSet<Allocation> still = request.Object is { } now ? [.. allocator.HeldBy(now)] : [];
-        Allocation[] free = [.. allocator.HeldBy(old).Where(a => !still.Contains(a))];
-        if (free.Length > 0)
+        foreach (Allocation free in allocator.HeldBy(before).Except(after is null ? [] : allocator.HeldBy(after)))
         {
-            allocator.Releases.Expect(key, metadata.Text("uid"), free);
-            request.OnFailure.Add(_ =>
+            try
             {
-                allocator.Releases.Forget(key);
-                return Task.CompletedTask;
-            });
+                await allocator.ReleaseAsync(free, CancellationToken.None);
+            }
+            catch (StatusException e)
+            {
+                warnings.Add($"{free.Member} stays allocated for a few minutes, until the next repair: {e.Message}");
+            }
         }
-
-        return ValueTask.CompletedTask;
     }
 
     /// <summary>Keeps clusterIPs[0] in sync with clusterIP for clients that set only clusterIP.</summary>

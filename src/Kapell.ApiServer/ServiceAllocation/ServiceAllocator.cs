@@ -10,7 +10,10 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.ServiceAllocation;
 
-/// <summary>The cluster's service IP and node port ranges, with their release queue and repair loop.</summary>
+/// <summary>An IP address or node port that a service uses, with the name of its range.</summary>
+internal readonly record struct Allocation(string Range, string Member);
+
+/// <summary>The cluster's service IP and node port ranges, with their repair loop.</summary>
 internal sealed class ServiceAllocator
 {
     private static readonly TimeSpan RepairEvery = TimeSpan.FromMinutes(3);
@@ -33,15 +36,12 @@ internal sealed class ServiceAllocator
         Addresses = [.. cidrs.Select((cidr, i) => new RangeStore(
             AllocationRange.OfAddresses(i == 0 ? "serviceips" : "secondaryserviceips", cidr), store, random.NextUInt64()))];
         Ports = new RangeStore(AllocationRange.OfPorts("servicenodeports", options.ServiceNodePortRange), store, random.NextUInt64());
-        Releases = new ReleaseQueue(s => HeldBy(s.Spec), ReleaseAsync);
     }
 
     /// <summary>The IP ranges of --service-cluster-ip-range. The first has the cluster's primary family.</summary>
     public IReadOnlyList<RangeStore> Addresses { get; }
 
     public RangeStore Ports { get; }
-
-    public ReleaseQueue Releases { get; }
 
     /// <summary>The address of default/kubernetes: the first of the primary range.</summary>
     public string FirstAddress => Addresses[0].Range.MemberAt(0);

@@ -110,7 +110,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         byte[] value = await EncodeAsync(definition, obj, cancellation);
         EtcdTxnResult result = await PutAsync(definition, fullKey, value, 0, [], "create", cancellation);
         return result.Succeeded
-            ? await ConvertedAsync(definition, StoredObject.Read(key, value, result.Revision), cancellation)
+            ? await ConvertedAsync(definition, WithoutZeros(definition.StorageKey, key, value, result.Revision), cancellation)
             : throw new StatusException(Status.AlreadyExists(definition.GroupResource, name));
     }
 
@@ -128,7 +128,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             cancellation);
         await PrepareAsync(result, cancellation);
         return result.Succeeded
-            ? (await ConvertedAsync(definition, StoredObject.Read(key, value, result.Revision), cancellation), null)
+            ? (await ConvertedAsync(definition, WithoutZeros(definition.StorageKey, key, value, result.Revision), cancellation), null)
             : (null, result.Reads[0].Entries.Count == 0 ? null
                 : await ConvertedAsync(definition, Read(definition, key, result.Reads[0].Entries[0]), cancellation));
     }
@@ -235,8 +235,16 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         bool isStale = false;
         ReadOnlyMemory<byte> value = seals?.Open(storageKey, entry.Key.Span, entry.Value, out isStale) ?? entry.Value;
         byte[]? renewed = UpstreamForm.Renewed(storageKey, value);
-        StoredObject read = StoredObject.Read(key, renewed ?? value.Span, entry.ModRevision);
+        StoredObject read = WithoutZeros(storageKey, key, renewed ?? value.Span, entry.ModRevision);
         read.IsStale = isStale || renewed is not null;
+        return read;
+    }
+
+    private static StoredObject WithoutZeros(string storageKey, string key, ReadOnlySpan<byte> value, long revision)
+    {
+        byte[]? dropped = StoredZeros.Dropped(storageKey, value);
+        StoredObject read = StoredObject.Read(key, dropped ?? value, revision);
+        read.WithZeros = dropped is null ? null : value.ToArray();
         return read;
     }
 

@@ -44,6 +44,9 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private readonly Queue<(CacheSnapshot Snapshot, long Timestamp)> _paged = new();
     private TaskCompletionSource _changed = NewSignal();
 
+    /// <summary>The stored objects that cannot be decrypted or decoded, by key, each with the reason.</summary>
+    public ImmutableSortedDictionary<string, string> Unreadable { get; set; } = ImmutableSortedDictionary<string, string>.Empty;
+
     /// <summary>
     /// Returns the current objects. The snapshot's revision is raised to <paramref name="atLeast"/>, which is usually
     /// <see cref="StoreMirror.Revision"/>, because this cache sees only its own resource's writes.

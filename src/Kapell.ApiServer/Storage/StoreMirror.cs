@@ -138,6 +138,11 @@ internal sealed class StoreMirror
         byte[] prefix = Encoding.UTF8.GetBytes(_storage.Prefix);
         EtcdRange page = EtcdRange.Prefix(prefix) with { Limit = PageSize };
         long revision = 0;
+        foreach (ResourceCache cache in _byKey.Values)
+        {
+            cache.Unreadable = cache.Unreadable.Clear();
+        }
+
         while (true)
         {
             EtcdRangeResult result = await _storage.Etcd.RangeAsync(page, stopping);
@@ -145,7 +150,8 @@ internal sealed class StoreMirror
             await _storage.PrepareAsync(result.Entries, isPatient: true, stopping);
             foreach (EtcdEntry entry in result.Entries)
             {
-                if (Locate(entry, out string storageKey, out string key) is { } cache && ReadOrSkip(storageKey, key, entry) is { } stored)
+                if (Locate(entry, out string storageKey, out string key) is { } cache
+                    && ReadOrSkip(cache, storageKey, key, entry) is { } stored)
                 {
                     if (!loaded.TryGetValue(cache, out List<StoredObject>? items))
                     {
@@ -190,11 +196,12 @@ internal sealed class StoreMirror
                         continue;
                     }
 
+                    cache.Unreadable = cache.Unreadable.Remove(key);
                     if (e.IsDelete)
                     {
                         cache.Delete(key, e.Entry.ModRevision);
                     }
-                    else if (ReadOrSkip(storageKey, key, e.Entry) is { } stored)
+                    else if (ReadOrSkip(cache, storageKey, key, e.Entry) is { } stored)
                     {
                         cache.Put(stored);
                     }
@@ -260,7 +267,7 @@ internal sealed class StoreMirror
         return _bySpan.TryGetValue(path.AsSpan(0, slash), out ResourceCache? one) ? one : null;
     }
 
-    private StoredObject? ReadOrSkip(string storageKey, string key, EtcdEntry entry)
+    private StoredObject? ReadOrSkip(ResourceCache cache, string storageKey, string key, EtcdEntry entry)
     {
         try
         {
@@ -269,6 +276,7 @@ internal sealed class StoreMirror
         catch (Exception e) when (e is JsonException or CryptographicException)
         {
             StoreLog.Unreadable(_log, $"{storageKey}/{key}", e.Message);
+            cache.Unreadable = cache.Unreadable.SetItem(key, e.Message);
             return null;
         }
     }

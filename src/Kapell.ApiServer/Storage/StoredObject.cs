@@ -53,6 +53,9 @@ internal sealed class StoredObject
     /// <summary>True if the stored encoding or encryption key is outdated, so that even a no-op update rewrites the object.</summary>
     public bool IsStale { get; set; }
 
+    /// <summary>The stored JSON if it has zeros that <see cref="Json"/> lacks; see <see cref="StoredZeros"/>.</summary>
+    public byte[]? WithZeros { get; set; }
+
     /// <summary>Creates a placeholder with only a key, for lookups in a sorted set.</summary>
     public static StoredObject Probe(string key) => new(key, 0, [], 0, 0, Empty);
 

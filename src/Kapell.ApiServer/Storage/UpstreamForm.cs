@@ -14,7 +14,7 @@ internal static class UpstreamForm
     /// <remarks>Kubernetes: pkg/kubeapiserver/default_storage_factory_builder.go</remarks>
     private static readonly Dictionary<string, string> Renamed = new(StringComparer.Ordinal)
     {
-        ["coordination.k8s.io/v1beta1"] = "coordination.k8s.io/v1",
+        ["certificates.k8s.io/v1beta1"] = "certificates.k8s.io/v1", ["coordination.k8s.io/v1beta1"] = "coordination.k8s.io/v1",
         ["flowcontrol.apiserver.k8s.io/v1beta3"] = "flowcontrol.apiserver.k8s.io/v1",
         ["networking.k8s.io/v1beta1"] = "networking.k8s.io/v1", ["policy/v1beta1"] = "policy/v1",
         ["resource.k8s.io/v1beta2"] = "resource.k8s.io/v1",

@@ -186,11 +186,7 @@ internal sealed class KubeletTransport : IDisposable
 
         if (target is { IsKubelet: true, SkipVerify: false } && _authorities.Value is { } authorities)
         {
-            options.CertificateChainPolicy = new X509ChainPolicy
-            {
-                TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck,
-            };
-            options.CertificateChainPolicy.CustomTrustStore.AddRange(authorities);
+            new TrustAnchors(authorities).Configure(options);
         }
         else
         {
@@ -220,10 +216,7 @@ internal sealed class KubeletTransport : IDisposable
         }
         else if (target.Bundle.Length > 0)
         {
-            options.CertificateChainPolicy = new X509ChainPolicy { TrustMode = X509ChainTrustMode.CustomRootTrust,
-                RevocationMode = X509RevocationMode.NoCheck };
-            options.CertificateChainPolicy.CustomTrustStore.ImportFromPem(
-                Encoding.ASCII.GetString(Convert.FromBase64String(target.Bundle)));
+            TrustAnchors.FromPem(Encoding.ASCII.GetString(Convert.FromBase64String(target.Bundle))).Configure(options);
         }
 
         return options;

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 
 namespace Kapell.ApiServer.Verbs;
@@ -24,6 +25,15 @@ internal sealed class AdmissionChain(IReadOnlyList<IAdmission> plugins)
             {
                 await plugin.ValidateAsync(request, cancellation);
             }
+        }
+    }
+
+    /// <summary>Tells the plugins about a stored update, or about a removal if <paramref name="after"/> is null.</summary>
+    public async Task CommitAsync(VerbRequest request, JsonObject before, JsonObject? after)
+    {
+        foreach (ICommitObserver observer in plugins.OfType<ICommitObserver>())
+        {
+            await observer.CommittedAsync(request.Definition, before, after, request.Warnings);
         }
     }
 

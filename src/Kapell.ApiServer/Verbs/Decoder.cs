@@ -78,13 +78,15 @@ internal sealed class Decoder(SchemaSet schemas)
         CheckKind(json, expected);
         CustomType? custom = request.Subresource?.View is null ? request.Definition.Custom : null;
         List<string> strict;
+        JsonObject config;
         if (custom is null)
         {
-            ObjectDecoder.Decode(json, schema, out _, out strict);
+            ObjectDecoder.Decode(json, schema, keepsZeros: true, out config, out strict);
         }
         else
         {
-            custom.Read(RequestBodies.ParseObject(json), out strict);
+            config = custom.Read(RequestBodies.ParseObject(json), out strict);
+            strict.AddRange(DuplicateFields.In(json));
         }
 
         string[] unknown =
@@ -94,7 +96,8 @@ internal sealed class Decoder(SchemaSet schemas)
         ];
         if (unknown.Length == 0)
         {
-            return custom is null ? Object(json, expected, schema, request) : Object(json, request.Definition, request);
+            Judge(strict, request, () => ObjectDecoder.StrictFailure(config, schema, strict));
+            return config;
         }
 
         string all = unknown.Length == 1 ? unknown[0] : "errors:\n" + string.Join('\n', unknown.Select(static u => "  " + u));

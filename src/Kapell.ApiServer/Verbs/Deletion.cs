@@ -72,6 +72,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
                 await storage.RemoveAsync(definition, request.Namespace, request.Name, current.Revision, request.Cancel);
             if (revision > 0)
             {
+                await admission.CommitAsync(request, obj, null);
                 return new Outcome(view.At(revision), true);
             }
 

@@ -32,12 +32,6 @@ internal sealed class GenericRegistry(
         ObjectMeta.WipeSystemFields(metadata);
         ObjectMeta.EnsureNamespace(metadata, definition, request.Namespace);
         request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata));
-        if (metadata.Text("resourceVersion") is not ("" or "0"))
-        {
-            throw new StatusException(
-                new Status { Code = 500, Reason = "", Message = "resourceVersion should not be set on objects to be created" });
-        }
-
         if (request.Name.Length > 0)
         {
             CheckName(request, metadata);
@@ -163,15 +157,13 @@ internal sealed class GenericRegistry(
                 // Kubernetes: apiserver/pkg/registry/generic/registry/store.go deleteWithoutFinalizers
                 (long revision, StoredObject? other) =
                     await storage.RemoveAsync(definition, request.Namespace, request.Name, current.Revision, request.Cancel);
+                await (revision > 0 ? admission.CommitAsync(request, admitted.OldObject!, null) : AdmissionChain.UndoAsync(admitted));
                 return revision > 0 ? (Preview(current, next).At(revision), null) : (null, other);
             }
 
-            (StoredObject? written, StoredObject? found) =
-                await storage.ReplaceAsync(definition, request.Namespace, request.Name, next, current.Revision, request.Cancel);
-            if (written is null)
-            {
-                await AdmissionChain.UndoAsync(admitted);
-            }
+            (StoredObject? written, StoredObject? found) = await storage.ReplaceAsync(
+                definition, request.Namespace, request.Name, StoredZeros.Kept(current, next), current.Revision, request.Cancel);
+            await (written is null ? AdmissionChain.UndoAsync(admitted) : admission.CommitAsync(request, admitted.OldObject!, next));
 
             return (written, found);
         }
@@ -216,8 +208,10 @@ internal sealed class GenericRegistry(
             next = admitted.Object!;
             PrepareForUpdate(request, next, old);
             ValidateView(request, next);
+            // A custom resource ratchets its own errors, except those of transition rules.
             List<FieldError> errors = ValidationRatcheting.Of(Faults(request, next, old),
-                () => Faults(request, next: Defaulted(definition, old), old));
+                () => definition.Custom is null ? Faults(request, next: Defaulted(definition, old), old)
+                    : MetadataFaults(request, old, old));
             if (request.Subresource is null or { View: not null })
             {
                 bool sameSpec = oldMetadata.LongOrNull("generation") > 0
@@ -232,7 +226,7 @@ internal sealed class GenericRegistry(
 
             await admission.ValidateAsync(admitted, request.Cancel);
             request.Warnings.AddRange(admitted.Warnings.Except(request.Warnings));
-            if (JsonNode.DeepEquals(next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
+            if (IsUnchanged(request, next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
                 return (null, null);
             }
@@ -246,10 +240,38 @@ internal sealed class GenericRegistry(
         }
     }
 
-    private static List<FieldError> Faults(VerbRequest request, JsonObject next, JsonObject old)
+    /// <summary>True if an update changes nothing. An apply of zeros, which are not stored, has renewed only its manager's time.</summary>
+    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/fieldmanager IgnoreManagedFieldsTimestampsTransformer</remarks>
+    private static bool IsUnchanged(VerbRequest request, JsonObject next, JsonObject old)
+    {
+        static JsonObject Timeless(JsonObject o)
+        {
+            JsonObject copy = o.DeepClone().AsObject();
+            JsonObject[] entries = [.. ObjectMeta.Of(copy).Items("managedFields")];
+            ObjectMeta.Of(copy).Array("managedFields")?.Clear();
+            foreach (JsonObject entry in entries.OrderBy(static e => e.Text("manager"), StringComparer.Ordinal))
+            {
+                entry.Remove("time");
+                ObjectMeta.Of(copy).Array("managedFields")!.Add((JsonNode)entry);
+            }
+
+            return copy;
+        }
+
+        return JsonNode.DeepEquals(next, old) || (request.FieldsAreTracked && JsonNode.DeepEquals(next["spec"], old["spec"])
+            && JsonNode.DeepEquals(Timeless(next), Timeless(old)));
+    }
+
+    private static List<FieldError> MetadataFaults(VerbRequest request, JsonObject next, JsonObject old)
     {
         List<FieldError> errors = ObjectMetaValidation.ValidateUpdate(ObjectMeta.Of(next), ObjectMeta.Of(old), MetadataPath);
         ObjectMeta.KubeFinalizers(errors, ObjectMeta.Of(next), request.Definition);
+        return errors;
+    }
+
+    private static List<FieldError> Faults(VerbRequest request, JsonObject next, JsonObject old)
+    {
+        List<FieldError> errors = MetadataFaults(request, next, old);
         errors.AddRange(request.Subresource?.ValidateUpdate?.Invoke(next, old) ?? []);
 
         // A view such as scale writes into the parent's spec, so the parent's validation applies.
@@ -367,6 +389,13 @@ internal sealed class GenericRegistry(
         ResourceDefinition definition = request.Definition;
         if (!request.DryRun)
         {
+            // Upstream checks this in its storage layer: after validation and admission, and not in a dry run.
+            if (ObjectMeta.Of(obj).Text("resourceVersion") is not ("" or "0"))
+            {
+                throw new StatusException(
+                    new Status { Code = 500, Reason = "", Message = "resourceVersion should not be set on objects to be created" });
+            }
+
             return (await storage.CreateAsync(definition, request.Namespace, name, obj, request.Cancel)).ViewFor(definition);
         }
 

@@ -18,7 +18,8 @@ namespace Kapell.ApiServer.Verbs;
 internal sealed record ListMeta(long Revision, string Continue = "", long? Remaining = null);
 
 /// <summary>Writes stored objects in the negotiated representation: whole, as PartialObjectMetadata, or as Table rows.</summary>
-internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat format, string includeObject, DateTimeOffset now)
+/// <param name="now">The time at which ages are counted. A watch asks again for each event.</param>
+internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat format, string includeObject, Func<DateTimeOffset> now)
 {
     public OutputFormat Format => format;
 
@@ -99,6 +100,9 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
             case Transform.PartialMetadataList:
                 Partial(to, item);
                 break;
+            case Transform.None when definition.Custom is null && !format.Protobuf:
+                WithoutKind(to, item.Json);
+                break;
             default:
                 to.Write(item.Json);
                 break;
@@ -135,6 +139,39 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         return JsonBytes.Of(obj);
     }
 
+    /// <summary>Writes an object without <c>kind</c> and <c>apiVersion</c>, as upstream's lists of built-in kinds have it.</summary>
+    private static void WithoutKind(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
+    {
+        // Both fields usually come first, and the rest is then copied unread.
+        Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
+        reader.Read();
+        ReadOnlySpan<byte> separator = "{"u8;
+        for (int left = 2; reader.Read() && reader.TokenType == JsonTokenType.PropertyName;)
+        {
+            int start = (int)reader.TokenStartIndex;
+            if (left == 0)
+            {
+                to.Write(separator);
+                to.Write(json[start..]);
+                return;
+            }
+
+            bool isKind = reader.ValueTextEquals("kind"u8) || reader.ValueTextEquals("apiVersion"u8);
+            reader.Skip();
+            if (isKind)
+            {
+                left--;
+                continue;
+            }
+
+            to.Write(separator);
+            to.Write(json[start..(int)reader.BytesConsumed]);
+            separator = ","u8;
+        }
+
+        to.Write("}"u8); // never the first byte: every object has metadata
+    }
+
     private static JsonObject MetaOf(ListMeta meta)
     {
         JsonObject json = new() { ["resourceVersion"] = meta.Revision.ToString() };
@@ -165,7 +202,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     {
         using JsonDocument document = JsonDocument.Parse(stored.Json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
         to.Write("{\"cells\":"u8);
-        to.Write(JsonBytes.Of(TableColumns.Cells(definition, document.RootElement, now)));
+        to.Write(JsonBytes.Of(TableColumns.Cells(definition, document.RootElement, now())));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
 using Kapell.Machinery.Apply;
+using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Patches;
 using Kapell.Machinery.Schemas;
 
@@ -71,7 +72,7 @@ internal sealed class PatchEngine(Decoder decoder)
     {
         ResourceDefinition definition = request.Definition;
         (GroupVersionKind kind, TypeSchema? schema) = Target(request);
-        if (request.Subresource is { View: { } view, Merge: { } merge } sub)
+        if (request.Subresource is { View: { } view, Merge: { } merge })
         {
             if (current is null)
             {
@@ -80,13 +81,13 @@ internal sealed class PatchEngine(Decoder decoder)
 
             JsonObject shown = view(current);
             JsonObject changed = MergePatch.Apply(shown, config) as JsonObject ?? shown;
-            _ = sub;
             merge(current, changed);
             return current;
         }
 
         JsonObject result = ServerSideApply.Apply(
             current, config, request.FieldManager, patch.Force, kind.ApiVersion, request.SubresourceName, request.Now, schema!);
+        ZeroFields.Drop(result, schema!.OpenValue);
         definition.Default?.Invoke(result);
         return result;
     }

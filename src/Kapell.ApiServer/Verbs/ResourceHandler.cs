@@ -14,8 +14,10 @@ internal sealed class ResourceHandler(
     Decoder decoder, PatchEngine patches, ServerOptions options, TimeProvider time, Func<double> random)
 {
     public Task HandleAsync(HttpContext context, RequestInfo info, ResourceDefinition definition, SubresourceDefinition? sub,
-        CancellationToken cancellation) =>
-        info.Verb switch
+        CancellationToken cancellation)
+    {
+        context.AddWarnings(definition.Deprecation is { } deprecation ? [deprecation] : []);
+        return info.Verb switch
         {
             "get" => GetAsync(context, Request(context, info, definition, sub, "GetOptions", cancellation)),
             "list" => ListAsync(context, info, definition, cancellation),
@@ -27,6 +29,7 @@ internal sealed class ResourceHandler(
             "deletecollection" => DeleteCollectionAsync(context, info, definition, cancellation),
             _ => throw new StatusException(Status.MethodNotSupported(definition.GroupResource, info.Verb)),
         };
+    }
 
     private async Task GetAsync(HttpContext context, VerbRequest request)
     {
@@ -65,8 +68,16 @@ internal sealed class ResourceHandler(
         ListOptions asked = ListOptions.Parse(context.Request.Query, watch: false);
         Selection selection = new(definition, NamespaceOf(info, definition), asked.Labels, asked.Fields);
         (IReadOnlyList<StoredObject> items, ListMeta meta) = await lists.ListAsync(selection, asked, cancellation);
+        context.AddWarnings(Unreadable(selection));
         await ListAnswer.SendAsync(context, writer, items, meta, format, cancellation);
     }
+
+    /// <summary>Warnings about the objects that a list leaves out. Refusing the list would stop every informer of the resource.</summary>
+    private string[] Unreadable(Selection selection) => mirror.For(selection.Definition).Unreadable is { IsEmpty: false } all
+        ? [.. all.Where(u => selection.Namespace.Length == 0 || u.Key.StartsWith(selection.Namespace + "/", StringComparison.Ordinal))
+            .Where(u => selection.Name is not { } name || u.Key.Split('/')[^1] == name)
+            .Select(u => $"{selection.Definition.Plural} \"{u.Key}\" cannot be read, and is missing or outdated in this list: {u.Value}")]
+        : [];
 
     private async Task WatchAsync(HttpContext context, RequestInfo info, ResourceDefinition definition, CancellationToken cancellation)
     {
@@ -79,6 +90,7 @@ internal sealed class ResourceHandler(
         TimeSpan lifetime = asked.TimeoutSeconds is > 0
             ? TimeSpan.FromSeconds(Math.Min(asked.TimeoutSeconds.Value, 86400))
             : options.MinRequestTimeout * (1 + random());
+        context.AddWarnings(Unreadable(selection));
         await watches.ServeAsync(context, selection, asked, writer, lifetime, cancellation);
     }
 
@@ -243,7 +255,7 @@ internal sealed class ResourceHandler(
     {
         format = ItemWriter.Negotiate(context.Request, definition, isList);
         string include = context.Request.Query.First("includeObject");
-        return new ItemWriter(definition, format, include, time.GetUtcNow());
+        return new ItemWriter(definition, format, include, time.GetUtcNow);
     }
 
     private VerbRequest Request(

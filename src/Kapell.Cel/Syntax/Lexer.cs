@@ -30,7 +30,10 @@ internal sealed class Lexer(string text)
     {
         int line = text.AsSpan(0, Math.Min(at, text.Length)).Count('\n') + 1;
         int column = at - text.LastIndexOf('\n', Math.Max(0, Math.Min(at, text.Length) - 1));
-        return new CelException($"ERROR: <input>:{line}:{column}: {why}");
+        return new CelException($"ERROR: <input>:{line}:{column}: {why}")
+        {
+            Excerpt = $"\n | {text.Split('\n')[line - 1]}\n | {new string('.', Math.Max(0, column - 1))}^",
+        };
     }
 
     private void SkipBlank()

@@ -1,6 +1,6 @@
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Kapell.Base;
 
 namespace Kapell.Client.Certificates;
 
@@ -11,8 +11,6 @@ namespace Kapell.Client.Certificates;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ClientCertificateCheck(X509Certificate2Collection authorities, TimeProvider time)
 {
-    private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
-
     /// <summary>Returns null if the certificate is valid, otherwise the reason why not, with its subject, issuer and expiry date.</summary>
     /// <param name="sent">The chain that the client sent, which supplies the intermediate CAs.</param>
     public string? FaultOf(X509Certificate2 certificate, X509Chain? sent)
@@ -22,25 +20,14 @@ public sealed class ClientCertificateCheck(X509Certificate2Collection authoritie
             return fault;
         }
 
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
-        chain.ChainPolicy.VerificationTimeIgnored = false;
-        chain.ChainPolicy.VerificationTime = time.GetUtcNow().LocalDateTime;
-        chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ClientAuthentication));
-        foreach (X509ChainElement element in sent?.ChainElements ?? Enumerable.Empty<X509ChainElement>())
-        {
-            chain.ChainPolicy.ExtraStore.Add(element.Certificate);
-        }
-
-        if (chain.Build(certificate))
+        X509ChainStatusFlags flags = new TrustAnchors(authorities).Verify(certificate,
+            [.. sent?.ChainElements.Select(static e => e.Certificate) ?? [], .. sent?.ChainPolicy.ExtraStore ?? []],
+            TrustAnchors.ClientUsage, time.GetUtcNow().LocalDateTime);
+        if (flags == X509ChainStatusFlags.NoError)
         {
             return null;
         }
 
-        X509ChainStatusFlags flags = chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, static (all, s) => all | s.Status);
         string why = (flags & (X509ChainStatusFlags.UntrustedRoot | X509ChainStatusFlags.PartialChain)) != 0
             ? "none of the authorities of this server has signed it"
             : (flags & X509ChainStatusFlags.NotValidForUsage) != 0 ? "its extended key usage lacks client authentication"

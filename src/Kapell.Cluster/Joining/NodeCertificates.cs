@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
@@ -114,16 +115,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         }
     }
 
-    private static bool IsSignedBy(X509Certificate2 certificate, string authorityPem)
-    {
-        X509Certificate2Collection authorities = [];
-        authorities.ImportFromPem(authorityPem);
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
-        chain.ChainPolicy.VerificationFlags = X509VerificationFlags.IgnoreNotTimeValid;
-        return chain.Build(certificate);
-    }
+    private static bool IsSignedBy(X509Certificate2 certificate, string authorityPem) =>
+        TrustAnchors.FromPem(authorityPem).Verify(certificate, null, "") is X509ChainStatusFlags.NoError
+            or X509ChainStatusFlags.NotTimeValid;
 }

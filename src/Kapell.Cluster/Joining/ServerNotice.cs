@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Kapell.Base;
 
 namespace Kapell.Cluster.Joining;
 
@@ -54,14 +55,6 @@ internal sealed record ServerNotice(string Name, string ApiServer, string PeerUr
         }
     }
 
-    private static bool IsTrusted(X509Certificate2 signer, X509Certificate2Collection authorities, DateTimeOffset now)
-    {
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
-        chain.ChainPolicy.VerificationTime = now.UtcDateTime;
-        return chain.Build(signer);
-    }
+    private static bool IsTrusted(X509Certificate2 signer, X509Certificate2Collection authorities, DateTimeOffset now) =>
+        new TrustAnchors(authorities).Verify(signer, null, "", now.UtcDateTime) == X509ChainStatusFlags.NoError;
 }

@@ -1,6 +1,4 @@
 using System.Net;
-using System.Net.Security;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
@@ -19,13 +17,8 @@ internal sealed class ClusterClient : IDisposable
     /// <param name="host">Another server of the cluster; this machine by default.</param>
     public ClusterClient(ClusterLayout layout, string authority, string certificate, int port, string host = "127.0.0.1")
     {
-        X509ChainPolicy policy = new()
-        {
-            TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true,
-        };
-        policy.CustomTrustStore.ImportFromPemFile(layout.PkiFile(authority + ".crt"));
-        SocketsHttpHandler handler = new() { UseProxy = false,
-            SslOptions = new SslClientAuthenticationOptions { CertificateChainPolicy = policy } };
+        SocketsHttpHandler handler = new() { UseProxy = false };
+        TrustAnchors.FromPemFile(layout.PkiFile(authority + ".crt")).Configure(handler.SslOptions);
         if (certificate.Length > 0)
         {
             handler.SslOptions.ClientCertificates =

@@ -13,13 +13,14 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Volumes;
 
 /// <summary>
-/// Creates VolumeAttachments for the CSI volumes of a node's pods, and deletes them when no pod on the node needs them. The queue keys are
-/// nodes.
+/// Creates VolumeAttachments for the CSI volumes of a node's pods, and deletes them when no pod on the node needs them. It lists the
+/// attached ones in the node's <c>status.volumesAttached</c>. The queue keys are nodes.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/volume/attachdetach</remarks>
 internal sealed class VolumeAttacher : IReconciler<ObjectKey>
 {
     private const string ByNode = "node"; // this pod index is shared with other controllers
+    private const string CsiPrefix = "kubernetes.io/csi/";
     private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
     private static readonly GroupVersionResource Drivers = new("storage.k8s.io", "v1", "csidrivers");
     private static readonly TimeSpan Again = TimeSpan.FromSeconds(5);
@@ -43,6 +44,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
             }
         }
 
+        _attachments.AddIndex(ByNode, static a => [a.Spec.Text("nodeName")]);
         _pods.AddIndex(ByNode, static p => [p.NodeName()]);
         _pods.AddHandler(new InformerHandler
         {
@@ -54,6 +56,12 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
                     AddNode(now.NodeName());
                 }
             },
+        });
+        _nodes.AddHandler(new InformerHandler
+        {
+            // A node may have registered again, or lists a volume that was detached while no controller ran.
+            OnAdded = n => AddNode(Listed(n).Count > 0 || _attachments.Store.ByIndex(ByNode, n.Name).Any() ? n.Name : ""),
+            OnUpdated = (old, now) => AddNode(Listed(old).SetEquals(Listed(now)) ? "" : now.Name),
         });
         _attachments.AddHandler(InformerHandler.ForAll(a => AddNode(a.Spec.Text("nodeName"))));
     }
@@ -86,28 +94,58 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
             }
         }
 
-        KubeObject[] there = [.. _attachments.List()
-            .Where(a => a.Spec.Text("nodeName") == key.Name && a.Name.StartsWith("csi-", StringComparison.Ordinal))];
+        KubeObject[] there = [.. _attachments.Store.ByIndex(ByNode, key.Name)
+            .Where(static a => a.Name.StartsWith("csi-", StringComparison.Ordinal))];
         foreach ((string name, KubeObject volume) in wanted.Where(w => there.All(a => a.Name != w.Key)))
         {
             await AttachAsync(name, volume, key.Name, cancellation);
         }
 
-        HashSet<string> mounted = [.. _nodes.Get(key)?.Status.Items("volumesInUse").Select(static v => v.GetString() ?? "") ?? []];
-        foreach (KubeObject left in there.Where(a => !wanted.ContainsKey(a.Name) && !a.IsDeleting))
-        {
-            string volume = left.Spec.Get("source").Text("persistentVolumeName");
-            string handle = _volumes.Get(new ObjectKey("", volume))?.Spec.Get("csi").Text("volumeHandle") ?? "";
-            if (mounted.Contains($"kubernetes.io/csi/{left.Spec.Text("attacher")}^{handle}"))
-            {
-                isWaiting = true; // The node still reports the volume in volumesInUse.
-                continue;
-            }
+        KubeObject? node = _nodes.Get(key);
+        HashSet<string> mounted = [.. node?.Status.Items("volumesInUse").Select(static v => v.GetString() ?? "") ?? []];
+        KubeObject[] unwanted = [.. there.Where(a => !wanted.ContainsKey(a.Name) && !a.IsDeleting)];
+        KubeObject[] unused = [.. unwanted.Where(a => !mounted.Contains(UniqueName(a)))];
 
-            await DetachAsync(left, cancellation);
+        // A volume leaves the list before it is detached, so that the kubelet does not mount it meanwhile.
+        if (node is not null)
+        {
+            await ListAsync(node, [.. there.Except(unused).Where(static a => a.Status.Bool("attached") && !a.IsDeleting)
+                .Select(UniqueName)],
+                cancellation);
         }
 
-        return isWaiting ? ReconcileResult.After(Again) : ReconcileResult.Done;
+        foreach (KubeObject attachment in unused)
+        {
+            await DetachAsync(attachment, cancellation);
+        }
+
+        return isWaiting || unused.Length < unwanted.Length ? ReconcileResult.After(Again) : ReconcileResult.Done;
+    }
+
+    private static HashSet<string> Listed(KubeObject node) => [.. node.Status.Items("volumesAttached").Select(static v => v.Text("name"))];
+
+    /// <summary>Returns the name by which a node's status knows an attachment's volume.</summary>
+    private string UniqueName(KubeObject attachment)
+    {
+        KubeObject? volume = _volumes.Get(new ObjectKey("", attachment.Spec.Get("source").Text("persistentVolumeName")));
+        return $"{CsiPrefix}{attachment.Spec.Text("attacher")}^{volume?.Spec.Get("csi").Text("volumeHandle")}";
+    }
+
+    private async Task ListAsync(KubeObject node, HashSet<string> attached, CancellationToken cancellation)
+    {
+        if (Listed(node).Where(static name => name.StartsWith(CsiPrefix, StringComparison.Ordinal)).ToHashSet().SetEquals(attached))
+        {
+            return;
+        }
+
+        JsonArray volumes =
+        [
+            .. node.Status.Items("volumesAttached").Where(static v => !v.Text("name").StartsWith(CsiPrefix, StringComparison.Ordinal))
+                .Select(static v => v.Object()),
+            .. attached.Order(StringComparer.Ordinal).Select(static name => new JsonObject { ["name"] = name, ["devicePath"] = "" }),
+        ];
+        await _client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge,
+            new JsonObject { ["status"] = new JsonObject { ["volumesAttached"] = volumes } }, RequestOptions.For("status"), cancellation);
     }
 
     /// <summary>Returns the VolumeAttachment name that the kubelet expects.</summary>

@@ -1,6 +1,5 @@
 using System.Net.Security;
 using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Base;
@@ -224,10 +223,7 @@ internal sealed class Upstreams : IAsyncDisposable
 
             if (tls.CaFile.Length > 0)
             {
-                X509ChainPolicy policy = new() { TrustMode = X509ChainTrustMode.CustomRootTrust,
-                    RevocationMode = X509RevocationMode.NoCheck };
-                policy.CustomTrustStore.ImportFromPemFile(tls.CaFile);
-                handler.SslOptions.CertificateChainPolicy = policy;
+                TrustAnchors.FromPemFile(tls.CaFile).Configure(handler.SslOptions);
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException)

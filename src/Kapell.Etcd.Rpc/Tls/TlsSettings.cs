@@ -14,8 +14,6 @@ internal sealed class TlsSettings
     /// </summary>
     private static readonly TimeSpan HandshakeMax = TimeSpan.FromMinutes(5);
 
-    private const string ClientAuthUsage = "1.3.6.1.5.5.7.3.2";
-    private const string ServerAuthUsage = "1.3.6.1.5.5.7.3.1";
     private readonly ServerTls _files;
     private readonly CertificateFile _shown;
     private readonly CertificateFile _calling;
@@ -138,11 +136,11 @@ internal sealed class TlsSettings
             return Told(certificate, errors == SslPolicyErrors.None ? null : errors.ToString()) && HasAllowedName(certificate);
         }
 
-        return IsTrusted(certificate, sent, errors, ServerAuthUsage);
+        return IsTrusted(certificate, sent, errors, TrustAnchors.ServerUsage);
     }
 
     /// <param name="sent">The chain with the intermediates that the peer sent.</param>
-    private bool IsTrusted(X509Certificate2 certificate, X509Chain? sent, SslPolicyErrors errors, string usage = ClientAuthUsage)
+    private bool IsTrusted(X509Certificate2 certificate, X509Chain? sent, SslPolicyErrors errors, string usage = TrustAnchors.ClientUsage)
     {
         if (errors.HasFlag(SslPolicyErrors.RemoteCertificateNotAvailable))
         {
@@ -155,15 +153,8 @@ internal sealed class TlsSettings
             return Told(certificate, objection);
         }
 
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.AddRange(_authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
-        chain.ChainPolicy.ApplicationPolicy.Add(new Oid(usage));
-        chain.ChainPolicy.ExtraStore.AddRange(between);
-        return Told(certificate, chain.Build(certificate) ? null : string.Join(", ", chain.ChainStatus.Select(static s => s.Status)))
-            && HasAllowedName(certificate);
+        X509ChainStatusFlags faults = new TrustAnchors(_authorities).Verify(certificate, between, usage);
+        return Told(certificate, faults == X509ChainStatusFlags.NoError ? null : faults.ToString()) && HasAllowedName(certificate);
     }
 
     // The allowed names apply to client and server certificates alike.

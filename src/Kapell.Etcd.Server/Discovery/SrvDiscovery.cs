@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Cryptography.X509Certificates;
 using Kapell.Base;
 using Kapell.Etcd.Proxy.Forwarding;
 using Kapell.Etcd.Server.Flags;
@@ -145,9 +144,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
         SslClientAuthenticationOptions options = new() { TargetHost = domain };
         if (authorityFile.Length > 0)
         {
-            options.CertificateChainPolicy = new X509ChainPolicy { TrustMode = X509ChainTrustMode.CustomRootTrust,
-                RevocationMode = X509RevocationMode.NoCheck };
-            options.CertificateChainPolicy.CustomTrustStore.ImportFromPemFile(authorityFile);
+            TrustAnchors.FromPemFile(authorityFile).Configure(options);
         }
 
         try

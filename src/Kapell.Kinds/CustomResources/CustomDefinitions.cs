@@ -74,7 +74,7 @@ internal static class CustomDefinitions
             PrepareForUpdate = (updated, old, _) => PrepareForUpdate(updated, old, hasStatus),
             ValidateCreate = o => type.Validate(o, null), ValidateUpdate = type.Validate,
             Subresources = Subresources(version, kind, type, hasStatus),
-            Warnings = version.Bool("deprecated") ? _ => [DeprecationOf(version, kind)] : null,
+            Deprecation = version.Bool("deprecated") ? DeprecationOf(version, kind) : null,
             SelectableFields = SelectableFields(version), UnknownField = static field => "field label not supported: " + field,
             Columns = [Columns.Name, .. columns.Select(c => c.Column)],
             Row = (o, now) => [Columns.NameOf(o), .. columns.Select(c => CustomColumns.Cell(o, c.Column, c.Path, now))],

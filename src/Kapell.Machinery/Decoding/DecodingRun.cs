@@ -12,7 +12,8 @@ namespace Kapell.Machinery.Decoding;
 /// The state of decoding one object. Records the first type error in the form of Go's UnmarshalTypeError (innermost struct, path without
 /// indices) and all strict errors in Kubernetes' form (path with indices). The JSON reader bounds the depth.
 /// </summary>
-internal sealed class DecodingRun
+/// <param name="keepsZeros">True for an apply configuration, in which a zero claims its field.</param>
+internal sealed class DecodingRun(bool keepsZeros)
 {
     private readonly List<string> _names = [];
     private readonly List<string> _strictPath = [];
@@ -77,11 +78,12 @@ internal sealed class DecodingRun
             _struct = type.GoName;
             _names.Add(name);
             _strictPath.Add(_strictPath.Count == 0 ? name : "." + name);
+            bool isOmitted = !keepsZeros && ZeroFields.IsAt(ref reader, field);
             JsonNode? value = Value(ref reader, field.Value, field.Required || EmptyCounts(type.GoName, name));
             _strictPath.RemoveAt(_strictPath.Count - 1);
             _names.RemoveAt(_names.Count - 1);
             _struct = outer;
-            if (value is not null)
+            if (value is not null && !isOmitted)
             {
                 result[name] = value;
             }

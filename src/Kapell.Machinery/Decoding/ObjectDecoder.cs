@@ -8,7 +8,7 @@ namespace Kapell.Machinery.Decoding;
 
 /// <summary>
 /// Decodes a request body into an object that matches its schema, as Kubernetes' strict decoder does. Unknown fields are dropped and
-/// reported, duplicates are reported (the last wins), nulls and empty optional lists and maps are dropped, and wrong types are refused.
+/// reported, duplicates are reported (the last wins), nulls and the zero values that Go omits are dropped, and wrong types are refused.
 /// Field names are case-sensitive.
 /// </summary>
 /// <remarks>Kubernetes: sigs.k8s.io/json</remarks>
@@ -34,7 +34,11 @@ public static class ObjectDecoder
     /// cref="StrictFailure"/>).
     /// </param>
     /// <exception cref="StatusException">BadRequest: not JSON, too large or deep, or a value of the wrong type.</exception>
-    public static void Decode(ReadOnlyMemory<byte> utf8, TypeSchema schema, out JsonObject obj, out List<string> strictErrors)
+    public static void Decode(ReadOnlyMemory<byte> utf8, TypeSchema schema, out JsonObject obj, out List<string> strictErrors) =>
+        Decode(utf8, schema, keepsZeros: false, out obj, out strictErrors);
+
+    internal static void Decode(
+        ReadOnlyMemory<byte> utf8, TypeSchema schema, bool keepsZeros, out JsonObject obj, out List<string> strictErrors)
     {
         if (utf8.Length > BytesMax)
         {
@@ -42,7 +46,7 @@ public static class ObjectDecoder
         }
 
         string kind = schema.Kind?.Kind ?? schema.GoName;
-        DecodingRun run = new();
+        DecodingRun run = new(keepsZeros);
         JsonNode? node;
         try
         {

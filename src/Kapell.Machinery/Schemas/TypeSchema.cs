@@ -54,6 +54,9 @@ public sealed class TypeSchema
     /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
     public FieldSchema? Field(string name) => _byName.GetValueOrDefault(name);
 
+    internal FieldSchema? Field(ReadOnlySpan<char> name) =>
+        _byName.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out FieldSchema? field) ? field : null;
+
     /// <inheritdoc/>
     public override string ToString() => Name;
 }

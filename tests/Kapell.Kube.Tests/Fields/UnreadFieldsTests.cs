@@ -30,7 +30,6 @@ public sealed partial class UnreadFieldsTests
         ["containers.securityContext.windowsOptions"] = "for Windows only",
         ["securityContext.windowsOptions"] = "for Windows only",
         ["securityContext.seLinuxChangePolicy"] = "for volumes that are mounted with a label: the runtime labels files itself",
-        ["containers.volumeDevices.devicePath"] = "the kubelet refuses pods with volumeDevices",
     };
 
     /// <summary>

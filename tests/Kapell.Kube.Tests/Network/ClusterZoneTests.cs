@@ -66,7 +66,9 @@ public sealed class ClusterZoneTests
             .Select(i => new DnsRecord("a.b", DnsType.A, 5, new AddressData(new IPAddress([10, 0, 0, (byte)i]))))];
         byte[] answer = DnsWriter.Answer(new DnsQuestion(7, "a.b", DnsType.A, true, false, 512), new DnsAnswer(DnsCode.NoError, many), 512);
         (DnsAnswer read, bool truncated) = DnsReader.Answer(answer, 7);
-        Assert.True(truncated && answer.Length <= 512 && read.Answers.Count == 0);
+        Assert.True(truncated && answer.Length is > 490 and <= 512, $"{answer.Length} bytes");
+        Assert.Equal((answer.Length - 21) / 16, answer[7]); // the count of records: each takes 16 bytes
+        Assert.Equal(DnsCode.NoError, read.Code);
     }
 
     [Fact]

@@ -24,11 +24,10 @@ public sealed class PodTimelineTests
         Assert.Contains("1 of 2 would take it", story, StringComparison.Ordinal);
         Assert.Contains("n1: refused by NodeResourcesFit: Insufficient cpu", story, StringComparison.Ordinal);
         Assert.Contains("n2: fits, 370 points", story, StringComparison.Ordinal);
-        Assert.Contains("next: lower the pod's requests", story, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_crashing_container_shows_how_it_exited_and_where_its_log_is()
+    public void A_crashing_container_shows_how_it_exited()
     {
         KubeObject pod = YamlObject.Of("""
             metadata: {name: web, namespace: shop}
@@ -46,6 +45,5 @@ public sealed class PodTimelineTests
         string story = string.Join('\n', PodTimeline.Tell(pod, [warning], []));
         Assert.Contains("10:00:09  container a ended: its command was not found, exit code 127", story, StringComparison.Ordinal);
         Assert.Contains("BackOff (7 times): Back-off restarting failed container", story, StringComparison.Ordinal);
-        Assert.Contains("next: read the log of its last run: kubectl logs web -c a -n shop --previous", story, StringComparison.Ordinal);
     }
 }

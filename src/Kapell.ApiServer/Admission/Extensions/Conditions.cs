@@ -62,16 +62,14 @@ internal sealed class Conditions
     private object? Run(string expression)
     {
         CelProgram program = CelProgram.Compile(expression, Declared);
+        long cost = 0;
         try
         {
-            object? value = program.Run(_values, _left, out long cost);
-            _left -= cost;
-            return value;
+            return program.Run(_values, Math.Min(_left, CelProgram.CallCostMax), out cost);
         }
-        catch (CelException)
+        finally
         {
-            _left = Math.Max(0, _left - 1000);
-            throw;
+            _left = Math.Max(0, _left - cost);
         }
     }
 

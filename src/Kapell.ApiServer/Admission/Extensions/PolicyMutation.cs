@@ -66,7 +66,7 @@ internal static class PolicyMutation
         }
         else
         {
-            ObjectDecoder.Decode(raw, SchemaOf(request), out raw, out faults);
+            ObjectDecoder.Decode(JsonBytes.Of(raw), SchemaOf(request), keepsZeros: true, out raw, out faults);
         }
 
         return faults.Count == 0 ? raw : throw new CelException(ObjectDecoder.StrictText(faults));
@@ -74,6 +74,7 @@ internal static class PolicyMutation
 
     private static JsonObject Filled(AdmissionRequest request, JsonObject after)
     {
+        ZeroFields.Drop(after, SchemaOf(request).OpenValue);
         if (IsWhole(request))
         {
             request.Definition.Default?.Invoke(after);

@@ -1,7 +1,9 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
@@ -65,7 +67,15 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
         // ConvertAsync returns null only for a null object.
         JsonObject back = ReferenceEquals(seen, request) ? after
             : (await ConvertAsync(after, seen.Definition, request.Definition, cancellation))!;
-        back = request.Definition.Custom?.Read(back, out _) ?? back;
+        if (request.Definition.Custom is { } custom)
+        {
+            back = custom.Read(back, out _);
+        }
+        else if (BuiltinSchemas.Set.Find(request.ObjectKind) is { } schema)
+        {
+            ObjectDecoder.Decode(back, schema, out back, out _);
+        }
+
         request.Definition.Default?.Invoke(back);
         return back;
     }

@@ -31,7 +31,7 @@ internal static class EndpointsResource
             }
         },
         Validate = EndpointsValidation.Endpoints,
-        Warnings = static _ => ["v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"],
+        Deprecation = "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
         Columns = [Columns.Name, Columns.Text("Endpoints", "The addresses and ports behind the service."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), Format(o), HumanDuration.Age(o, now)],
     };

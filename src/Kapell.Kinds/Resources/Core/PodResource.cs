@@ -91,11 +91,6 @@ internal static class PodResource
         DisabledPodFields.Clear(pod);
         PodLevelResources.Default(pod.Object("spec"));
         pod.ObjectOrNew("metadata")["generation"] = 1L;
-        if (pod.Object("spec").LongOrNull("terminationGracePeriodSeconds") < 0)
-        {
-            pod.Object("spec")!["terminationGracePeriodSeconds"] = 1L;
-        }
-
         JsonObject status = new() { ["phase"] = "Pending", ["qosClass"] = QosClasses.Of(KubeObject.From(pod).Spec).ToString() };
         if (pod.Object("spec").HasItems("schedulingGates"))
         {

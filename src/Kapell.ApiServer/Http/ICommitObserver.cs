@@ -1,0 +1,12 @@
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.Registry;
+
+namespace Kapell.ApiServer.Http;
+
+/// <summary>An admission plugin that acts once an update or a delete is stored, before the client gets its answer.</summary>
+internal interface ICommitObserver
+{
+    /// <summary>Must not throw, because the write has succeeded: failures go into <paramref name="warnings"/>.</summary>
+    /// <param name="after">Null if the object was removed.</param>
+    Task CommittedAsync(ResourceDefinition resource, JsonObject before, JsonObject? after, List<string> warnings);
+}

@@ -1,0 +1,61 @@
+using System.Collections.Frozen;
+using System.Text.Json.Nodes;
+using Kapell.ApiServer.OpenApi;
+using Kapell.ApiServer.Registry;
+using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Schemas;
+
+namespace Kapell.ApiServer.Storage;
+
+/// <summary>
+/// Hides the zeros (<see cref="ZeroFields"/>) that earlier releases stored. A workload and its revisions then still have equal templates
+/// when only one of them is written again, so that nothing rolls out.
+/// </summary>
+internal static class StoredZeros
+{
+    private const string Revisions = "controllerrevisions";
+
+    // Of several versions with one storage key, the one without a conversion is the stored one.
+    private static readonly FrozenDictionary<string, TypeSchema> Schemas = BuiltinResources.All.Concat(BuiltinResources.Beta)
+        .OrderBy(static d => d.FromStorage is not null).DistinctBy(static d => d.StorageKey)
+        .ToFrozenDictionary(static d => d.StorageKey, static d => BuiltinSchemas.Set.Get(d.SchemaName), StringComparer.Ordinal);
+
+    /// <returns>The stored object without its zeros; null if it has none.</returns>
+    public static byte[]? Dropped(string storageKey, ReadOnlySpan<byte> value)
+    {
+        if (!Schemas.TryGetValue(storageKey, out TypeSchema? schema) || (storageKey != Revisions && !ZeroFields.AreIn(value, schema)))
+        {
+            return null;
+        }
+
+        JsonObject stored = JsonBytes.ParseObject(value);
+        bool dropped = ZeroFields.Drop(stored, schema.OpenValue);
+
+        // The revision of a StatefulSet or a DaemonSet is a patch that replaces the template.
+        if (storageKey == Revisions && stored.Object("data", "spec", "template") is { } template && template.Has("$patch"))
+        {
+            dropped |= ZeroFields.Drop(template, BuiltinSchemas.Set.Get("io.k8s.api.core.v1.PodTemplateSpec").OpenValue);
+        }
+
+        return dropped ? JsonBytes.Of(stored) : null;
+    }
+
+    /// <summary>
+    /// Returns the object to store for an update. An unchanged template keeps its stored zeros, because a server of an earlier release
+    /// compares them: during a rolling upgrade, and after a rollback.
+    /// </summary>
+    public static JsonObject Kept(StoredObject current, JsonObject next)
+    {
+        static JsonObject? Owner(JsonObject o) => o.Object("spec") ?? o.Object("data", "spec");
+        if (current.WithZeros is not { } written || Owner(next)?["template"] is not { } template
+            || !JsonNode.DeepEquals(template, Owner(current.ToNode())?["template"]))
+        {
+            return next;
+        }
+
+        JsonObject kept = next.DeepClone().AsObject();
+        Owner(kept)!.TakeFrom("template", Owner(JsonBytes.ParseObject(written))!);
+        return kept;
+    }
+}
