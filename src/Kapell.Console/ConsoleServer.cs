@@ -179,6 +179,13 @@ internal sealed class ConsoleServer : IAsyncDisposable
         {
             QuorumOrder? order = await JsonSerializer.DeserializeAsync(context.Request.Body, QuorumJson.Default.QuorumOrder,
                 context.RequestAborted);
+            if (order is { Verb: "write", Members: [not null] } or { Verb: "election", Members: [] })
+            {
+                Replay replay = await quorum.ReplayAsync(order.Members.SingleOrDefault(), context.RequestAborted);
+                await context.Response.WriteAsJsonAsync(replay, QuorumJson.Default.Replay, null, context.RequestAborted);
+                return;
+            }
+
             answer = order is { Members: not null } && QuorumVerbs.All.Contains(order.Verb)
                 ? new OrderAnswer(await quorum.DoAsync(order.Verb, order.Members, context.RequestAborted))
                 : new OrderAnswer("", "The page sent a command that this program does not know", "load the page again");

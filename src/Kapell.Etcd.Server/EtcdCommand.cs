@@ -166,6 +166,7 @@ public static class EtcdCommand
             ReplaceVoterAfter = options.Membership.ReplaceVoterAfter,
             LearnersMax = options.Membership.LearnersMax,
             SlowApplyAfter = options.SlowApplyAfter,
+            RecordsRaft = options.RecordsRaft,
         };
         await Task.Run(() => EtcdTakeover.Run(disk, settings, logger), stopping);
         TlsSettings? peerTls = TlsSettings.Load(options.PeerTls);

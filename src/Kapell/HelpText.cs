@@ -62,7 +62,12 @@ internal static class HelpText
         Files of a store that is not running:
           etcdutl             restore or look at a snapshot that etcdctl saved; restore a backup to a point in time; verify files
 
-        Every command has --help.
+        The program:
+          version             its version
+          completion SHELL    a script that completes commands and flags in bash, zsh or fish
+          help COMMAND        the same as COMMAND --help
+
+        Commands that report take -o json.
 
         Examples:
           kapell up

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Browser;
 using Kapell.Cli.Images;
@@ -36,7 +37,8 @@ internal static class Program
         bool byLink = calledAs == "etcdutl" || Components.Find(calledAs) is not null;
         string command = byLink ? calledAs : args.FirstOrDefault() ?? "help";
         string[] rest = byLink ? args : args[Math.Min(1, args.Length)..];
-        TextWriter output = IsHelpWanted(rest) ? WrappedHelp.For(Console.Out) : Console.Out;
+        TextWriter output = (IsHelpWanted(rest) && command != Completion.AskVerb) || command is "help" or "--help" or "-h"
+            ? WrappedHelp.For(Console.Out) : Console.Out;
         int code = await RunAsync(command, rest, output, Console.Error);
         await output.FlushAsync();
         return code;
@@ -134,8 +136,16 @@ internal static class Program
             case "member":
                 return await RunMemberAsync(args, output, errors);
             case "version" or "--version":
-                await output.WriteLineAsync("kapell " + BuildFacts.Version);
+                await output.WriteLineAsync(args is ["-o" or "--output", "json"] or ["-o=json" or "--output=json"]
+                    ? new JsonObject { ["version"] = BuildFacts.Version }.ToJsonString() : "kapell " + BuildFacts.Version);
                 return 0;
+            case "completion":
+                return Completion.Run(args, output);
+            case Completion.AskVerb:
+                return await Completion.AskAsync(args, output);
+            case "help" when args is [not ("help" or ['-', ..]), ..]:
+                return await DispatchAsync(args[0], [.. args.Skip(1).Take(args[0] is "lab" or "etcdutl" ? 2 : 0), "--help"], output,
+                    errors);
             case "help" or "--help" or "-h":
                 await output.WriteAsync(HelpText.All);
                 return 0;

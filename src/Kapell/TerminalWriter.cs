@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.RegularExpressions;
 using Kapell.Base;
 
 namespace Kapell.Cli;
@@ -7,15 +8,18 @@ namespace Kapell.Cli;
 /// The one writer of standard output and standard error. It escapes control characters, so that no text from a cluster, a log or a file
 /// can drive the terminal. It cannot tell the program's line ends from a field's: pass fields through <see cref="VisibleText.Line"/>.
 /// </summary>
-internal sealed class TerminalWriter(TextWriter terminal) : TextWriter
+/// <param name="hasColor">True to colour the lines that are a next step, a command, or a check's result.</param>
+internal sealed partial class TerminalWriter(TextWriter terminal, bool hasColor = false) : TextWriter
 {
     public override Encoding Encoding => terminal.Encoding;
 
     /// <summary>Puts this writer behind <see cref="Console.Out"/> and <see cref="Console.Error"/>.</summary>
     public static void Install()
     {
-        Console.SetOut(new TerminalWriter(Console.Out));
-        Console.SetError(new TerminalWriter(Console.Error));
+        bool wanted = Environment.GetEnvironmentVariable("NO_COLOR") is null or ""
+            && Environment.GetEnvironmentVariable("TERM") is not (null or "" or "dumb");
+        Console.SetOut(new TerminalWriter(Console.Out, wanted && !Console.IsOutputRedirected));
+        Console.SetError(new TerminalWriter(Console.Error, wanted && !Console.IsErrorRedirected));
     }
 
     public override void Write(char value) => Write(value.ToString());
@@ -25,7 +29,17 @@ internal sealed class TerminalWriter(TextWriter terminal) : TextWriter
     public override void Write(string? value) => terminal.Write(VisibleText.Of(value ?? ""));
 
     // One write for the line and its end, so that the lines of several processes do not mix.
-    public override void WriteLine(string? value) => terminal.WriteLine(VisibleText.Of(value ?? ""));
+    public override void WriteLine(string? value) => terminal.WriteLine(Colored(VisibleText.Of(value ?? "")));
 
     public override void Flush() => terminal.Flush();
+
+    private string Colored(string lines) => !hasColor ? lines : Marked().Replace(lines, static line =>
+    {
+        int color = line.Groups["good"].Success ? 32 : line.Groups["bad"].Success ? 31 : line.Groups["next"].Success ? 36 : 1; // 1 is bold
+        return $"\e[{color}m{line.Value}\e[0m";
+    });
+
+    [GeneratedRegex(@"^(?:(?<good> *✓ |\S+ +\S+ (?:well|Ready)$)|(?<bad> *✗ |\S+ +\S+ (?:ill|not Ready): )"
+        + @"|(?<next> *(?:next|다음): )|  \$ ).*", RegexOptions.Multiline)]
+    private static partial Regex Marked();
 }

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Kapell.Cli;
 
-/// <summary>Wraps long lines at the terminal's width. Continuation lines keep the line's indentation.</summary>
+/// <summary>Wraps long lines at the terminal's width, with their indentation. Commands stay whole, so that they can be pasted.</summary>
 internal sealed class WrappedHelp(TextWriter output, int width) : TextWriter
 {
     private const int WidthMin = 40; // narrower lines would hold single words
@@ -58,7 +58,8 @@ internal sealed class WrappedHelp(TextWriter output, int width) : TextWriter
     private void WriteLines(string line)
     {
         string indent = new(' ', Math.Min(line.Length - line.AsSpan().TrimStart(' ').Length, width / 2));
-        while (Fitting(line) is var fitting && fitting < line.Length)
+        bool isCommand = line.StartsWith("  $ ", StringComparison.Ordinal) || line.StartsWith("  kapell ", StringComparison.Ordinal);
+        while (!isCommand && Fitting(line) is var fitting && fitting < line.Length)
         {
             int end = line.LastIndexOf(' ', fitting);
             if (end <= indent.Length)

@@ -27,7 +27,7 @@ internal sealed class StatusKeeper
     {
         await Task.WhenAll(_mirrors.Select(static m => m.Synced)).WaitAsync(cancellation);
         _changed.Writer.TryWrite(true); // a failed pass is repeated when this task is restarted
-        await foreach (bool _ in _changed.Reader.ReadAllAsync(cancellation))
+        while (await _changed.Reader.ReadAsync(cancellation))
         {
             foreach (KubeObject seen in _mirrors[0].All.OrderBy(static o => o.Name, StringComparer.Ordinal))
             {

@@ -48,6 +48,7 @@ internal sealed record LeaderView(string Name, string Holder, DateTimeOffset? Si
 [JsonSerializable(typeof(string))]
 [JsonSerializable(typeof(IReadOnlyList<string>))]
 [JsonSerializable(typeof(OverviewView))]
+[JsonSerializable(typeof(IReadOnlyList<PlacedView>))]
 [JsonSerializable(typeof(IReadOnlyList<LeaderView>))]
 [JsonSerializable(typeof(IReadOnlyList<NodeAnswer>))]
 internal sealed partial class ClusterJson : JsonSerializerContext;

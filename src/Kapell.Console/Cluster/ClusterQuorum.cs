@@ -7,20 +7,11 @@ using Kapell.WebConsole.Quorum;
 namespace Kapell.WebConsole.Cluster;
 
 /// <summary>The quorum of the store behind an API server. Read-only: faults can be injected only in a lab.</summary>
-internal sealed class ClusterQuorum(KubeClient client) : IQuorum
+internal sealed class ClusterQuorum(KubeClient client, TimeProvider time) : IQuorum
 {
-    public async Task<QuorumFacts> FactsAsync(CancellationToken cancellation)
-    {
-        try
-        {
-            return FactsOf([.. (await client.GetPathAsync("/kapell/store", cancellation)).Root.Items("members")],
-                client.Config.Server.Authority);
-        }
-        catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-        {
-            throw new RefusedException(e.GetBaseException().Message, "kapell status");
-        }
-    }
+    public async Task<QuorumFacts> FactsAsync(CancellationToken cancellation) => FactsOf(
+        [.. (await Freshness.AskAsync(token => client.GetPathAsync("/kapell/store", token), time, cancellation)).Root.Items("members")],
+        client.Config.Server.Authority);
 
     public Task<string> DoAsync(string verb, IReadOnlyList<string> members, CancellationToken cancellation) =>
         throw new RefusedException("faults can be injected only in a lab", "kapell lab up --members 5, then kapell console --lab lab");
@@ -35,7 +26,8 @@ internal sealed class ClusterQuorum(KubeClient client) : IQuorum
         int followers = led?.Count() ?? 0;
         return new QuorumFacts
         {
-            Name = name, Majority = majority, Leader = followers >= majority ? led!.Key : "", MayFail = Math.Max(0, followers - majority),
+            Name = name, Voters = voters.Length, Majority = majority, Leader = followers >= majority ? led!.Key : "",
+            MayFail = Math.Max(0, followers - majority),
             Term = members.Select(static m => (ulong)m.Long("term")).DefaultIfEmpty().Max(),
             Members = [.. voters.Select(static m => new Member
             {

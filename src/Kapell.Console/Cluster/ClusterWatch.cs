@@ -9,17 +9,24 @@ namespace Kapell.WebConsole.Cluster;
 /// <summary>Watches nodes and pods, polls leases, and provides the page's live views of them.</summary>
 internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
 {
+    private const int NamedNodesMax = 24, NamedPodsMax = 300;
     private readonly Follower<NodeSummary> _nodes = new(client, Resources.Nodes, NodeSummary.Of, time);
     private readonly Follower<PodSummary> _pods = new(client, Resources.Pods, PodSummary.Of, time);
+    private LiveAnswer? _pulse;
 
     public IReadOnlyList<ILiveView> Views =>
     [
         // Node names are a view separate from node states: with thousands of nodes they are large and rarely change.
         new LiveAnswer("names", TimeSpan.FromSeconds(2), time, WhenListed(Names)),
         new LiveAnswer("nodes", TimeSpan.FromSeconds(2), time, WhenListed(Nodes)),
+        new LiveAnswer("placed", TimeSpan.FromSeconds(2), time, WhenListed(Placed)),
         new LiveAnswer("overview", TimeSpan.FromSeconds(2), time, WhenListed(Overview)),
         new LiveAnswer("leaders", TimeSpan.FromSeconds(2), time, LeadersAsync),
     ];
+
+    /// <summary>One probe for all views.</summary>
+    private LiveAnswer Pulse =>
+        LazyInitializer.EnsureInitialized(ref _pulse, () => new("pulse", TimeSpan.FromSeconds(2), time, PulseAsync));
 
     public Task RunAsync(CancellationToken stopping) => Task.WhenAll(_nodes.RunAsync(stopping), _pods.RunAsync(stopping));
 
@@ -49,27 +56,39 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
         return JsonSerializer.SerializeToUtf8Bytes(view, ClusterJson.Default.OverviewView);
     }
 
+    /// <summary>The nodes of a small cluster with their pods, and the pods without a node under an empty name. Else no rows.</summary>
+    private byte[] Placed()
+    {
+        (IReadOnlyList<NodeSummary> nodes, IReadOnlyList<PodSummary> pods) = (_nodes.All, _pods.All);
+        PlacedView[] rows = nodes.Count > NamedNodesMax || pods.Count > NamedPodsMax ? []
+            : [.. nodes.Append(new NodeSummary("", ' ', 0))
+                .Select(n => new PlacedView(n.Name, $"{n.State}".Trim(), [.. pods.Where(p => p.Node == n.Name)]))
+                .Where(static row => row.Node.Length > 0 || row.Pods.Count > 0)];
+        return JsonSerializer.SerializeToUtf8Bytes(rows, ClusterJson.Default.IReadOnlyListPlacedView);
+    }
+
     private async ValueTask<byte[]> LeadersAsync(CancellationToken cancellation)
     {
-        try
-        {
-            KubeList leases = await client.ListAsync(Resources.Leases, "kube-system", cancellation);
-            LeaderView[] leaders =
-            [
-                .. leases.Items.Select(static l => new LeaderView(l.Name, l.Spec.Text("holderIdentity"),
-                    l.Spec.Time("acquireTime"), l.Spec.Time("renewTime"),
-                    l.Spec.Long("leaseDurationSeconds"), l.Spec.Long("leaseTransitions"))),
-            ];
-            return JsonSerializer.SerializeToUtf8Bytes(leaders, ClusterJson.Default.IReadOnlyListLeaderView);
-        }
-        catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-        {
-            throw new RefusedException(e.GetBaseException().Message, "kapell status");
-        }
+        KubeList leases = await Freshness.AskAsync(token => client.ListAsync(Resources.Leases, "kube-system", token), time, cancellation);
+        LeaderView[] leaders =
+        [
+            .. leases.Items.Select(static l => new LeaderView(l.Name, l.Spec.Text("holderIdentity"), l.Spec.Time("acquireTime"),
+                l.Spec.Time("renewTime"), l.Spec.Long("leaseDurationSeconds"), l.Spec.Long("leaseTransitions"))),
+        ];
+        return JsonSerializer.SerializeToUtf8Bytes(leaders, ClusterJson.Default.IReadOnlyListLeaderView);
+    }
+
+    /// <summary>Reads through to the store, because the watches of a frozen cluster are as silent as those of an idle one.</summary>
+    private async ValueTask<byte[]> PulseAsync(CancellationToken cancellation)
+    {
+        await Freshness.AskAsync(token => client.ListPageAsync(Resources.Nodes, "", new ListOptions { Limit = 1 }, token), time,
+            cancellation);
+        return [];
     }
 
     private Func<CancellationToken, ValueTask<byte[]>> WhenListed(Func<byte[]> view) => async cancellation =>
     {
+        await Pulse.ReadAsync(cancellation);
         await Task.WhenAll(_nodes.Tried, _pods.Tried).WaitAsync(cancellation);
         return (_nodes.Trouble ?? _pods.Trouble) is { } trouble ? throw new RefusedException(trouble, "kapell status") : view();
     };

@@ -20,7 +20,12 @@ internal sealed record NodeSummary(string Name, char State, long Capacity)
 }
 
 /// <summary>The fields of a pod that the overview needs.</summary>
-internal sealed record PodSummary(string Node, string Phase)
+internal sealed record PodSummary(string Namespace, string Name, string Node, string Phase, bool IsReady)
 {
-    public static PodSummary Of(KubeObject pod) => new(pod.Spec.Text("nodeName"), pod.Status.Text("phase"));
+    public static PodSummary Of(KubeObject pod) => new(pod.Namespace, pod.Name, pod.Spec.Text("nodeName"), pod.Status.Text("phase"),
+        pod.Status.Items("conditions").Any(static c => c.Text("type") == "Ready" && c.Text("status") == "True"));
 }
+
+/// <summary>A node with its pods.</summary>
+/// <param name="State">See <see cref="NodeSummary.State"/>; empty if healthy.</param>
+internal sealed record PlacedView(string Node, string State, IReadOnlyList<PodSummary> Pods);

@@ -1,9 +1,10 @@
 import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
 import { listen, stateOf, troubleOf } from "./live.js";
+import type { Placed } from "./model.js";
 import { asking, refused, whyLink } from "./parts.js";
 
-/** All nodes on one screen, a cell for each, and the pods in numbers. */
+/** All nodes on one screen: by name and with their pods in a small cluster, else a cell for each. */
 export class ClusterView extends View {
   /** Index of the node under the pointer or selected with the arrow keys; -1 if no node is selected. */
   private pointed = -1;
@@ -17,7 +18,7 @@ export class ClusterView extends View {
   }
 
   protected override start(): void {
-    this.until(listen(["names", "nodes", "overview"], () => this.draw()));
+    this.until(listen(["names", "nodes", "placed", "overview"], () => this.draw()));
     const resized = new ResizeObserver(() => this.paint());
     resized.observe(this);
     this.until(() => resized.disconnect());
@@ -38,15 +39,17 @@ export class ClusterView extends View {
     const { nodes, nodesReady, pods } = overview;
     const [name, cell] = [this.names[this.pointed], this.nodes[this.pointed]];
     const state = (c: string) => c === "x" || c === "p" || c === "c" ? texts.states[c] : texts.full(Math.ceil(100 * Number(c) / 9));
+    const placed = stateOf("placed") ?? [];
     return [
       h("h1", {}, nodes === nodesReady ? texts.allReady(nodes) : texts.ready(nodesReady, nodes)),
       h("p", { class: "lead" }, Object.entries(pods).sort((a, b) => b[1] - a[1]).map(([phase, n]) => texts.pods(n, phase)).join(" · ") || texts.noPods),
-      h("canvas", { id: "cells", role: "application", tabindex: 0, "aria-label": texts.picture(nodesReady, nodes), "aria-describedby": "pointed" }),
-      h("div", { id: "caption", class: "caption" },
-        h("p", { id: "pointed", "aria-live": "polite" },
-          name === undefined || cell === undefined ? texts.hint : [h("b", {}, name), ` ${state(cell)}`]),
-        h("ul", { class: "legend", "aria-hidden": "true" }, h("li", { class: "fill" }, texts.legend),
-          (["c", "p", "x"] as const).map(c => h("li", { class: c }, texts.states[c])))),
+      placed.length > 0 ? h("div", { id: "placed" }, placed.map(card)) : [
+        h("canvas", { id: "cells", role: "application", tabindex: 0, "aria-label": texts.picture(nodesReady, nodes), "aria-describedby": "pointed" }),
+        h("div", { id: "caption", class: "caption" },
+          h("p", { id: "pointed", "aria-live": "polite" },
+            name === undefined || cell === undefined ? texts.hint : [h("b", {}, name), ` ${state(cell)}`]),
+          h("ul", { class: "legend", "aria-hidden": "true" }, h("li", { class: "fill" }, texts.legend),
+            (["c", "p", "x"] as const).map(c => h("li", { class: c }, texts.states[c]))))],
     ];
   }
 
@@ -108,6 +111,7 @@ export class ClusterView extends View {
   }
 
   private press(event: KeyboardEvent): void {
+    if (!(event.target instanceof HTMLCanvasElement)) return;
     const { columns } = this.grid(), last = this.names.length - 1;
     const step = ({ ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns, Home: -last, End: last } as Record<string, number>)[event.key];
     if (event.key === "Enter") this.open(this.pointed);
@@ -115,4 +119,14 @@ export class ClusterView extends View {
     event.preventDefault();
     this.point(Math.max(0, Math.min(last, this.pointed < 0 && event.key !== "End" ? 0 : Math.max(0, this.pointed) + step)));
   }
+}
+
+function card({ node, state, pods }: Placed): Child {
+  return h("section", { id: `node-${node}`, class: state },
+    h("h2", {}, node === "" ? t().cluster.unplaced : h("a", { href: whyLink("node", "", node), class: "object" }, node),
+      state !== "" && [" ", h("small", {}, t().cluster.states[state])]),
+    pods.length === 0 ? h("p", { class: "soft" }, t().cluster.noPods) : h("ul", {}, pods.map(pod =>
+      h("li", {}, h("a", { href: whyLink("pod", pod.namespace, pod.name), class: "object" }, pod.name), " ",
+        h("small", {}, pod.namespace), " ",
+        !pod.isReady && h("small", { class: pod.phase === "Succeeded" ? "" : "bad" }, pod.phase === "Running" ? t().cluster.states.x : pod.phase)))));
 }

@@ -1,4 +1,4 @@
-import type { About, Changes, Faults, Leader, OrderAnswer, Overview, Path, Quorum, Refusal, Trouble, Verdict, Why } from "./model.js";
+import type { About, Changes, Faults, Leader, OrderAnswer, Overview, Path, Placed, Quorum, Refusal, Trouble, Verdict, Why } from "./model.js";
 
 /** The views that the server streams to every page. */
 interface Shared {
@@ -8,6 +8,7 @@ interface Shared {
   names: readonly string[];
   /** One character per node: 0 to 9 for pod capacity used, c cordoned, p under pressure, x not ready. */
   nodes: string;
+  placed: readonly Placed[];
   leaders: readonly Leader[];
 }
 
@@ -24,7 +25,7 @@ interface Answers {
 type Events = Shared & Answers & { lost: boolean };
 type Questions = { readonly [K in keyof Answers]?: { readonly [name: string]: string } };
 
-const shared = ["about", "quorum", "overview", "names", "nodes", "leaders"] as const;
+const shared = ["about", "quorum", "overview", "names", "nodes", "placed", "leaders"] as const;
 const answers = ["why", "faults", "verdicts", "changes", "path"] as const;
 const listeners = new Map<string, Set<() => void>>();
 const states = new Map<string, unknown>();
@@ -101,7 +102,7 @@ function send(): void {
 }
 
 /** Posts a button's command to the server. */
-export async function order(path: string, body: object): Promise<OrderAnswer> {
+export async function order<T = never>(path: string, body: object): Promise<OrderAnswer | T> {
   const answer = await fetch(path, { method: "POST", body: JSON.stringify(body) });
-  return await answer.json() as OrderAnswer;
+  return await answer.json() as OrderAnswer | T;
 }

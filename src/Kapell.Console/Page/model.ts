@@ -15,11 +15,42 @@ export interface QuorumFacts {
   readonly members: readonly Member[];
   readonly leader: string;
   readonly term: number;
+  readonly voters: number;
   readonly majority: number;
   readonly mayFail: number;
   readonly cuts: readonly (readonly string[])[];
   readonly otherFaults: readonly string[];
   readonly canBreak: boolean;
+  readonly canReplay: boolean;
+}
+
+export interface ReplayStep {
+  readonly kind: string;
+  readonly micros: number;
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+  readonly term: number;
+  readonly english: string;
+  readonly korean: string;
+}
+
+export interface Replay {
+  readonly kind: "write" | "election";
+  readonly members: readonly {
+    readonly name: string; readonly answers: boolean; readonly leads: boolean; readonly term: number; readonly value: string | null;
+  }[];
+  readonly sides: readonly (readonly string[])[];
+  readonly majority: number;
+  readonly steps: readonly ReplayStep[];
+  readonly key: string;
+  readonly value: string;
+  readonly index: number;
+}
+
+export interface Placed {
+  readonly node: string;
+  readonly state: "" | "c" | "p" | "x";
+  readonly pods: readonly { readonly namespace: string; readonly name: string; readonly phase: string; readonly isReady: boolean }[];
 }
 
 export interface Side {

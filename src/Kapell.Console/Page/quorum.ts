@@ -2,7 +2,9 @@ import { View, h, type Child } from "./dom.js";
 import { clock, t } from "./language.js";
 import { listen, order, stateOf, troubleOf } from "./live.js";
 import { asking, refused } from "./parts.js";
-import type { Member, Moment, Quorum, Side } from "./model.js";
+import type { Member, Moment, Quorum, Replay, Side } from "./model.js";
+import { Player } from "./replay.js";
+import { cuts, places } from "./ring.js";
 
 const momentsShown = 8;
 /** The minimum number of Raft log entries that a member's progress bar spans. It grows to fit the member that lags most. */
@@ -13,6 +15,7 @@ export class QuorumBoard extends View {
   private answer: { readonly text: string; readonly isRefusal: boolean } | null = null;
   private readonly chosen = new Set<string>();
   private readonly busy = new Set<string>();
+  private player: Player | null = null;
 
   private get quorum(): Quorum | null {
     return stateOf("quorum");
@@ -20,9 +23,16 @@ export class QuorumBoard extends View {
 
   protected override start(): void {
     this.until(listen(["quorum"], () => this.draw()));
+    const press = (event: KeyboardEvent) => {
+      if (event.key === "ArrowLeft" || event.key === "ArrowRight") this.player?.act(event.key, "");
+    };
+    addEventListener("keydown", press);
+    this.until(() => removeEventListener("keydown", press));
+    this.until(() => this.player?.pause());
   }
 
   protected override content(): Child {
+    if (this.player !== null) return this.player.content();
     const trouble = troubleOf("quorum");
     if (trouble !== null) return refused(trouble);
     if (this.quorum === null) return asking();
@@ -30,7 +40,7 @@ export class QuorumBoard extends View {
     return [
       h("div", { id: "state", "aria-live": "polite" },
         h("h1", {}, ...headline(this.quorum)),
-        h("p", { class: "lead" }, t().quorum.rule(facts.majority, facts.members.length, facts.term))),
+        h("p", { class: "lead" }, t().quorum.rule(facts.majority, facts.voters, facts.term))),
       h("div", { id: "board", class: "board" },
         picture(this.quorum, this.chosen),
         h("div", {},
@@ -50,12 +60,17 @@ export class QuorumBoard extends View {
   }
 
   protected override act(verb: string, on: string): void {
+    if (this.player !== null) {
+      this.player.act(verb, on);
+      if (verb === "close") this.player = null;
+      return;
+    }
     if (verb === "choose") {
       if (!this.chosen.delete(on)) this.chosen.add(on);
       this.draw();
       return;
     }
-    const members = verb === "cut" ? [...this.chosen] : verb === "heal" ? [] : [on];
+    const members = verb === "cut" ? [...this.chosen] : verb === "heal" || verb === "election" ? [] : [on];
     if (verb === "cut") this.chosen.clear();
     void this.send(verb, members);
   }
@@ -66,8 +81,13 @@ export class QuorumBoard extends View {
     this.answer = null;
     this.draw();
     try {
-      const { refusal, nextStep } = await order("/quorum", { verb, members });
-      if (refusal !== "") this.answer = { text: `${refusal}. ${t().next(nextStep)}`, isRefusal: true };
+      const answer = await order<Replay>("/quorum", { verb, members });
+      if ("steps" in answer && this.isConnected) {
+        this.player?.pause();
+        this.player = new Player(answer, () => this.draw());
+      } else if ("refusal" in answer && answer.refusal !== "") {
+        this.answer = { text: `${answer.refusal}. ${t().next(answer.nextStep)}`, isRefusal: true };
+      }
     } catch {
       this.answer = { text: t().lost, isRefusal: true };
     }
@@ -110,7 +130,10 @@ export class QuorumBoard extends View {
     const [verb, text, label] = member.state === "running" ? ["kill", t().quorum.kill, t().quorum.killOf(member.name)] as const
       : member.state === "frozen" ? ["wake", t().quorum.wake, t().quorum.wakeOf(member.name)] as const
         : ["start", t().quorum.start, t().quorum.startOf(member.name)] as const;
-    return h("button", { "data-do": verb, "data-on": member.name, "aria-label": label, "aria-disabled": this.busy.has(`${verb} ${member.name}`) && "true" }, text);
+    const button = (deed: string, words: string, name: string) => h("button",
+      { "data-do": deed, "data-on": member.name, "aria-label": name, "aria-disabled": this.busy.has(`${deed} ${member.name}`) && "true" }, words);
+    return [button(verb, text, label),
+      this.quorum!.facts.canReplay && member.answers && [" ", button("write", t().replay.write, t().replay.writeAt(member.name))]];
   }
 
   private tools(): Child {
@@ -119,6 +142,7 @@ export class QuorumBoard extends View {
     return h("div", { class: "tools" },
       chosen.length > 0 && chosen.length < this.quorum!.facts.members.length
         ? h("button", { id: "cut", "data-do": "cut" }, t().quorum.cut(chosen)) : h("span", { id: "hint", class: "soft" }, t().quorum.cutHint),
+      this.quorum!.facts.canReplay && h("button", { id: "election", "data-do": "election" }, t().replay.election),
       isCut && h("button", { id: "heal", "data-do": "heal", class: "main" }, t().quorum.heal),
       this.answer !== null && h("p", { id: "answer", role: "status", class: this.answer.isRefusal ? "bad" : "" }, this.answer.text));
   }
@@ -139,31 +163,17 @@ function sentence({ kind, members, term, milliseconds }: Moment): string {
 
 /** Draws the members on a ring, with the sides of a network partition moved apart. */
 function picture({ facts, sides }: Quorum, chosen: ReadonlySet<string>): Child {
-  const [ring, apart, size] = [132, 28, 26];
-  const radius = facts.members.length === 1 ? 0 : ring;
-  const angles = new Map(facts.members.map((m, i) => [m.name, 2 * Math.PI * i / facts.members.length - Math.PI / 2]));
-  const places = new Map<string, readonly [number, number]>();
-  for (const side of sides) {
-    const middle = [0, 0];
-    for (const name of side.members) {
-      middle[0]! += Math.cos(angles.get(name)!);
-      middle[1]! += Math.sin(angles.get(name)!);
-    }
-    const length = Math.hypot(middle[0]!, middle[1]!);
-    const push = sides.length > 1 && length > 0.1 ? apart / length : 0;
-    for (const name of side.members) {
-      places.set(name, [radius * Math.cos(angles.get(name)!) + push * middle[0]!, radius * Math.sin(angles.get(name)!) + push * middle[1]!]);
-    }
-  }
+  const size = 26, across = sides.length > 1 ? 165 : 132;
+  const at = places(sides.map(s => s.members), across, sides.length > 1 ? 90 : 132);
   const sideOf = (name: string) => sides.findIndex(s => s.members.includes(name));
   const cables = facts.members.flatMap((a, i) => facts.members.slice(i + 1)
-    .filter(b => a.answers && b.answers).map(b => {
-      const [[x1, y1], [x2, y2]] = [places.get(a.name)!, places.get(b.name)!];
+    .filter(b => a.answers && b.answers && sideOf(a.name) === sideOf(b.name)).map(b => {
+      const [[x1, y1], [x2, y2]] = [at.get(a.name)!, at.get(b.name)!];
       const isUsed = facts.leader !== "" && (a.name === facts.leader || b.name === facts.leader);
-      return h("line", { x1, y1, x2, y2, class: sideOf(a.name) !== sideOf(b.name) ? "cut" : isUsed ? "used" : "" });
-    }));
+      return h("line", { x1, y1, x2, y2, class: isUsed ? "used" : "" });
+    })).concat(cuts(sides.length, across).map(x => h("line", { x1: x, x2: x, y1: -150, y2: 150, class: "cut" })));
   const nodes = facts.members.map(m => {
-    const [x, y] = places.get(m.name)!;
+    const [x, y] = at.get(m.name)!;
     const state = !m.answers ? "gone" : m.name === facts.leader ? "leader" : sides[sideOf(m.name)]!.writes ? "follower" : "mute";
     return h("g", {
       id: `node-${m.name}`, class: `node ${state}${chosen.has(m.name) ? " chosen" : ""}`, style: { transform: `translate(${x}px, ${y}px)` },

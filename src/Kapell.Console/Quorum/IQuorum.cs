@@ -13,6 +13,11 @@ internal interface IQuorum
     /// <returns>A sentence that describes the result.</returns>
     /// <exception cref="RefusedException">The member's state does not allow the action.</exception>
     Task<string> DoAsync(string verb, IReadOnlyList<string> members, CancellationToken cancellation);
+
+    /// <summary>Writes at a member and returns what happened; for a null member, returns the last election.</summary>
+    /// <exception cref="RefusedException">The members record no events, or the member does not answer.</exception>
+    Task<Replay> ReplayAsync(string? writeAt, CancellationToken cancellation) =>
+        throw new RefusedException("only the members of a store lab record their events", "kapell lab up --members 5");
 }
 
 /// <summary>The fault commands that the page's buttons can send to a lab.</summary>

@@ -14,6 +14,9 @@ internal sealed record QuorumFacts
     /// <summary>The highest Raft term that a member knows.</summary>
     public ulong Term { get; init; }
 
+    /// <summary>How many members vote, whether they answer or not.</summary>
+    public int Voters { get; init; }
+
     /// <summary>How many members must agree on a write.</summary>
     public int Majority { get; init; }
 
@@ -28,6 +31,9 @@ internal sealed record QuorumFacts
 
     /// <summary>True if <see cref="IQuorum.DoAsync"/> can inject faults into this store.</summary>
     public bool CanBreak { get; init; }
+
+    /// <summary>True if the members record the events for <see cref="IQuorum.ReplayAsync"/>.</summary>
+    public bool CanReplay { get; init; }
 }
 
 /// <summary>One member of the store.</summary>

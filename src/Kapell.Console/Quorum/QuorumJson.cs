@@ -9,4 +9,5 @@ internal sealed record QuorumOrder(string Verb, IReadOnlyList<string> Members);
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(QuorumView))]
 [JsonSerializable(typeof(QuorumOrder))]
+[JsonSerializable(typeof(Replay))]
 internal sealed partial class QuorumJson : JsonSerializerContext;

@@ -61,6 +61,9 @@ public sealed record ReplicaSettings
     /// <summary>The default of <see cref="SlowApplyAfter"/>.</summary>
     public static TimeSpan SlowApplyDefault { get; } = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>True to keep the latest Raft events in memory (<c>--record-raft-events</c>).</summary>
+    internal bool RecordsRaft { get; init; }
+
     /// <summary>How much of the applied log stays in memory.</summary>
     public LogRetention Retention { get; init; } = new();
 

@@ -46,7 +46,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             logger);
 
         // The first ReadIndex context is random, so a late response from before a restart does not confirm a new read.
-        _turns = new ReplicaTurns(_replica, _log, _transport, this, firstRead: prng.NextUInt64());
+        _turns = new ReplicaTurns(_replica, _log, _transport, this, firstRead: prng.NextUInt64())
+        {
+            Recorder = settings.RecordsRaft ? new RaftRecorder(time) : null,
+        };
         Client = new ReplicaClient(_taker, settings.LearnersMax, prng);
         _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, Shared, Times, _log, logger);
         Hashes = new StoreHashes(Shared);
@@ -102,6 +105,9 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
 
     /// <summary>The latency histograms of this member.</summary>
     internal MemberTimes Times { get; }
+
+    /// <summary>Null unless the member records its Raft events.</summary>
+    internal RaftRecorder? Recorder => _turns.Recorder;
 
     /// <summary>An optional observer of all applied entries. Set it before <see cref="Start"/>.</summary>
     internal IAppliedEntries? Follower { get; set; }

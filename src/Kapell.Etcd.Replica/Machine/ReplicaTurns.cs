@@ -44,6 +44,9 @@ public sealed class ReplicaTurns : IReplicaWaiters
     /// <summary>The transport to the other members. Set it before the first call of <see cref="Work"/>.</summary>
     public IMessageSender Peers { get; set; }
 
+    /// <summary>Null unless the member records its Raft events.</summary>
+    internal RaftRecorder? Recorder { get; init; }
+
     /// <summary>The number of accepted proposals that are not applied yet.</summary>
     public int PendingProposals => _proposals.Count;
 
@@ -64,6 +67,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
     /// </summary>
     public void Propose(Proposal proposal)
     {
+        Recorder?.Requested(proposal);
         ProposeResult result = proposal.Change is { } change
             ? _replica.Raft.ProposeConfChange(change)
             : _replica.Raft.Propose(proposal.Data);
@@ -90,7 +94,11 @@ public sealed class ReplicaTurns : IReplicaWaiters
     public void Read(List<IOutcome<EtcdError?>> waiters) => StartRead(new ReadBatch(waiters));
 
     /// <summary>Passes a message from another member to Raft.</summary>
-    public StepResult Step(Message message) => _replica.Raft.Step(message);
+    public StepResult Step(Message message)
+    {
+        Recorder?.Received(message);
+        return _replica.Raft.Step(message);
+    }
 
     /// <summary>
     /// Offers Raft a snapshot from the leader that is stored on disk, and takes ownership of the store. The next <see cref="Ready"/> shows
@@ -121,10 +129,12 @@ public sealed class ReplicaTurns : IReplicaWaiters
             _duties.Installed(install.Head);
         }
 
+        Recorder?.Persisted(number);
         _replica.Raft.Persisted(number);
         while (_afterPersist.TryPeek(out (ulong Number, IReadOnlyList<Message> Messages) next) && next.Number <= number)
         {
             _afterPersist.Dequeue();
+            Recorder?.Sent(next.Messages);
             Peers.Send(next.Messages);
         }
     }
@@ -188,12 +198,15 @@ public sealed class ReplicaTurns : IReplicaWaiters
     {
         if (_proposals.Remove(requestId, out Proposal? proposal))
         {
+            Recorder?.Answered(requestId);
             proposal.Outcome.Set(outcome);
         }
     }
 
     private void Handle(Ready ready)
     {
+        Recorder?.Decided(ready, _replica.Raft.Term);
+        Recorder?.Sent(ready.Messages);
         Peers.Send(ready.Messages);
         if (ready.MessagesAfterPersist.Count > 0)
         {

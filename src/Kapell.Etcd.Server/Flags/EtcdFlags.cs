@@ -65,6 +65,7 @@ internal sealed class EtcdFlags
     private readonly FlagValue<bool> _initialCheck;
     private readonly FlagValue<bool> _oldInitialCheck;
     private readonly FlagValue<TimeSpan> _slowApply;
+    private readonly FlagValue<bool> _recordsRaft;
     private readonly TracingFlags _tracing;
     private readonly FlagValue<bool> _reusePort;
     private readonly EtcdUnusedFlags _unused;
@@ -166,6 +167,8 @@ internal sealed class EtcdFlags
         _slowApply = _flags.Duration("warning-apply-duration", ReplicaSettings.SlowApplyDefault,
             "Log a warning when applying a batch of entries takes longer than this.");
         _flags.Alias("experimental-warning-apply-duration", "warning-apply-duration");
+        _recordsRaft = _flags.Bool("record-raft-events", false,
+            "Serve the latest Raft events, with the keys of puts, at /debug/raft to whoever reaches the client port. For kapell lab.");
         _tracing = new TracingFlags(_flags);
         _unused.Logging();
         _listenMetrics = _flags.List("listen-metrics-urls", [], "List of URLs to listen on for the /metrics and /health endpoints.",
@@ -315,6 +318,7 @@ internal sealed class EtcdFlags
             ComparisonInterval = ComparisonInterval(),
             SlowCallAfter = SlowCallAfter(),
             SlowApplyAfter = _slowApply.Value,
+            RecordsRaft = _recordsRaft.Value,
             Tracing = _tracing.Value,
             ReusesPorts = _reusePort.Value,
             Features = gates.All,

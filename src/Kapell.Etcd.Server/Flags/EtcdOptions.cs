@@ -118,6 +118,9 @@ internal sealed record EtcdOptions
     /// <summary>The duration above which applying a batch of entries is logged as slow.</summary>
     public TimeSpan SlowApplyAfter { get; init; } = ReplicaSettings.SlowApplyDefault;
 
+    /// <summary>True to serve the latest Raft events at <c>/debug/raft</c>.</summary>
+    internal bool RecordsRaft { get; init; }
+
     /// <summary>The tracing settings; null disables tracing.</summary>
     public TracingOptions? Tracing { get; init; }
 

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using System.Text.Json;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
 using Kapell.Base;
@@ -124,6 +125,16 @@ internal sealed class EtcdServer : IAsyncDisposable
         app.UseRouting();
         new HealthEndpoints(host.Client, host.Shared,
             new ServerMetrics(host, options, calls, watches, comparison, leader, peers, backups)).Map(app);
+        if (host.Recorder is { } recorder)
+        {
+            app.MapGet("/debug/raft", async context =>
+            {
+                context.Response.ContentType = "application/json";
+                await using Utf8JsonWriter json = new(context.Response.BodyWriter);
+                recorder.WriteTo(json);
+            });
+        }
+
         if (options.EnableGateway)
         {
             GatewayBinder routes = new(ApiFiles.SelectMany(static f => f.Services));

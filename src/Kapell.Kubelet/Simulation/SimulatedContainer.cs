@@ -15,6 +15,7 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
     private readonly string _imageId = config.Image.Image;
     private readonly string _image = config.Image.UserSpecifiedImage is { Length: > 0 } image ? image : config.Image.Image;
     private readonly string _logPath = sandbox.LogDirectory + "/" + config.LogPath;
+    private readonly bool _isOverLimit = config.Linux?.Resources?.MemoryLimitInBytes is > 0 and var limit && behavior.MemoryBytes > limit;
     private DateTimeOffset? _startedAt;
     private DateTimeOffset? _endsAt;
     private int _exitCode;
@@ -107,7 +108,8 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
             ImageRef = _imageId,
             ImageId = _imageId, State = state, CreatedAt = Nanos(createdAt), StartedAt = Nanos(_startedAt),
             FinishedAt = ended ? Nanos(_endsAt) : 0,
-            ExitCode = ended ? _exitCode : 0, Reason = !ended ? "" : _exitCode == 0 ? "Completed" : "Error", LogPath = _logPath,
+            ExitCode = ended ? _exitCode : 0, LogPath = _logPath,
+            Reason = !ended ? "" : _exitCode == 0 ? "Completed" : _exitCode == Killed && _isOverLimit ? "OOMKilled" : "Error",
         };
         Copy(_labels, status.Labels);
         Copy(_annotations, status.Annotations);

@@ -36,6 +36,12 @@ public sealed record MachineFacts
     /// <summary>The status of the machine's store member; null if it has no member or the member does not answer.</summary>
     public MemberFacts? Member { get; init; }
 
+    /// <summary>In a store lab, the member's id, also while it does not answer; otherwise empty.</summary>
+    public string MemberId { get; init; } = "";
+
+    /// <summary>True for a machine of a cluster lab that has no store member.</summary>
+    public bool IsWorker { get; init; }
+
     /// <summary>True if the machine's Node is Ready; null if it has no Node or no API server answers.</summary>
     public bool? NodeReady { get; init; }
 

@@ -92,7 +92,7 @@ public sealed class ClusterLab : ILab
             Kind = "cluster",
             Machines = [.. All.Select(m => new MachineFacts
             {
-                Name = m.Name, State = m.State, Address = m.Address,
+                Name = m.Name, State = m.State, Address = m.Address, IsWorker = !_servers.Contains(m),
                 Member = alive.TryGetValue(m.Name, out EtcdStatus? status) ? StoreView.FactsOf(status, alive) : null,
                 NodeReady = ready.TryGetValue(m.Name, out bool isReady) ? isReady : null, Reason = m.State == "ended" ? m.LastWords : "",
             })],

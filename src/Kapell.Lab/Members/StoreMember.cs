@@ -49,7 +49,7 @@ internal sealed class StoreMember(string name, string folder, string program, st
         [
             "etcd", "--name", name, "--data-dir", Data, "--listen-client-urls", ClientUrl, "--advertise-client-urls", ClientUrl,
             "--listen-peer-urls", $"http://127.0.0.1:{ListenPort}", "--initial-advertise-peer-urls", PeerUrl, "--initial-cluster",
-            initialCluster,
+            initialCluster, "--record-raft-events",
             // A wiped member may only return as a new member. With "existing" it reports an error unless it was added again.
             "--initial-cluster-state", _wiped ? "existing" : "new", "--initial-cluster-token", clusterToken,
         ]);

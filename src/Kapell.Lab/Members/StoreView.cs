@@ -17,7 +17,7 @@ internal static class StoreView
             Kind = "store",
             Machines = [.. all.Select(m => new MachineFacts
             {
-                Name = m.Member.Name, State = m.Member.State, Address = m.Member.ClientUrl,
+                Name = m.Member.Name, State = m.Member.State, Address = m.Member.ClientUrl, MemberId = m.Member.Id,
                 Reason = m.Member.State == "ended" ? m.Member.LastWords : "",
                 Member = m.Status is { } s ? FactsOf(s, alive) : null,
             })],

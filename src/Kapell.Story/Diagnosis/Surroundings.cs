@@ -110,21 +110,21 @@ internal sealed class Surroundings(KubeClient client, TimeProvider time, Cancell
         }
 
         // Nothing answers at the address of a simulated pod.
-        if (pod.Status.Items("containerStatuses").Any(static c => c.Text("containerID").StartsWith("simulat", StringComparison.Ordinal))
+        if (pod.Status.Items("containerStatuses").Any(static c => c.Text("containerID").StartsWith("simulated:", StringComparison.Ordinal))
             || await AskPodAsync(pod, $"{pod.Name}:{port}", "proxy/", wantsText: false) is not (HttpStatusCode code, string text))
         {
             return null;
         }
 
         bool Says(string words) => text.Contains(words, StringComparison.OrdinalIgnoreCase);
-        bool isOfApiServer = Says("\"kind\":\"Status\"");
-        if (isOfApiServer && (code != HttpStatusCode.ServiceUnavailable || Says("unreachable") || Says("no route") || Says("time")))
+        if (!Says("\"kind\":\"Status\""))
         {
-            return null;
+            return OpenPorts[key] = true;
         }
 
-        // Any other failure comes after the connection, from a server that speaks no HTTP.
-        return !(isOfApiServer && Says("connection refused")) && (OpenPorts[key] = true);
+        // These failures come after the connection, from a server that speaks no HTTP.
+        return code != HttpStatusCode.ServiceUnavailable ? null : Says("connection refused") ? false
+            : ((string[])["reset by peer", "broken pipe", "the backend"]).Any(Says) ? OpenPorts[key] = true : null;
     }
 
     /// <param name="wantsText">False to read only the body of an error.</param>

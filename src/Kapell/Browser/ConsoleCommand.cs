@@ -70,7 +70,7 @@ internal static class ConsoleCommand
         CancellationToken stopping)
     {
         IQuorum? quorum = lab is not null ? new LabQuorum(lab, time)
-            : await HasStoreAsync(client!, stopping) ? new ClusterQuorum(client!) : null;
+            : await HasStoreAsync(client!, time, stopping) ? new ClusterQuorum(client!, time) : null;
         ClusterWatch? watch = client is null ? null : new ClusterWatch(client, time);
         ConsoleParts parts = new()
         {
@@ -86,11 +86,11 @@ internal static class ConsoleCommand
     }
 
     /// <summary>False for an upstream API server, and for a user who may not see the store.</summary>
-    private static async Task<bool> HasStoreAsync(KubeClient client, CancellationToken cancellation)
+    private static async Task<bool> HasStoreAsync(KubeClient client, TimeProvider time, CancellationToken cancellation)
     {
         try
         {
-            await new ClusterQuorum(client).FactsAsync(cancellation);
+            await new ClusterQuorum(client, time).FactsAsync(cancellation);
             return true;
         }
         catch (RefusedException)

@@ -1,3 +1,4 @@
+using Kapell.Cli.Lab.Replays;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
@@ -39,10 +40,23 @@ internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
         }
     }
 
-    private static QuorumFacts FactsOf(LabFacts facts) => new()
+    public async Task<Replay> ReplayAsync(string? writeAt, CancellationToken cancellation)
+    {
+        try
+        {
+            LabReplays replays = new(lab, time);
+            return await (writeAt is null ? replays.ElectionAsync(cancellation) : replays.WriteAsync(writeAt, null, cancellation));
+        }
+        catch (LabException e)
+        {
+            throw new RefusedException(e.Why, e.NextStep);
+        }
+    }
+
+    public static QuorumFacts FactsOf(LabFacts facts) => new()
     {
         Name = facts.Name,
-        Members = [.. facts.Machines.Where(m => facts.Kind == "store" || m.Member is not null || m.State != "running")
+        Members = [.. facts.Machines.Where(static m => !m.IsWorker)
             .Select(static m => new Member
             {
                 Name = m.Name, State = m.State, Answers = m.Member is not null, Leader = m.Member?.Leader ?? "", Term = m.Member?.Term ?? 0,
@@ -50,10 +64,12 @@ internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
             })],
         Leader = facts.Store?.Leader ?? "",
         Term = facts.Store?.Term ?? 0,
-        Majority = facts.Store?.Quorum ?? (facts.Machines.Count / 2) + 1,
+        Voters = facts.Store?.Members ?? facts.Machines.Count(static m => !m.IsWorker),
+        Majority = facts.Store?.Quorum ?? (facts.Machines.Count(static m => !m.IsWorker) / 2) + 1,
         MayFail = facts.Store?.MayFail ?? 0,
         Cuts = [.. facts.Faults.Where(static f => f.Kind == "cut").Select(static f => f.Machines)],
         OtherFaults = [.. facts.Faults.Where(static f => f.Kind is "delay" or "clock" or "fill").Select(static f => f.Text)],
         CanBreak = true,
+        CanReplay = facts.Kind == "store",
     };
 }

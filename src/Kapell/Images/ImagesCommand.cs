@@ -10,6 +10,8 @@ namespace Kapell.Cli.Images;
 [SupportedOSPlatform("linux")]
 internal static class ImagesCommand
 {
+    public static IReadOnlyList<string> Verbs { get; } = ["build", "import", "list"];
+
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new(
@@ -40,6 +42,8 @@ internal static class ImagesCommand
             "Build an image that runs kapell up or join in a container, with the native kapell of --program.");
         flags.Group("import FILE");
         FlagValue<string> name = flags.String("name", "", "The image's name, for an archive that has none.");
+        flags.Group("list");
+        ReportFormat format = new(flags);
         flags.Examples.Add("kapell images build");
         flags.Examples.Add("kapell images build redis --package redis-server --command 'redis-server --protected-mode no'");
         flags.Examples.Add("kapell images build --components --dir images");
@@ -58,6 +62,7 @@ internal static class ImagesCommand
             throw new FlagException($"unexpected argument \"{flags.Arguments[2]}\"");
         }
 
+        format.RefuseUnless(flags.Arguments is ["list"], "kapell images list");
         switch (flags.Arguments[0])
         {
             case "build" when node.Value && (components.AreWanted || packages.Value.Count + copies.Value.Count > 0):
@@ -89,15 +94,16 @@ internal static class ImagesCommand
                     output, stopping);
                 return 0;
             case "list":
-                ImageStore images = new(folder, output.WriteLine), standIns = new(FallbackImages.FolderIn(folder), output.WriteLine);
-                foreach (string reference in images.References.Union(standIns.References).Order(StringComparer.Ordinal))
-                {
-                    output.WriteLine(reference);
-                }
-
+                Action<string> warn = format.IsJson ? Console.Error.WriteLine : output.WriteLine;
+                ImageStore images = new(folder, warn), standIns = new(FallbackImages.FolderIn(folder), warn);
+                format.Print(output, images.References.Union(standIns.References).Order(StringComparer.Ordinal), static image => image,
+                    static image => new() { ["image"] = image });
                 return 0;
             default:
-                throw new FlagException($"unknown argument \"{flags.Arguments[0]}\": it is build, import or list");
+                throw new FlagException($"unknown argument \"{flags.Arguments[0]}\": it is build, import or list")
+                {
+                    Meant = Closest.To(flags.Arguments[0], Verbs),
+                };
         }
     }
 

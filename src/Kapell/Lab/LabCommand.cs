@@ -1,10 +1,14 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Cli.Lab.Replays;
+using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
+using Kapell.Etcd.Server.Commands;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
+using Kapell.WebConsole.Quorum;
 
 namespace Kapell.Cli.Lab;
 
@@ -12,15 +16,14 @@ namespace Kapell.Cli.Lab;
 internal static class LabCommand
 {
     private const int UsageError = 2;
-
-    /// <summary>The commands whose only argument is a machine's name.</summary>
-    private static readonly string[] Simple = ["kill", "start", "freeze", "wake", "wipe", "readdress", "fill"];
+    private const int KeyLengthMax = 64;
+    private const int RecordsShown = 8;
 
     /// <param name="prepareImages">See <see cref="LabUpOptions.ParseAsync"/>.</param>
     public static async Task<int> RunAsync(IReadOnlyList<string> args, Func<string, Task> prepareImages, TimeProvider time,
         TextWriter output, TextWriter errors)
     {
-        if (args.Count == 0 || args[0] is "help" or "--help" or "-h" || args.Skip(1).FirstOrDefault() is "--help" or "-h")
+        if (args.Count == 0 || args is ["help"] or ["--help" or "-h", ..])
         {
             output.Write(LabHelp.Page);
             return 0;
@@ -28,12 +31,12 @@ internal static class LabCommand
 
         try
         {
-            string verb = args[0];
-            string[] rest = [.. args.Skip(1)];
+            (string verb, string[] rest) = args[0] == "help" ? (args[1], ["--help"]) : (args[0], (string[])[.. args.Skip(1)]);
             return verb switch
             {
                 LabStart.KeepVerb => await KeepAsync(time, output),
-                "exec" => await LabExec.RunAsync(rest),
+                "exec" => await LabExec.RunAsync(rest, output),
+                LabExec.BuiltInVerb => await LabExec.RunBuiltInAsync(rest),
                 "up" => await UpAsync(rest, prepareImages, time, output),
                 _ => await OnLabAsync(verb, rest, time, output),
             };
@@ -45,7 +48,8 @@ internal static class LabCommand
         }
         catch (FlagException e)
         {
-            errors.WriteLine($"kapell lab {args[0]}: {e.Message}\n  next: kapell lab --help");
+            errors.WriteLine($"kapell lab {args[0]}: {e.Message}{(e.Meant is null ? "" : $"; did you mean {e.Meant}?")}\n  next: kapell "
+                + $"lab --help");
             return UsageError;
         }
     }
@@ -60,7 +64,11 @@ internal static class LabCommand
     private static async Task<int> UpAsync(IReadOnlyList<string> args, Func<string, Task> prepareImages, TimeProvider time,
         TextWriter output)
     {
-        LabPlan plan = await LabUpOptions.ParseAsync(args, prepareImages);
+        if (await LabUpOptions.ParseAsync(args, prepareImages, output) is not { } plan)
+        {
+            return 0;
+        }
+
         using CancellationTokenSource stopping = new();
         void Stop(PosixSignalContext signal)
         {
@@ -84,21 +92,51 @@ internal static class LabCommand
 
     private static async Task<int> OnLabAsync(string verb, IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
-        FlagSet flags = new("kapell lab " + verb, "");
-        FlagValue<string> name = flags.String("name", KeeperClient.UsualName, "");
-        FlagValue<bool> oneWay = verb == "cut" ? flags.Bool("one-way", false, "") : new FlagValue<bool>(false);
-        FlagValue<string> format = verb == "status" ? flags.Choice("output", "text", ["text", "json"], "") : new FlagValue<string>("");
+        FlagSet flags = LabHelp.FlagsOf(verb, out FlagValue<string> name);
+        FlagValue<bool> oneWay = verb == "cut" ? flags.Bool("one-way", false, "They hear the others, which do not hear them.") : new(false);
+        FlagValue<string> language = verb is "write" or "election" ? UserLanguage.Flag(flags) : new("");
+        ReportFormat format = new(verb is "status" or "list" or "write" or "election" ? flags : new FlagSet("", ""));
         // A negative offset such as -1h is an argument, not a flag.
         flags.Parse([.. args.Where(static a => !IsNegative(a))]);
         flags.Arguments.AddRange(args.Where(IsNegative));
+        if (flags.HelpWanted)
+        {
+            output.Write(flags.Help());
+            return 0;
+        }
+
+        if (verb == "list")
+        {
+            Expect(flags, 0);
+            format.Print(output, await Task.WhenAll(LabFolders.Names().Select(DescribeAsync)), static l => $"{l.Name,-20}  {l.Text}",
+                static l => new() { ["name"] = l.Name, ["state"] = l.Text });
+            return 0;
+        }
+
         KeeperClient lab = new(name.Value);
         switch (verb)
         {
             case "status":
                 Expect(flags, 0);
                 LabFacts facts = await lab.FactsAsync(CancellationToken.None);
-                output.Write(format.Value == "json" ? LabPrinter.Json(facts) : LabPrinter.Text(facts));
+                output.Write(format.IsJson ? LabPrinter.Json(facts) : LabPrinter.Text(facts));
                 return 0;
+            case "write":
+                Expect(flags, Math.Clamp(flags.Arguments.Count, 1, 2), "a member, as in: write a count=5");
+                (string, string)? write = flags.Arguments.Count == 1 ? null
+                    : flags.Arguments[1].Split('=', 2) is [{ Length: > 0 and <= KeyLengthMax } key, var text] ? (key, text)
+                    : throw new FlagException($"write it as KEY=VALUE, with a key of at most {KeyLengthMax} characters");
+                Replay replay = await new LabReplays(lab, time).WriteAsync(flags.Arguments[0], write, CancellationToken.None);
+                ReplayPrinter.Print(replay, format.IsJson, language.Value == "ko", output);
+                return replay.Steps[^1].Kind == "refused" ? 1 : 0;
+            case "election":
+                Expect(flags, 0);
+                ReplayPrinter.Print(await new LabReplays(lab, time).ElectionAsync(CancellationToken.None), format.IsJson,
+                    language.Value == "ko", output);
+                return 0;
+            case "wal":
+                Expect(flags, 1, "a member, as in: wal a");
+                return await ShowLogAsync(await lab.FactsAsync(CancellationToken.None), flags.Arguments[0], output);
             case "env":
                 Expect(flags, 0);
                 foreach ((string variable, string value) in (await lab.ShellAsync(null, CancellationToken.None)).Environment)
@@ -123,11 +161,9 @@ internal static class LabCommand
                 Expect(flags, 2, verb == "delay" ? "a machine and a time, as in: delay a 50ms"
                     : "a machine and an offset, as in: clock a +1h");
                 return await DoAsync([flags.Arguments[0]], TimeOf(flags.Arguments[1]));
-            case { } when Simple.Contains(verb):
+            default:
                 Expect(flags, 1, $"a machine, as in: {verb} a");
                 return await DoAsync([flags.Arguments[0]], default);
-            default:
-                throw new FlagException("there is no such command");
         }
 
         async Task<int> DoAsync(IReadOnlyList<string> machines, TimeSpan value)
@@ -135,6 +171,35 @@ internal static class LabCommand
             output.WriteLine(await lab.DoAsync(verb, machines, value, oneWay.Value, CancellationToken.None));
             return 0;
         }
+    }
+
+    private static async Task<(string Name, string Text)> DescribeAsync(string name)
+    {
+        try
+        {
+            LabFacts facts = await new KeeperClient(name).FactsAsync(CancellationToken.None);
+            return (name, $"{facts.Kind} of {string.Join(", ", facts.Machines.Select(static m => m.Name))}");
+        }
+        catch (LabException e)
+        {
+            return (name, e.Why);
+        }
+    }
+
+    private static async Task<int> ShowLogAsync(LabFacts facts, string member, TextWriter output)
+    {
+        if (facts.Kind != "store" || facts.Machines.All(m => m.Name != member))
+        {
+            throw new LabException($"\"{member}\" is no member of a store lab",
+                "kapell lab status; on a cluster's server: kapell etcdutl log --data-dir /var/lib/kapell/etcd");
+        }
+
+        using StringWriter records = new();
+        int code = await new EtcdutlCommand(records, Console.Error).RunAsync(
+            ["log", "--data-dir", Path.Combine(LabFolders.Of(facts.Name), member)]);
+        output.WriteLine(string.Join('\n', records.ToString().TrimEnd().Split('\n').TakeLast(RecordsShown)
+            .Prepend($"{"TERM",6} {"INDEX",12}  RECORD")));
+        return code;
     }
 
     private static bool IsNegative(string argument) => argument.Length > 1 && argument[0] == '-' && char.IsAsciiDigit(argument[1]);

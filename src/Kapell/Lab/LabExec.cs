@@ -12,7 +12,19 @@ namespace Kapell.Cli.Lab;
 /// <summary><c>kapell lab exec NAME COMMAND</c>: runs a command on a lab machine with this terminal, and returns its exit code.</summary>
 internal static class LabExec
 {
-    public static async Task<int> RunAsync(IReadOnlyList<string> args)
+    /// <summary>The hidden subcommand that runs <see cref="SmallEtcdctl"/> on a machine of a cluster lab.</summary>
+    public const string BuiltInVerb = "etcdctl";
+
+    public static Task<int> RunBuiltInAsync(IReadOnlyList<string> args) => SmallEtcdctl.RunAsync(args,
+        ((string[])["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"])
+            .ToDictionary(static v => v, static v => Environment.GetEnvironmentVariable(v) ?? ""),
+        MachineClock.Current, Console.Out, Console.Error, CancellationToken.None);
+
+    /// <summary>True if the program is on this user's PATH.</summary>
+    public static bool IsInstalled(string program) =>
+        (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).Any(d => File.Exists(Path.Combine(d, program)));
+
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output)
     {
         // Flags after the machine's name belong to the command.
         int own = 0;
@@ -21,20 +33,28 @@ internal static class LabExec
             own += args[own] is "--name" or "-name" ? 2 : 1;
         }
 
-        FlagSet flags = new("kapell lab exec", "");
-        FlagValue<string> name = flags.String("name", KeeperClient.UsualName, "");
+        FlagSet flags = LabHelp.FlagsOf("exec", out FlagValue<string> name);
         flags.Parse([.. args.Take(own)]);
+        if (flags.HelpWanted)
+        {
+            output.Write(flags.Help());
+            return 0;
+        }
+
         if (args.Count < own + 2)
         {
             throw new FlagException("name a machine and a command, as in: exec a etcdctl put x 1");
         }
 
         LabShell shell = await new KeeperClient(name.Value).ShellAsync(args[own], CancellationToken.None);
-        string[] line = [.. shell.Prefix, .. args.Skip(own + 1)];
+        bool isBuiltIn = shell.Prefix.Count > 0 && args[own + 1] == BuiltInVerb && !IsInstalled(BuiltInVerb);
+        string[] line = [.. shell.Prefix, .. isBuiltIn ? (string[])["kapell", "lab"] : [], .. args.Skip(own + 1)];
         ProcessStartInfo start = new(line[0], line[1..]);
         foreach ((string variable, string value) in shell.Environment)
         {
-            start.Environment[variable] = value.Length > 0 ? value : null;
+            // A machine sees the host's files, so the user's own programs work there too.
+            string added = variable == "PATH" && Environment.GetEnvironmentVariable("PATH") is [_, ..] path ? ":" + path : "";
+            start.Environment[variable] = value.Length > 0 ? value + added : null;
         }
 
         // Ignore Ctrl-C here: the command receives it from the terminal and decides whether to exit.

@@ -15,16 +15,22 @@ internal static class LabUpOptions
 
     /// <param name="prepareImages">Fills a folder with the images that pods need, because lab machines reach no registry and no package
     /// mirror.</param>
-    public static async Task<LabPlan> ParseAsync(IReadOnlyList<string> args, Func<string, Task> prepareImages)
+    /// <returns>Null if the help was asked for, and printed.</returns>
+    public static async Task<LabPlan?> ParseAsync(IReadOnlyList<string> args, Func<string, Task> prepareImages, TextWriter output)
     {
-        FlagSet flags = new("kapell lab up", "");
-        FlagValue<string> name = flags.String("name", KeeperClient.UsualName, "");
-        FlagValue<int> members = flags.Int("members", 3, "");
-        FlagValue<int> nodes = flags.Int("nodes", 0, "");
-        FlagValue<int> servers = flags.Int("servers", 1, "");
-        FlagValue<string> memory = flags.String("memory", "", "");
-        FlagValue<string> images = flags.String("images", ClusterLayout.DefaultImages, "");
+        FlagSet flags = LabHelp.FlagsOf("up", out FlagValue<string> name);
+        FlagValue<int> members = flags.Int("members", 3, "Members of a store: a, b and so on, as processes of yours.");
+        FlagValue<int> nodes = flags.Int("nodes", 0, "Worker machines of a cluster.");
+        FlagValue<int> servers = flags.Int("servers", 1, "Control plane machines of a cluster.");
+        FlagValue<string> memory = flags.String("memory", "", "The memory limit of each machine, such as 512M.");
+        FlagValue<string> images = flags.String("images", ClusterLayout.DefaultImages, "The folder of images that pods can run.");
         flags.Parse(args);
+        if (flags.HelpWanted)
+        {
+            output.Write(flags.Help());
+            return null;
+        }
+
         if (flags.Arguments.Count > 0)
         {
             throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");

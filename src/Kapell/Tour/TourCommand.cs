@@ -1,32 +1,35 @@
-using System.Globalization;
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Cli.Lab;
 using Kapell.Cli.Settings;
 using Kapell.Lab;
 using Kapell.Lab.Keeper;
+using Kapell.Story.Diagnosis;
 
 namespace Kapell.Cli.Tour;
 
-/// <summary><c>kapell tour</c>: shows on a lab of its own what a store and a control plane do, chapter by chapter.</summary>
+/// <summary><c>kapell tour</c>: shows on a lab of its own what etcd and a control plane do, chapter by chapter.</summary>
 internal static class TourCommand
 {
     public const int WidthMax = 100;
 
-    public static IReadOnlyList<Chapter> Chapters { get; } = [.. StoreChapters.All, .. ClusterChapters.All, .. ServerChapters.All];
+    private static bool HasMachines => Platform.IsLinux && Environment.IsPrivilegedProcess;
 
-    public static TourTexts TextsOf(string language) => language == "ko" ? KoreanTour.Texts : EnglishTour.Texts;
+    public static IReadOnlyList<Chapter> Chapters(Wording say) => [.. StoreChapters.All(say), .. ClusterChapters.All(say)];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextReader input, TextWriter output)
     {
         FlagSet flags = new("kapell tour [CHAPTER...]",
-            "Shows what a replicated store and a control plane do when something breaks, on a lab of its own. Each chapter asks for your "
-                + "guess, "
-                + "runs real commands, and checks the result.\n"
-            + $"Chapters without root: {Names(Scene.Store)}\n"
-            + $"Chapters on Linux as root: {Names(Scene.Cluster)}, {Names(Scene.Server)}");
+            "Shows what etcd and a control plane do when something breaks, on a lab of its own. Each chapter asks for your guess, runs "
+                + "real "
+                + "commands, and checks the result. It goes on where you stopped. The chapters about etcd need no root.");
         FlagValue<string> language = UserLanguage.Flag(flags);
+        FlagValue<bool> list = flags.Bool("list", false, "List the chapters or exercises, and your score.");
+        FlagValue<bool> exercises = flags.Bool("exercises", false, "Break something, and let you mend it with kubectl. Needs root.");
+        FlagValue<bool> restart = flags.Bool("restart", false, "Forget your score, and begin with the first one.");
         FlagValue<bool> noQuestions = flags.Bool("no-questions", false, "Run through without asking, as it does without a terminal.");
-        flags.Examples.Add("kapell tour leader partition");
+        ReportFormat format = new(flags);
+        flags.Examples.AddRange(["kapell tour --list", "kapell tour write partition", "sudo kapell tour --exercises"]);
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -34,114 +37,129 @@ internal static class TourCommand
             return 0;
         }
 
-        IReadOnlyList<Chapter> wanted = Wanted(flags.Arguments);
-        TourTexts texts = TextsOf(language.Value);
+        Wording say = new(language.Value == "ko");
+        Part[] all = exercises.Value
+            ? [.. Exercise.All(say).Select(static e => new Part(e.Name, e.Title, true, [], guide => guide.SetAsync(e)))]
+            : [.. Chapters(say).Select(static c => new Part(c.Name, c.Title, c.NeedsMachines, c.Needs, guide => guide.TellAsync(c)))];
+        TourProgress progress = new(TourProgress.UsualFile);
+        progress.Forget(restart.Value ? all.Select(static p => p.Name) : []);
+        if (list.Value || format.IsJson)
+        {
+            format.Print(output, all, p => $"{progress.IsRight(p.Name) switch { true => "✓", false => "·", null => " " }} {p.Name,-12} "
+                + p.Title + (p.NeedsMachines ? " (root)" : ""),
+                p => new() { ["name"] = p.Name, ["title"] = p.Title, ["needsRoot"] = p.NeedsMachines,
+                    ["right"] = progress.IsRight(p.Name) });
+            output.Write(format.IsJson ? "" : Score(all, progress, say) + "\n");
+            return 0;
+        }
+
         bool asks = !noQuestions.Value && !Console.IsInputRedirected;
+        Part[] wanted = Wanted(all, flags.Arguments);
+        if (flags.Arguments.Count == 0)
+        {
+            TellLeftOut([.. all.Except(wanted)], say, output);
+            if (asks && wanted.Where(p => progress.IsRight(p.Name) is null).ToArray() is [_, ..] rest && rest.Length < wanted.Length)
+            {
+                wanted = rest;
+                output.WriteLine(say["It goes on where you stopped; --restart begins anew.", "지난번에 이어서 합니다. 처음부터 하려면 --restart."]);
+            }
+        }
+
+        int code = await LeadAsync(wanted, asks ? progress : null, say, time, asks ? input : null, output);
+        output.Write(asks ? Score(all, progress, say) + "\n" : "");
+        return code;
+    }
+
+    private static async Task<int> LeadAsync(Part[] wanted, TourProgress? progress, Wording say, TimeProvider time, TextReader? input,
+        TextWriter output)
+    {
         using CancellationTokenSource stopping = new();
-        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, signal =>
+        PosixSignalRegistration OnSignal(PosixSignal which) => PosixSignalRegistration.Create(which, signal =>
         {
             signal.Cancel = true;
-            stopping.Cancel();
+            _ = stopping.CancelAsync(); // not on the thread that handles signals, which the lab's end needs
         });
-        string name = Environment.GetEnvironmentVariable(KeeperClient.Variable) is { Length: > 0 } wished ? wished : "tour";
-        Stage stage = new(texts, name, output, time, stopping.Token);
-        TourLab lab = new(stage, name);
-        output.WriteLine(string.Format(CultureInfo.InvariantCulture, texts.Welcome, wanted.Count, "kapell tour " + wanted[0].Name));
-        output.WriteLine($"{texts.LabStarts}\n  $ export {KeeperClient.Variable}={name}");
+        using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT), hangUp = OnSignal(PosixSignal.SIGHUP),
+            terminate = OnSignal(PosixSignal.SIGTERM);
+        string name = TourLab.FreeName(Environment.GetEnvironmentVariable(KeeperClient.Variable), LabFolders.Names());
+        Stage stage = new(say, name, output, time, stopping.Token);
+        await using TourLab lab = new(stage, name);
+        Guide guide = new(stage, lab, say, input, output);
+        output.WriteLine(say["Everything happens on a real lab, which ends with the tour. To repeat a command in a second terminal, or to "
+            + "watch in a browser:", "모두 진짜 랩에서 실행되고, 랩은 투어가 끝나면 사라집니다. 다른 터미널에서 명령을 따라 하거나 브라우저로 보려면:"]);
+        output.WriteLine($"  $ export {KeeperClient.Variable}={name}\n  $ kapell console");
         int shown = 0, told = 0;
         try
         {
-            foreach (Chapter chapter in wanted)
+            foreach (Part part in wanted)
             {
-                told++;
-                shown += await TellAsync(chapter, told, wanted.Count) ? 1 : 0;
-                if (asks && told < wanted.Count && Ask(texts.PressEnter).StartsWith('q'))
+                await guide.AskAsync(told == 0 ? say["\nEnter to begin, q to stop: ", "\n시작하려면 Enter, 그만두려면 q: "]
+                    : say["\nEnter for the next one, q to stop: ", "\n다음은 Enter, 그만두려면 q: "]);
+                output.WriteLine($"\n{told + 1}/{wanted.Length}  {part.Title}\n");
+                bool? isRight = await part.RunAsync(guide);
+                (told, shown) = (told + 1, shown + (isRight is null ? 0 : 1));
+                if (isRight is not null)
                 {
-                    break;
+                    progress?.Note(part.Name, isRight.Value);
                 }
             }
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        catch (OperationCanceledException)
         {
-            output.WriteLine();
-        }
-        finally
-        {
-            await new KeeperClient(name).DownAsync(time, CancellationToken.None);
+            await lab.DisposeAsync(); // first, because a closed terminal cannot be written to
         }
 
-        output.WriteLine(string.Format(CultureInfo.InvariantCulture, texts.Done, shown, told));
-        if (flags.Arguments.Count == 0)
+        output.WriteLine(say[$"\n{shown} of {told} showed what they promised.", $"\n{told}개 가운데 {shown}개를 끝까지 확인했습니다."]);
+        return shown == told && !stopping.IsCancellationRequested ? 0 : 1;
+    }
+
+    private static string Score(Part[] all, TourProgress progress, Wording say)
+    {
+        int seen = all.Count(p => progress.IsRight(p.Name) is not null), right = all.Count(p => progress.IsRight(p.Name) == true);
+        return say[$"Your score: {right} right, of the {seen} that you have seen. There are {all.Length}.",
+            $"점수: 전체 {all.Length}개 가운데 {seen}개를 보았고 {right}개를 맞혔습니다."];
+    }
+
+    private static void TellLeftOut(Part[] parts, Wording say, TextWriter output)
+    {
+        foreach (IGrouping<string, Part> group in parts.GroupBy(static p => HasMachines ? string.Join(", ", p.Missing) : ""))
         {
-            output.Write(!HasMachines ? texts.NeedsRoot + "\n" : string.Concat(Chapters.Except(wanted).Select(c =>
-                string.Format(CultureInfo.InvariantCulture, texts.NeedsPrograms, c.Name, string.Join(", ", Missing(c))) + "\n")));
-        }
-
-        return shown == told ? 0 : 1;
-
-        async Task<bool> TellAsync(Chapter chapter, int number, int count)
-        {
-            ChapterText text = chapter.Text(texts);
-            output.WriteLine($"\n{number}/{count}  {text.Title}\n\n  {text.Story}\n\n  {text.Question}");
-            for (int i = 0; i < text.Choices.Count; i++)
-            {
-                output.WriteLine($"    {i + 1}  {text.Choices[i]}");
-            }
-
-            string guess = asks ? Ask("  " + texts.YourGuess) : "";
-            output.WriteLine();
-            try
-            {
-                await lab.PrepareAsync(chapter.Scene);
-                await chapter.RunAsync(stage);
-            }
-            catch (TourException e)
-            {
-                output.WriteLine("  ✗ " + string.Format(CultureInfo.InvariantCulture, texts.NotShown, e.Message));
-                return false;
-            }
-
-            string right = $"{chapter.Right + 1}";
-            output.WriteLine($"\n  {(guess.Trim() == right ? texts.GuessedRight
-                : string.Format(CultureInfo.InvariantCulture, texts.RightAnswer, text.Choices[chapter.Right]))}");
-            output.WriteLine($"  {texts.Meaning} {text.Meaning}");
-            return true;
-        }
-
-        string Ask(string question)
-        {
-            output.Write(question + ": ");
-            output.Flush();
-            return input.ReadLine() ?? "q";
+            string names = string.Join(", ", group.Select(static p => p.Name));
+            output.WriteLine(group.Key.Length == 0
+                ? say["The chapters about the control plane need Linux and root: sudo kapell tour",
+                    "컨트롤 플레인에 관한 장에는 Linux와 root 권한이 필요합니다: sudo kapell tour"]
+                : say[$"This machine has no {group.Key}, so these are left out: {names}", $"{group.Key} 프로그램이 없어 건너뜁니다: {names}"]);
         }
     }
 
-    private static bool HasMachines => Platform.IsLinux && Environment.IsPrivilegedProcess;
-
-    private static IEnumerable<string> Missing(Chapter chapter) => chapter.Needs.Where(static program =>
-        !(Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).Any(d => File.Exists(Path.Combine(d, program))));
-
-    private static string Names(Scene scene) => string.Join(", ", Chapters.Where(c => c.Scene == scene).Select(static c => c.Name));
-
-    /// <summary>The named chapters, or all that work here.</summary>
-    private static IReadOnlyList<Chapter> Wanted(IReadOnlyList<string> names)
+    /// <summary>The named parts, or all that work here.</summary>
+    private static Part[] Wanted(Part[] all, IReadOnlyList<string> names)
     {
-        if (names.Count == 0)
+        Part[] wanted = names.Count == 0 ? [.. all.Where(static p => (HasMachines || !p.NeedsMachines) && !p.Missing.Any())]
+            : [.. names.Select(n => Array.Find(all, p => p.Name == n) ?? throw new FlagException(
+                $"there is no chapter \"{n}\"; --list shows all") { Meant = Closest.To(n, all.Select(static p => p.Name)) })];
+        foreach (Part part in wanted.DefaultIfEmpty(all[0]))
         {
-            return [.. Chapters.Where(static c => (c.Scene == Scene.Store || HasMachines) && !Missing(c).Any())];
+            if (part.NeedsMachines && !HasMachines)
+            {
+                throw new LabException($"\"{part.Name}\" needs machines of a lab",
+                    Platform.IsLinux ? "run it with sudo" : "it works on Linux only; the chapters about etcd work here: kapell tour");
+            }
+
+            if (part.Missing.Any())
+            {
+                throw new LabException($"\"{part.Name}\" needs {string.Join(" and ", part.Missing)} on the PATH",
+                    "install it; on Debian: apt-get install kubernetes-client etcd-server etcd-client curl nftables");
+            }
         }
 
-        Chapter[] wanted = [.. names.Select(static n => Chapters.FirstOrDefault(c => c.Name == n)
-            ?? throw new FlagException(
-                $"there is no chapter \"{n}\"; there are {string.Join(", ", Chapters.Select(static c => c.Name))}"))];
-        if (wanted.FirstOrDefault(static c => Missing(c).Any()) is { } lacking)
-        {
-            throw new LabException($"the chapter {lacking.Name} needs {string.Join(" and ", Missing(lacking))} on the PATH",
-                "install it; on Debian: apt-get install etcd-server etcd-client");
-        }
+        return wanted;
+    }
 
-        return HasMachines || wanted.All(static c => c.Scene == Scene.Store) ? wanted
-            : throw new LabException($"the chapter {wanted.First(static c => c.Scene != Scene.Store).Name} needs machines of a lab",
-                Platform.IsLinux ? "sudo kapell tour" : "it works on Linux only; the chapters about the store work here: kapell tour");
+    /// <summary>A chapter or an exercise.</summary>
+    private sealed record Part(string Name, string Title, bool NeedsMachines, IReadOnlyList<string> Needs,
+        Func<Guide, Task<bool?>> RunAsync)
+    {
+        public IEnumerable<string> Missing => Needs.Concat(NeedsMachines ? ["kubectl"] : []).Where(static p => !LabExec.IsInstalled(p));
     }
 }

@@ -1,41 +1,51 @@
-using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
 
 namespace Kapell.Cli.Tour;
 
 /// <summary>The tour's lab, which is created when a chapter needs it and healed between chapters.</summary>
-internal sealed class TourLab(Stage stage, string name)
+/// <param name="name">See <see cref="FreeName"/>.</param>
+internal sealed class TourLab(Stage stage, string name) : IAsyncDisposable
 {
-    private Scene? _scene; // the kind of the running lab
+    private Scene? _scene; // set while a lab of this name is the tour's own
+
+    /// <summary>The name in <see cref="KeeperClient.Variable"/> if no lab has it, or else one of this process.</summary>
+    public static string FreeName(string? wished, IReadOnlyList<string> taken) => ((string?[])[wished])
+        .Concat(Enumerable.Range(Environment.ProcessId, taken.Count + 1).Select(static n => $"tour-{n}"))
+        .First(name => name is [_, ..] && !taken.Contains(name))!;
 
     public async Task PrepareAsync(Scene scene)
     {
-        LabFacts? facts = null;
-        try
+        if (_scene == scene && new KeeperClient(name).HasKeeper)
         {
-            facts = await stage.FactsAsync();
-        }
-        catch (LabException)
-        {
-            // The lab does not exist yet.
-        }
-
-        if (facts is not null && _scene == scene)
-        {
-            await MendAsync(facts);
+            await MendAsync(await stage.FactsAsync());
             return;
         }
 
-        await new KeeperClient(name).DownAsync(stage.Time, stage.Stopping);
+        await DisposeAsync();
+        if (LabFolders.Names().Contains(name))
+        {
+            throw new TourException($"somebody else has made a lab named {name}");
+        }
+
         _scene = scene;
         Ran up = await stage.RunAsync("kapell lab up " + scene switch
         {
-            Scene.Store => "--members 5", Scene.Cluster => "--servers 3 --nodes 1", _ => "--nodes 1",
+            Scene.Store => "--members 5", Scene.EvenStore => "--members 4", Scene.Cluster => "--servers 3 --nodes 1", _ => "--nodes 1",
         });
         if (!up.IsGood)
         {
+            _scene = up.Says("is up already") ? null : scene;
             throw new TourException(up.Output.Trim());
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_scene is not null)
+        {
+            await new KeeperClient(name).DownAsync(stage.Time, CancellationToken.None);
+            _scene = null;
         }
     }
 

@@ -13,6 +13,8 @@ internal static class BackupCommand
 {
     private const int LockDaysMax = 36_500;
 
+    public static IReadOnlyList<string> Verbs { get; } = ["save", "list", "verify", "copy-to", "phrase"];
+
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell backup save|list|verify|copy-to|phrase",
@@ -32,6 +34,7 @@ internal static class BackupCommand
         FlagValue<int> lockDays = flags.Int("lock-days", 0, "With copy-to: protect each copy with S3 Object Lock for this many days.");
         FlagValue<string> lockMode = flags.Choice("lock-mode", "governance", ["governance", "compliance"],
             "With --lock-days: in the mode compliance, not even the account's owner can delete a locked copy.");
+        ReportFormat format = new(flags);
         flags.Examples.Add("kapell backup save /mnt/usb/cluster.backup --backup-volumes");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -46,6 +49,7 @@ internal static class BackupCommand
             throw new FlagException($"Object Lock needs copy-to URL, and --lock-days from 1 to {LockDaysMax}");
         }
 
+        format.RefuseUnless(flags.Arguments is ["list"], "kapell backup list");
         ClusterLayout layout = new(dataDir.Value);
         BackupCopies copies = new(layout, time, BackupSource.OpenBucket);
         switch (flags.Arguments)
@@ -54,7 +58,7 @@ internal static class BackupCommand
                 await SaveAsync(layout, flags.Arguments.ElementAtOrDefault(1), volumes.Value, copies, time, output, stopping);
                 return 0;
             case ["list"]:
-                await ListAsync(layout, copies, output, stopping);
+                await ListAsync(layout, copies, format, output, stopping);
                 return 0;
             case ["verify"] or ["verify", _]:
                 await new BackupVerification(layout, time, output).RunAsync(flags.Arguments.ElementAtOrDefault(1));
@@ -114,33 +118,39 @@ internal static class BackupCommand
         }
     }
 
-    private static async Task ListAsync(ClusterLayout layout, BackupCopies copies, TextWriter output, CancellationToken stopping)
+    private static async Task ListAsync(ClusterLayout layout, BackupCopies copies, ReportFormat format, TextWriter output,
+        CancellationToken stopping)
     {
+        List<(string Line, JsonObject Json)> rows = [];
+        static JsonObject Row(string kind, string place, long bytes, DateTime? at) =>
+            new() { ["kind"] = kind, ["place"] = place, ["bytes"] = bytes, ["written"] = at };
         foreach (FileInfo backup in BackupKeeper.List(layout))
         {
-            output.WriteLine($"{backup.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z  {backup.Length >> 10,8} KiB  {backup.FullName}");
+            rows.Add(($"{backup.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z  {backup.Length >> 10,8} KiB  {backup.FullName}",
+                Row("backup", backup.FullName, backup.Length, backup.LastWriteTimeUtc)));
             if (new FileInfo(backup.FullName + BackupLog.Ending) is { Exists: true } log)
             {
-                output.WriteLine($"{"",-17}  {log.Length >> 10,8} KiB  log until {log.LastWriteTimeUtc:yyyy-MM-dd HH:mm:ss}Z");
+                rows.Add(($"{"",-17}  {log.Length >> 10,8} KiB  log until {log.LastWriteTimeUtc:yyyy-MM-dd HH:mm:ss}Z",
+                    Row("log", log.FullName, log.Length, log.LastWriteTimeUtc)));
             }
-        }
-
-        if (copies.Place is not { } place)
-        {
-            return;
         }
 
         try
         {
-            foreach ((string name, long bytes) in await copies.ListAsync(stopping))
+            foreach ((string name, long bytes) in copies.Place is null ? [] : await copies.ListAsync(stopping))
             {
-                output.WriteLine($"{"copy",-17}  {bytes >> 10,8} KiB  {place.ToString().TrimEnd('/')}/{VisibleText.Line(name)}");
+                string place = $"{$"{copies.Place}".TrimEnd('/')}/{name}";
+                rows.Add(($"{"copy",-17}  {bytes >> 10,8} KiB  {place}", Row("copy", place, bytes, null)));
             }
         }
         catch (IOException e)
         {
-            throw new UpException($"the copies at {place} cannot be listed: {e.Message}",
+            throw new UpException($"the copies at {copies.Place} cannot be listed: {e.Message}",
                 "check the bucket; kapell backup copy-to URL sets new credentials");
+        }
+        finally
+        {
+            format.Print(output, rows, static row => row.Line, static row => row.Json);
         }
     }
 

@@ -23,6 +23,7 @@ internal static class CertificatesCommand
         DataDirFlag dataDir = new(flags, "The server's folder.");
         FlagValue<bool> finish = flags.Bool("finish", false,
             $"With {Rotate}: retire the former keys even if a pod, or a node that is down, may still use them.");
+        ReportFormat format = new(flags);
         flags.Examples.Add("kapell certificates " + Rotate);
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -37,6 +38,7 @@ internal static class CertificatesCommand
             throw new FlagException($"unknown argument \"{string.Join(' ', flags.Arguments)}\"; it can be {Rotate}");
         }
 
+        format.RefuseUnless(!isRotation, "the list of certificates");
         if (finish.Value && !isRotation)
         {
             throw new FlagException($"--finish is for kapell certificates {Rotate}");
@@ -50,11 +52,11 @@ internal static class CertificatesCommand
             return 0;
         }
 
-        return await ListAsync(layout, facts, time, output, stopping);
+        return await ListAsync(layout, facts, format, time, output, stopping);
     }
 
-    private static async Task<int> ListAsync(ClusterLayout layout, JsonNode facts, TimeProvider time, TextWriter output,
-        CancellationToken stopping)
+    private static async Task<int> ListAsync(ClusterLayout layout, JsonNode facts, ReportFormat format, TimeProvider time,
+        TextWriter output, CancellationToken stopping)
     {
         CertificateList list = new(layout, time);
         string name = facts["nodeName"]?.ToString() ?? "";
@@ -71,18 +73,16 @@ internal static class CertificatesCommand
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             isWhole = false;
-            output.WriteLine($"the other machines cannot be listed now: {e.GetBaseException().Message}\n  next: kapell status");
+            (format.IsJson ? Console.Error : output).WriteLine(
+                $"the other machines cannot be listed now: {e.GetBaseException().Message}\n  next: kapell status");
         }
 
         DateTime now = time.GetUtcNow().UtcDateTime;
         int machineWidth = all.Max(static c => c.Machine.Length), nameWidth = all.Max(static c => c.Name.Length);
-        foreach (CertificateFacts certificate in all)
-        {
-            bool isOver = certificate.Fault.Length == 0 && certificate.Until <= now;
-            output.WriteLine(VisibleText.Line($"{certificate.Machine.PadRight(machineWidth)}  {certificate.Name.PadRight(nameWidth)}  ")
-                + $"{CertificateList.DateOf(certificate)}{(isOver ? ", expired" : "")}");
-        }
-
+        format.Print(output, all, c => $"{c.Machine.PadRight(machineWidth)}  {c.Name.PadRight(nameWidth)}  {CertificateList.DateOf(c)}"
+                + (c.Fault.Length == 0 && c.Until <= now ? ", expired" : ""),
+            static c => new() { ["machine"] = c.Machine, ["name"] = c.Name, ["until"] = c.Fault.Length > 0 ? null : c.Until,
+                ["fault"] = c.Fault });
         return !isWhole || all.Exists(c => c.Fault.Length > 0 || c.Until <= now) ? 1 : 0;
     }
 }

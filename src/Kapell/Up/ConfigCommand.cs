@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
@@ -19,6 +20,7 @@ internal static class ConfigCommand
                 + "that an earlier start saved, else the default. It checks the file, and shows what the next start would change.");
         DataDirFlag dataDir = new(flags, "The cluster's folder.");
         FlagValue<string> file = flags.String("config", "", "Check this file, instead of the one that the next start would read.");
+        ReportFormat format = new(flags);
         flags.Examples.Add("kapell config --config new.yaml");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -36,9 +38,17 @@ internal static class ConfigCommand
         bool isWorker = File.Exists(layout.JoinedFile), runs = InstanceLock.Holder(layout) is not null && File.Exists(layout.ReadyFile);
         FlagSet known = (isWorker ? JoinOptions.Declare().All : new UpFlags().All).Set;
         SettingValue[] now = runs ? All(known, layout, new KeptFlags(layout).ReadInForce()) : [];
-        Show(output, $"in force in {layout.DataDir}", [.. now.Where(static s => s.Text.Length > 0)]);
+        Show(format.IsJson ? TextWriter.Null : output, $"in force in {layout.DataDir}", [.. now.Where(static s => s.Text.Length > 0)]);
         string[] start = ["--data-dir=" + layout.DataDir, .. flags.WasSet("config") ? (string[])["--config=" + file.Value] : []];
         SettingValue[] next = All(known, layout, await NextAsync(start, isWorker, time));
+        if (format.IsJson)
+        {
+            static JsonArray Rows(SettingValue[] all) =>
+                [.. all.Select(static s => new JsonObject { ["name"] = s.Name, ["value"] = s.Text, ["from"] = s.From })];
+            output.WriteLine(new JsonObject { ["inForce"] = Rows(now), ["nextStart"] = Rows(next) }.ToJsonString());
+            return 0;
+        }
+
         Show(output, runs ? "the next start changes" : $"no kapell runs on {layout.DataDir}; the next start has",
             [.. next.Where(n => runs ? now.All(s => (s.Name, s.Text) != (n.Name, n.Text)) : n.Text.Length > 0)]);
         return 0;

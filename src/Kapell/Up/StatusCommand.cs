@@ -30,6 +30,7 @@ internal static class StatusCommand
             "Shows whether the cluster of a data folder is up and its components are healthy. Exit code 0: healthy, 1: unhealthy, 3: not "
                 + "running.");
         DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ReportFormat format = new(flags);
         flags.Examples.Add("kapell status --data-dir /tmp/one");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -41,7 +42,10 @@ internal static class StatusCommand
         ClusterLayout layout = new(dataDir.Value);
         try
         {
-            return await ShowAsync(layout, time, output);
+            using StringWriter lines = new();
+            int code = await ShowAsync(layout, time, format.IsJson ? lines : output);
+            output.Write(format.IsJson ? ToJson(code, lines.ToString()).ToJsonString() + "\n" : "");
+            return code;
         }
         catch (UnauthorizedAccessException e)
         {
@@ -49,6 +53,16 @@ internal static class StatusCommand
                 $"run: sudo kapell status --data-dir {layout.DataDir}");
         }
     }
+
+    /// <param name="lines">The report: each line begins with the name of its part, and a line
+    /// that begins with a blank continues one.</param>
+    private static JsonObject ToJson(int code, string lines) => new()
+    {
+        ["state"] = code switch { 0 => "healthy", 3 => "not running", _ => "unhealthy" },
+        ["items"] = new JsonArray([.. lines.TrimEnd().ReplaceLineEndings("\n").Replace("\n ", "\r ", StringComparison.Ordinal).Split('\n')
+            .Select(line => code == 3 ? ["kapell", line] : line.Split(' ', 2, StringSplitOptions.TrimEntries))
+            .Select(static p => new JsonObject { ["part"] = p[0].TrimEnd(':', ','), ["text"] = p[^1].Replace('\r', '\n') })]),
+    };
 
     private static async Task<int> ShowAsync(ClusterLayout layout, TimeProvider time, TextWriter output)
     {

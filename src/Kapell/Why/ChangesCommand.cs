@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
@@ -25,6 +26,7 @@ internal static class ChangesCommand
         FlagValue<string> space = flags.String("namespace", "", "Only this namespace; for KIND/NAME the default is \"default\".");
         flags.Alias("n", "namespace");
         FlagValue<bool> all = flags.Bool("all", false, "Every single write, also of status and events.");
+        ReportFormat format = new(flags);
         flags.Examples.Add("kapell changes --since yesterday -n shop");
         flags.Examples.Add("kapell changes --since 2h --all deployment/web");
         flags.Parse(args);
@@ -54,7 +56,14 @@ internal static class ChangesCommand
                 await ThrowIfForbiddenAsync(client, question, stopping);
             }
 
-            Print(answer, question, time.GetUtcNow(), output);
+            if (format.IsJson)
+            {
+                output.WriteLine(ToJson(answer, question).ToJsonString());
+            }
+            else
+            {
+                Print(answer, question, time.GetUtcNow(), output);
+            }
         });
         return 0;
     }
@@ -83,6 +92,19 @@ internal static class ChangesCommand
         throw new UpException($"forbidden: this account may not list {question.Resource?.ToString() ?? "any resource"}{place}",
             "the history shows only what an account may list; ask for that permission, or say another --kubeconfig");
     }
+
+    private static JsonObject ToJson(HistoryAnswer answer, HistoryQuery question) => new()
+    {
+        ["begin"] = answer.Begin, ["gaps"] = new JsonArray([.. answer.Gaps.Select(static g => (JsonNode)g.Text)]),
+        ["truncated"] = answer.Writes.Count == question.Limit,
+        ["items"] = new JsonArray([.. answer.Writes.Select(static w => new JsonObject
+        {
+            ["at"] = w.At, ["revision"] = w.Revision, ["author"] = w.Author, ["deed"] = w.Deed, ["kind"] = w.Kind,
+            ["namespace"] = w.Namespace, ["name"] = w.Name, ["message"] = w.Message,
+            ["fields"] = new JsonArray(
+                [.. w.Changes.Select(static c => new JsonObject { ["path"] = c.Path, ["from"] = c.From, ["to"] = c.To })]),
+        })]),
+    };
 
     private static void Print(HistoryAnswer answer, HistoryQuery question, DateTimeOffset now, TextWriter output)
     {

@@ -25,10 +25,9 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
         FlagValue<string> space = flags.String("namespace", "", "The namespace; for an object by default the kubeconfig's.");
         FlagValue<bool> history = flags.Bool("history", false, "Also list the writes that led to this state, and the steps of a pod.");
         FlagValue<bool> check = flags.Bool("check", false, "Exit with 1 unless everything was checked and works.");
-        FlagValue<string> format = flags.Choice("output", "text", ["text", "json"], "The form of the answer: text or json.");
+        ReportFormat format = new(flags);
         FlagValue<string> language = UserLanguage.Flag(flags);
         flags.Alias("n", "namespace");
-        flags.Alias("o", "output");
         flags.Examples.AddRange(["kapell why", "kapell why pod web-0 -n shop", "kapell why deployment/web --history"]);
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments.Count > 2)
@@ -47,7 +46,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
             report = name.Length == 0 ? await why.SurveyAsync(space.Value)
                 : await why.ExplainAsync(word, space.Value.Length > 0 ? space.Value : client.Config.Namespace, name, history.Value);
         });
-        foreach (string line in format.Value == "json" ? [report.Json.ToJsonString()] : report.Lines)
+        foreach (string line in format.IsJson ? [report.Json.ToJsonString()] : report.Lines)
         {
             output.WriteLine(VisibleText.Line(line));
         }

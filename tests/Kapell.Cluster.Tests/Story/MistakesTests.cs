@@ -133,7 +133,8 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
             Make("rbac.authorization.k8s.io/v1", "Role",
                 "rules: [{apiGroups: ['*'], verbs: [get, list], resources: [services, pods, endpointslices]}]"),
             Make("rbac.authorization.k8s.io/v1", "RoleBinding", "roleRef: {kind: Role, name: a}, subjects: [{kind: User, name: vera}]")]));
-        string admin = cluster.Cluster.KubeconfigPath, vera = cluster.Cluster.KubeconfigFor("vera");
+        string admin = cluster.Cluster.KubeconfigPath, vera = admin + ".vera";
+        await File.WriteAllTextAsync(vera, cluster.Cluster.KubeconfigFor("vera"), Cancel);
         Assert.Equal((0, "service/a in viewer: leads to 1 pod\n"), await RunAsync(admin, "svc", "a", "-n", "viewer", "--check"));
         Assert.Equal((0, "service/a in viewer: 파드 1개로 이어집니다\n"), await RunAsync(admin, "svc/a", "-n", "viewer", "--lang=ko"));
         Assert.Equal(0, (await RunAsync(admin, "-n", "viewer", "--check")).Code);

@@ -57,6 +57,7 @@ public sealed partial class FieldTests
             return [.. all.Select(static _ => "")]; // a review, which is not stored
         }
 
+        string version = cluster.Ask("GET", $"{path}/{there.Name}", "").Taken().ResourceVersion; // the server may have written a status
         row = Random().Replace(cluster.Ask("GET", $"{path}/{there.Name}", "", "application/json",
             ("Accept", "application/json;as=Table;v=v1;g=meta.k8s.io")).Taken().Root.Items("rows").First().Get("cells").GetRawText(), "*");
         SortedDictionary<string, string> plain = Flat(there.ToNode());
@@ -74,7 +75,7 @@ public sealed partial class FieldTests
                 return "";
             }
 
-            metadata["resourceVersion"] ??= there.ResourceVersion;
+            metadata["resourceVersion"] ??= version;
             string result = ResultOf(cluster.Ask("PUT", $"{path}/{there.Name}?dryRun=All", changed.ToJsonString()), plain, m.Path, m.Value);
             return result == created[i] ? "" : "; update: " + result;
         })];

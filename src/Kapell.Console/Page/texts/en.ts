@@ -70,6 +70,7 @@ export const en = {
     noPods: "There are no pods.",
     picture: (ready: number, n: number) => `${n} nodes as cells, ${ready} of them ready`,
     hint: "Choose a node with the pointer or the arrow keys.",
+    unplaced: "Without a node",
     legend: "empty to full",
     full: (percent: number) => percent === 0 ? "has no pods" : `has up to ${percent} % of the pods that it can take`,
     states: { c: "cordoned", p: "under pressure", x: "not ready" },
@@ -80,6 +81,23 @@ export const en = {
     part: "Part", holder: "Leader", lease: "Lease", since: "Since", nobody: "nobody",
     left: (seconds: number) => `${seconds} s left`, over: "has run out",
     changes: (n: number) => n === 0 ? "the first one" : `after ${count(n, "change", "changes")}`,
+  },
+  replay: {
+    write: "Write", writeAt: (name: string) => `Write at ${name}, and replay it`, election: "Replay the last election",
+    back: "Back", forth: "Next", play: "Play", pause: "Pause", close: "Close", client: "client",
+    recorded: "The members recorded these events, with these times. The arrow keys step through them.",
+    term: (term: number) => `term ${term}`, votedFor: (name: string) => `voted for ${name}`, noValue: (key: string) => `no ${key}`,
+    roles: { leader: "leader", follower: "follower", preCandidate: "pre-candidate", candidate: "candidate", absent: "silent" },
+    entry: { memory: (i: number) => `entry ${i} in memory`, wal: (i: number) => `entry ${i} in the WAL`, applied: (i: number) => `entry ${i} committed` },
+    kinds: {
+      request: "request", forward: "forward", log: "log", append: "replicate", wal: "WAL", ack: "acknowledge", commit: "commit", apply: "apply",
+      answer: "answer", refused: "no answer", timeout: "timeout", prevote: "pre-vote", prevoted: "would vote", vote: "new term", voted: "vote",
+      denied: "refuse", leads: "leader", follows: "follow",
+    } as Record<string, string>,
+    messages: {
+      forward: "forward", append: "entry", ack: "stored", answer: "OK", refused: "timeout", prevote: "would you?", prevoted: "yes",
+      vote: "vote for me", voted: "vote", denied: "no", follows: "I lead",
+    } as Record<string, string>,
   },
   quorum: {
     leads: (name: string) => `${name} leads.`,

@@ -1,23 +1,16 @@
 namespace Kapell.Cli.Tour;
 
-/// <summary>Chapters that would disrupt the three-server lab, and so run on one server and a worker node.</summary>
-internal static class ServerChapters
+/// <summary>The commands and checks of the chapters that would disrupt three servers, and so run on one server and a worker node.</summary>
+internal static class ServerRuns
 {
     private const string On = "kapell lab exec server";
     private const string Data = "/var/lib/kapell";
     private const int Nodes = 2000;
 
-    public static IReadOnlyList<Chapter> All { get; } =
-    [
-        new("restore", Scene.Server, static t => t.Restore, 1, RestoreAsync),
-        new("exchange", Scene.Server, static t => t.Exchange, 0, ExchangeAsync) { Needs = ["etcd", "etcdctl"] },
-        new("nodes", Scene.Server, static t => t.Nodes, 2, NodesAsync),
-    ];
-
-    private static async Task RestoreAsync(Stage stage)
+    public static async Task RestoreAsync(Stage stage)
     {
-        await stage.RunAsync($"{On} kubectl run kept --image=nginx {ClusterChapters.On("node1")}");
-        await stage.RunQuietlyAsync($"{On} kubectl wait pod/kept --for=condition=Ready --timeout=120s");
+        await stage.RunAsync($"{On} kubectl run kept --image=nginx {ClusterRuns.On("node1")}");
+        await stage.RunQuietlyAsync($"{On} kubectl wait pod/kept --for=condition=Ready --timeout=10m");
         // The pod's status would be restored from the backup in any case. Only a file in the container proves that it did not restart.
         await stage.RunAsync($"{On} kubectl exec kept -- sh -c 'echo the same container >/mark'");
         await stage.RunAsync($"{On} kapell backup save /tmp/tour.backup");
@@ -27,14 +20,15 @@ internal static class ServerChapters
             $"{On} sh -c 'KAPELL_RECOVERY_PHRASE=$(cat {Data}/pki/recovery-phrase) kapell restore /tmp/tour.backup --node-name server'");
         Ran up = await stage.RunAsync($"{On} kapell up --detach --offline --install=false --images /run/lab/images --node-name server");
         Ran later = await stage.RunAsync($"{On} kubectl get configmap later");
-        stage.Check(restored.IsGood && up.IsGood && later.Output.Contains("NotFound", StringComparison.Ordinal), stage.Texts.LaterIsLost);
+        stage.Check(restored.IsGood && up.IsGood && later.Says("NotFound"),
+            "the cluster is back, without what was written after the backup", "클러스터가 돌아왔고, 백업 뒤에 쓴 것은 없다");
         await stage.UntilAsync("exec", async () => (await stage.RunQuietlyAsync($"{On} kubectl exec kept -- sh -c :")).IsGood);
         Ran mark = await stage.RunAsync($"{On} kubectl exec kept -- cat /mark");
         await stage.RunQuietlyAsync($"{On} kubectl delete pod kept --wait=false");
-        stage.Check(mark.Output.Trim() == "the same container", stage.Texts.SameContainers, "kept");
+        stage.Check(mark.Output.Trim() == "the same container", "the container is the same one", "컨테이너가 그대로다");
     }
 
-    private static async Task ExchangeAsync(Stage stage)
+    public static async Task ExchangeAsync(Stage stage)
     {
         const string Store = "http://127.0.0.1:4001", Kubectl = $"{On} kubectl --server=https://127.0.0.1:7443", Pki = $"{Data}/pki";
         await stage.RunAsync($"{On} etcd --version");
@@ -46,16 +40,17 @@ internal static class ServerChapters
         await stage.UntilAsync("apiserver", async () => (await stage.RunQuietlyAsync($"{Kubectl} get --raw /readyz")).IsGood);
         await stage.RunAsync($"{Kubectl} create namespace exchanged");
         Ran keys = await stage.RunAsync($"{On} env ETCDCTL_ENDPOINTS={Store} etcdctl get /registry/namespaces/ --prefix --keys-only");
-        stage.Check(keys.Output.Contains("/registry/namespaces/exchanged", StringComparison.Ordinal), stage.Texts.InOtherStore);
+        stage.Check(keys.Says("/registry/namespaces/exchanged"), "the new namespace is a key in that etcd", "새 네임스페이스가 그 etcd에 키로 들어 있다");
     }
 
-    private static async Task NodesAsync(Stage stage)
+    public static async Task NodesAsync(Stage stage)
     {
         const string Count = $"{On} sh -c 'kubectl get nodes -l kapell.io/simulated=true | grep -cw Ready'";
         long began = stage.Time.GetTimestamp();
         using SecondTerminal fleet = await stage.BeginAsync($"{On} kapell simulated-nodes --kubeconfig={Data}/kubeconfig --nodes={Nodes}");
         await stage.UntilAsync("nodes", async () => (await stage.RunQuietlyAsync(Count)).Output.Trim() == $"{Nodes}");
-        double seconds = stage.Time.GetElapsedTime(began).TotalSeconds;
-        stage.Check((await stage.RunAsync(Count)).Output.Trim() == $"{Nodes}", stage.Texts.NodesReady, Nodes, Math.Round(seconds));
+        string seconds = stage.SecondsSince(began);
+        stage.Check((await stage.RunAsync(Count)).Output.Trim() == $"{Nodes}", $"{Nodes} nodes are ready after {seconds} s",
+            $"{seconds}초 뒤에 노드 {Nodes}대가 준비되었다");
     }
 }
